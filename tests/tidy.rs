@@ -348,6 +348,29 @@ fn clocks_are_read_in_one_file() {
     }
 }
 
+/// The table promises a test for each case, and a renamed or deleted test would leave the promise behind.
+#[test]
+fn every_case_of_the_page_on_security_names_a_test() {
+    let sources: Vec<String> = files(".rs").iter().map(|file| fs::read_to_string(file).unwrap()).collect();
+    let tests: BTreeSet<&str> = sources.iter().flat_map(|source| texts::test_names(source)).collect();
+    let page = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    let mut cases: Vec<u32> = Vec::new();
+    for row in page.split_once("## What the tests show").unwrap().1.lines() {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let Some(Ok(numbers)) =
+            cells.get(1).map(|cell| cell.split(", ").map(str::parse).collect::<Result<Vec<u32>, _>>())
+        else {
+            continue;
+        };
+        cases.extend(numbers);
+        cells[4]
+            .split(", ")
+            .for_each(|test| assert!(tests.contains(test.trim_matches('`')), "there is no test {test}"));
+    }
+    cases.sort_unstable();
+    assert_eq!(cases, Vec::from_iter(1..=81));
+}
+
 /// A call without a row would need the permission `admin`, and nobody would know why.
 #[test]
 fn every_call_and_every_page_says_what_it_needs() {

@@ -1,15 +1,16 @@
 //! Calls about who may use the cluster: users, roles, keys.
 
-use crate::options::OptionsError;
+use crate::encryption::refuse;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
 use phoenixmldb_proto::admin::{
-    AddUserRequest, ChangePasswordRequest, CreateCertificateRequest, CreateKeyRequest, CreateKeyResponse, KeyInfo,
-    ListKeysRequest, ListRolesRequest, ListUsersRequest, RemoveKeyRequest, RemoveRoleRequest, RemoveUserRequest,
-    RequireLoginRequest, RoleInfo, SetRoleRequest, SetUserRequest, UserInfo, WhoAmIRequest, WhoAmIResponse,
+    AddUserRequest, ChangePasswordRequest, CreateCertificateRequest, CreateKeyRequest, CreateKeyResponse,
+    ExportAccessRequest, GetAuthoritiesRequest, ImportAccessRequest, ImportAccessResponse, KeyInfo, ListKeysRequest,
+    ListRolesRequest, ListUsersRequest, RemoveKeyRequest, RemoveRoleRequest, RemoveUserRequest, RequireLoginRequest,
+    RoleInfo, SetRoleRequest, SetUserRequest, UserInfo, WhoAmIRequest, WhoAmIResponse,
 };
-use phoenixmldb_tls::{TlsError, new_key};
+use phoenixmldb_tls::{fingerprint, new_key};
 use std::time::Duration;
 
 fn access(channel: Channel) -> AccessServiceClient<Channel> {
@@ -18,6 +19,15 @@ fn access(channel: Channel) -> AccessServiceClient<Channel> {
 
 /// Nodes that did not hear of a change in time, and still go by what held before. Mostly none.
 pub type MissingNodes = Vec<String>;
+
+/// The authority that signs the nodes of a cluster, as a node has told it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Authority {
+    /// Its certificate in PEM form, for [`Tls::ca`](crate::Tls::ca).
+    pub certificate: String,
+    /// The SHA-256 of that certificate, in hexadecimal digits, as `phoenixmldb-cluster secure` shows it.
+    pub fingerprint: String,
+}
 
 impl Client {
     /// Who this client is to the cluster, and what it may do.
@@ -146,7 +156,6 @@ impl Client {
     ///
     /// Refusal: `REFUSED`, while nodes do not encrypt what they send each other.
     pub async fn create_certificate(&self, user: &str) -> Result<String, ClientError> {
-        let refuse = |error: TlsError| OptionsError::Tls { rule: error.to_string(), help: error.help() };
         let (key, public) = new_key().map_err(|error| ClientError::Options(refuse(error)))?;
         let message = CreateCertificateRequest { user: user.to_owned(), key: public.into() };
         let certificate = self.run(None, |channel| {
@@ -173,5 +182,45 @@ impl Client {
             async move { Ok(access(channel).require_login(request).await?.into_inner().missing_nodes) }
         })
         .await
+    }
+
+    /// All users, roles and keys, for [`Client::import_access`]. The hashes of passwords are in it: keep it as a secret.
+    ///
+    /// Refusal: `REFUSED`, over a connection that others can read.
+    pub async fn export_access(&self) -> Result<Vec<u8>, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(ExportAccessRequest {});
+            async move { Ok(access(channel).export_access(request).await?.into_inner().access.to_vec()) }
+        })
+        .await
+    }
+
+    /// Adds what [`Client::export_access`] gave, all or nothing. Users that the cluster has stay as they are, and logins are
+    /// required afterwards if they were then. With `dry_run` it is only checked.
+    ///
+    /// Refusals: `REFUSED`, when a role allows something else here; `INVALID_ARGUMENT`, when the bytes are no such export.
+    pub async fn import_access(&self, exported: &[u8], dry_run: bool) -> Result<ImportAccessResponse, ClientError> {
+        let message = ImportAccessRequest { access: exported.to_vec().into(), dry_run };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(access(channel).import_access(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// The newest authority of the cluster; `None`: it has none. It needs no login. Over a connection that was not verified anybody
+    /// may have answered: compare the fingerprint before you trust it.
+    pub async fn get_authority(&self) -> Result<Option<Authority>, ClientError> {
+        const ENDS: &str = "-----END CERTIFICATE-----";
+        let all = self.run(None, |channel| {
+            let request = self.request(GetAuthoritiesRequest {});
+            async move { Ok(access(channel).get_authorities(request).await?.into_inner().authorities) }
+        });
+        // The fingerprint is that of the first one, and vouches for no other.
+        let Some(certificate) = all.await?.split_once(ENDS).map(|(first, _)| format!("{first}{ENDS}\n")) else {
+            return Ok(None);
+        };
+        let fingerprint = fingerprint(&certificate).map_err(|error| ClientError::Options(refuse(error)))?;
+        Ok(Some(Authority { certificate, fingerprint }))
     }
 }

@@ -198,8 +198,18 @@ impl Client {
         self.secure(SetSecurityLevelRequest { new_authority: true, ..SetSecurityLevelRequest::default() }).await
     }
 
+    /// Has nodes show clients what another authority, such as that of a company, has made of [`SecurityView::signing_request`],
+    /// with the certificates that lead towards its root, in PEM form. An empty text takes them away.
+    ///
+    /// Refusals: `INVALID_ARGUMENT`, when clients could not follow it; `REFUSED`, when the cluster has no authority.
+    pub async fn set_chain(&self, chain: &str) -> Result<SecurityView, ClientError> {
+        self.secure(SetSecurityLevelRequest { chain: Some(chain.to_owned()), ..SetSecurityLevelRequest::default() })
+            .await
+    }
+
     async fn close(&self, level: &str, force: bool) -> Result<SecurityView, ClientError> {
-        self.secure(SetSecurityLevelRequest { level: level.to_owned(), force, new_authority: false }).await
+        self.secure(SetSecurityLevelRequest { level: level.to_owned(), force, ..SetSecurityLevelRequest::default() })
+            .await
     }
 
     async fn secure(&self, message: SetSecurityLevelRequest) -> Result<SecurityView, ClientError> {

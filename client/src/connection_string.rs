@@ -9,7 +9,8 @@ use std::str::FromStr;
 const PORT_DEFAULT: u16 = 5432;
 
 /// The keys of a connection string, for errors.
-const KEYS: &str = "Host, Port, Username, Password, ApiKey, UseTls, TlsCa, TlsCertificate, TlsKey, TlsSkipVerify";
+const KEYS: &str =
+    "Host, Port, Username, Password, ApiKey, UseTls, TlsCa, TlsCertificate, TlsKey, TlsSkipVerify, AllowPlainPasswords";
 
 fn yes_or_no(key: &str, value: &str) -> Result<bool, OptionsError> {
     match value.to_ascii_lowercase().as_str() {
@@ -60,6 +61,7 @@ fn credentials(
 /// | `TlsCa` | [`Tls::ca`] |
 /// | `TlsCertificate`, `TlsKey` | [`Tls::certificate`], [`Tls::key`] |
 /// | `TlsSkipVerify` | [`Tls::skip_verify`] |
+/// | `AllowPlainPasswords` | [`ClusterClientOptions::allow_plain_passwords`] |
 impl FromStr for ClusterClientOptions {
     type Err = OptionsError;
 
@@ -67,6 +69,7 @@ impl FromStr for ClusterClientOptions {
         let (mut hosts, mut port) = (Vec::new(), PORT_DEFAULT);
         let (mut tls, mut uses_tls) = (Tls::default(), None);
         let (mut user, mut password, mut api_key) = (None, None, None);
+        let mut allow_plain_passwords = false;
         for part in pairs(text) {
             let (key, value) =
                 part.split_once('=').ok_or_else(|| refuse("a part has no value: KEY=VALUE".to_owned()))?;
@@ -82,6 +85,7 @@ impl FromStr for ClusterClientOptions {
                 "tlscertificate" => tls.certificate = Some(PathBuf::from(value)),
                 "tlskey" => tls.key = Some(PathBuf::from(value)),
                 "tlsskipverify" => tls.skip_verify = yes_or_no(key, value)?,
+                "allowplainpasswords" => allow_plain_passwords = yes_or_no(key, value)?,
                 _ => return Err(refuse(format!("there is no key {key:?}; there are: {KEYS}"))),
             }
         }
@@ -94,7 +98,7 @@ impl FromStr for ClusterClientOptions {
             nodes.map(|host| if has_port(&host) { host } else { format!("{host}:{port}") }).collect();
         let tls = uses_tls.unwrap_or(tls != Tls::default()).then_some(tls);
         let credentials = credentials(user, password, api_key)?;
-        let options = Self { nodes, tls, credentials, ..Self::default() };
+        let options = Self { nodes, tls, credentials, allow_plain_passwords, ..Self::default() };
         options.check()?;
         Ok(options)
     }
@@ -116,6 +120,7 @@ mod tests {
         assert_eq!(read("Host=a;TlsCa=ca.crt;UseTls=false").tls, None);
         let password = Credentials::Password { user: "anna".into(), password: "one;two = 3".into() };
         assert_eq!(read("Host=a;Username=anna;Password=\"one;two = 3\";UseTls=true").credentials, Some(password));
+        assert!(read("Host=a;Allow Plain Passwords=yes").allow_plain_passwords);
         assert_eq!(read("Host=a;ApiKey=pxk_1_2").credentials, Some(Credentials::Key("pxk_1_2".into())));
         assert_eq!(read("Host=a"), ClusterClientOptions { nodes: vec!["a:5432".into()], ..Default::default() });
     }

@@ -7,9 +7,13 @@ use phoenixmldb_tls::{Connector, Pair, TlsError, Trust, read_authorities};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::{Service, ServiceExt};
 
+/// The error for a certificate or a key that cannot be used.
+pub(crate) fn refuse(error: TlsError) -> OptionsError {
+    OptionsError::Tls { rule: error.to_string(), help: error.help() }
+}
+
 /// Reads the files that the options name. Error: one of them cannot be used.
 pub(crate) fn connector(tls: &Tls) -> Result<Connector, OptionsError> {
-    let refuse = |error: TlsError| OptionsError::Tls { rule: error.to_string(), help: error.help() };
     let trust = match &tls.ca {
         _ if tls.skip_verify => Trust::Anybody,
         Some(ca) => Trust::Authorities(read_authorities(ca).map_err(refuse)?),

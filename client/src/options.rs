@@ -91,6 +91,8 @@ pub struct ClusterClientOptions {
     pub tls: Option<Tls>,
     /// Who the client is. `None`: it does not say.
     pub credentials: Option<Credentials>,
+    /// Send the credentials also where others on the way can read them. Nodes take them so only with `--allow-plain-passwords`.
+    pub allow_plain_passwords: bool,
 }
 
 impl Default for ClusterClientOptions {
@@ -104,6 +106,7 @@ impl Default for ClusterClientOptions {
             request_timeout: Duration::from_secs(30),
             tls: None,
             credentials: None,
+            allow_plain_passwords: false,
         }
     }
 }

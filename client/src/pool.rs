@@ -67,6 +67,7 @@ pub(crate) struct Pool {
     /// Encrypts connections, if they are to be.
     connector: Option<Connector>,
     credentials: Option<Credentials>,
+    allows_plain_passwords: bool,
 }
 
 impl Pool {
@@ -79,6 +80,7 @@ impl Pool {
             connect_timeout: options.connect_timeout,
             connector,
             credentials: options.credentials.clone(),
+            allows_plain_passwords: options.allow_plain_passwords,
         };
         pool.add(options.nodes.iter().cloned(), true);
         pool.nodes.lock().iter_mut().for_each(|node| node.never_answered = None);
@@ -102,7 +104,9 @@ impl Pool {
             if nodes.iter().any(|node| node.address == address) {
                 continue;
             }
-            let login = Login::new(self.credentials.as_ref(), &address, self.connector.is_some());
+            // An address that was only heard of has proven nothing, and gets no plain password.
+            let may_send = self.connector.is_some() || (self.allows_plain_passwords && are_given);
+            let login = Login::new(self.credentials.as_ref(), &address, may_send);
             if login.is_withheld() && !are_given {
                 continue;
             }

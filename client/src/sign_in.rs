@@ -70,11 +70,11 @@ fn is_local(address: &str) -> bool {
 }
 
 impl Login {
-    /// What to send to the node at an address.
-    pub(crate) fn new(credentials: Option<&Credentials>, address: &str, is_encrypted: bool) -> Self {
+    /// What to send to the node at an address. `may_send`: the connection is encrypted, or the caller does not mind.
+    pub(crate) fn new(credentials: Option<&Credentials>, address: &str, may_send: bool) -> Self {
         match credentials {
             None => Self::Nobody,
-            Some(_) if !is_encrypted && !is_local(address) => Self::Withheld,
+            Some(_) if !may_send && !is_local(address) => Self::Withheld,
             Some(credentials) => credentials.header().map_or(Self::Withheld, Self::Header),
         }
     }
@@ -96,7 +96,7 @@ impl Interceptor for Login {
             Self::Withheld => {
                 let message = "the connection to this node is not encrypted, so that no password or key was sent";
                 let help = "connect with TLS, or work on the node's own machine";
-                return Err(PublicError::new(Code::Unauthenticated, message).help(help).into());
+                return Err(PublicError::new(Code::Unauthenticated, message).help(help).with("needs", "tls").into());
             }
         }
         Ok(request)

@@ -1,7 +1,7 @@
 # A cluster of three nodes. Build the image first: deploy/docker/build.sh
 #
 # Only this machine can reach the ports, because there is no authentication. To serve a private network, replace 127.0.0.1 by the
-# machine's address there. Docker ignores the rules of ufw and firewalld.
+# machine's address there. Docker ignores the rules of ufw and firewalld. secure.yml is the same cluster with encryption and logins.
 services:
   node1:
     image: phoenixmldb/server:local

@@ -178,11 +178,11 @@ pub const CUT_POLL_MS: u64 = 50;
 /// piece is on its way at a time, so that requests have the disks of the receivers for half of the time.
 pub const LOG_COPY_REST_PERCENT: u32 = 100;
 
-/// Longest silence of the receiver of a new copy after which it still takes turns with others, in milliseconds: some heartbeats.
-pub const COPY_TURN_AFTER_MS_MAX: u64 = 500;
-
 /// The same for a piece of a snapshot, of which several may be on their way.
 pub const SNAPSHOT_COPY_REST_PERCENT: u32 = 500;
+
+/// Longest silence of the receiver of a new copy after which it still takes turns with others, in milliseconds: some heartbeats.
+pub const COPY_TURN_AFTER_MS_MAX: u64 = 500;
 
 /// Pause before a node with a slow or full disk asks again who could lead instead, in milliseconds: soon enough for a user, and next to
 /// no work.

@@ -205,8 +205,8 @@ impl Link {
         // A new copy gets the log instead of a snapshot as long as the log goes back to its beginning.
         let is_copied = !request_is_empty && self.network.new_copies.contains(follower);
         // Who does not answer must not keep others waiting.
-        let is_heard = contact.answered_ms().get(&follower).is_some_and(|ago_ms| *ago_ms < COPY_TURN_AFTER_MS_MAX);
-        let _turn = if is_copied && is_heard { Some(self.network.pace.turn().await) } else { None };
+        let is_heard = || contact.answered_ms().get(&follower).is_some_and(|ago_ms| *ago_ms < COPY_TURN_AFTER_MS_MAX);
+        let _turn = if is_copied && is_heard() { Some(self.network.pace.turn().await) } else { None };
         if is_copied {
             let rate = tuning.get().copy_bytes_per_s;
             tokio::time::sleep(self.network.pace.reserve(Instant::now(), body.len(), rate)).await;

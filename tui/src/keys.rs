@@ -17,15 +17,20 @@ pub fn hints(model: &Model) -> Vec<Hint> {
     let mut hints: Vec<Hint> = match model.screen {
         Screen::Overview => vec![("2", "shards")],
         Screen::Shards => vec![("1", "overview")],
+        Screen::Security => vec![("1", "overview"), ("2", "shards")],
     };
     hints.extend([("?", "help"), ("q", "quit")]);
     match model.screen {
         Screen::Overview => hints.extend([("tab", "panel"), ("arrows", "move"), ("s", "sort")]),
         Screen::Shards => hints.extend([("arrows", "cell"), ("h", "heat"), ("z", "dense")]),
+        Screen::Security => {}
     }
     hints.extend([("/", "filter"), ("F", "faults")]);
     hints.push(if model.stopped_at.is_some() { ("p", "live") } else { ("p", "pause") });
     hints.extend([("< >", "scrub"), ("y", "copy command")]);
+    if model.screen != Screen::Security {
+        hints.push(("3", "security"));
+    }
     if model.colors {
         hints.push(("C", "palette"));
     }
@@ -35,7 +40,7 @@ pub fn hints(model: &Model) -> Vec<Hint> {
 /// The help about the current screen.
 #[must_use]
 pub fn help(model: &Model) -> Vec<Hint> {
-    let mut lines = vec![("Screens", "1 overview   2 shards   q quit")];
+    let mut lines = vec![("Screens", "1 overview   2 shards   3 security   q quit")];
     lines.extend(match model.screen {
         Screen::Overview => [
             ("Move", "arrows, tab next panel"),
@@ -44,6 +49,10 @@ pub fn help(model: &Model) -> Vec<Hint> {
         Screen::Shards => [
             ("Move", "arrows: left right shard, up down node"),
             ("Look", "h heat   z dense   / filter nodes (regex, ! inverse)   F faults only"),
+        ],
+        Screen::Security => [
+            ("Shown", "what has happened within the last hour"),
+            ("Look", "/ filter (regex, ! inverse)   F faults only"),
         ],
     });
     lines.extend([
@@ -64,6 +73,7 @@ pub fn help(model: &Model) -> Vec<Hint> {
             ("Shade", "part of the hottest shard, of all copies alike; lag is each copy's own"),
             ("skew", "how far the largest is above the mean"),
         ]),
+        Screen::Security => lines.push(("Callers", "those that the next levels would shut out")),
     }
     lines
 }

@@ -1,4 +1,4 @@
-//! The terminal dashboard: the health, load and balance of a cluster on two screens, and the same as text, JSON and
+//! The terminal dashboard: the health, load, balance and security of a cluster on three screens, and the same as text, JSON and
 //! SVG.
 //!
 //! | file | what |

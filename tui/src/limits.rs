@@ -52,3 +52,6 @@ pub const FILTER_BYTES_MAX: usize = 200;
 
 /// Memory of a compiled filter, in bytes: a short expression can still describe a huge automaton.
 pub const FILTER_COMPILED_BYTES_MAX: usize = 1 << 20;
+
+/// Time before the end of a certificate from which it is marked, in milliseconds: 20 days, as in the logs of the nodes.
+pub const CERTIFICATE_WARN_MS: u64 = 20 * 24 * 60 * 60 * 1_000;

@@ -16,6 +16,19 @@ pub enum Screen {
     Overview,
     /// Which node holds which shard.
     Shards,
+    /// Certificates, and callers that are or would be refused.
+    Security,
+}
+
+impl Screen {
+    #[must_use]
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Overview => "Overview",
+            Self::Shards => "Shards",
+            Self::Security => "Security",
+        }
+    }
 }
 
 /// The panel with the cursor.
@@ -188,7 +201,7 @@ impl Model {
     pub fn open(&mut self, screen: Screen) {
         self.screen = screen;
         self.panel = match screen {
-            Screen::Overview => Panel::Nodes,
+            Screen::Overview | Screen::Security => Panel::Nodes,
             Screen::Shards => Panel::Map,
         };
     }
@@ -199,6 +212,7 @@ impl Model {
         match self.screen {
             Screen::Overview => &[Panel::Attention, Panel::Nodes, Panel::Events],
             Screen::Shards => &[Panel::Map],
+            Screen::Security => &[Panel::Nodes],
         }
     }
 
@@ -310,6 +324,7 @@ impl Model {
     pub fn command(&self) -> String {
         match self.screen {
             Screen::Shards => self.shard().map_or_else(|| "shards".to_owned(), |shard| format!("shards {}", shard.id)),
+            Screen::Security => "secure".to_owned(),
             Screen::Overview if self.panel == Panel::Events => "events".to_owned(),
             Screen::Overview => {
                 let items = self.attention();

@@ -48,6 +48,7 @@ fn press(model: &mut Model, key: Key) -> Option<Request> {
         Key::Char('q') => return Some(Request::Quit),
         Key::Char('1') => model.open(Screen::Overview),
         Key::Char('2') => model.open(Screen::Shards),
+        Key::Char('3') => model.open(Screen::Security),
         Key::Char('?') => model.help = true,
         Key::Char('/') => model.typing = Some(model.filter.text.clone()),
         Key::Char('F') => model.faults_only = !model.faults_only,

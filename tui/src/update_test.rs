@@ -167,7 +167,7 @@ fn help_opens_and_closes() {
 
 #[test]
 fn every_key_on_the_bottom_line_has_an_effect() {
-    for screen in [Screen::Overview, Screen::Shards] {
+    for screen in [Screen::Overview, Screen::Shards, Screen::Security] {
         let mut start = after(vec![fixture::degraded(), fixture::degraded()]);
         start.open(screen);
         for (label, _) in keys::hints(&start) {

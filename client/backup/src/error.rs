@@ -19,6 +19,8 @@ pub enum BackupError {
     Base { time: String, why: &'static str },
     #[error("the cluster has listed document {name} after {last}, which is not the order of names")]
     Order { name: String, last: String },
+    #[error("the passphrase is not that of the backup")]
+    Passphrase,
     #[error("{entry} does not belong into a backup: {why}")]
     Foreign { entry: String, why: String },
 }
@@ -36,6 +38,9 @@ impl BackupError {
             Self::Damaged { .. } => "copy it again from where it was written, or take another one",
             Self::Base { .. } => "name the backup of that time: --base FILE",
             Self::Order { .. } => "this is a fault of the database: please report it",
+            Self::Passphrase => {
+                "give the one that the backup was taken with; the documents need none: leave out --with-secrets"
+            }
             Self::Foreign { .. } => "somebody has changed the archive: take the one that backup has written",
         }
     }

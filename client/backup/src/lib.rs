@@ -19,6 +19,7 @@
 //! | [`earlier`] | what a backup has already, so that only changes are added |
 //! | `entries` | finds the files of an archive |
 //! | [`read`] | opens an archive |
+//! | [`secrets`] | users, roles and keys, encrypted |
 //! | [`error`] | why an archive is refused |
 
 #![allow(missing_docs)] // Only the command line imports this crate: a comment that repeats a name helps nobody.
@@ -31,6 +32,7 @@ pub mod layers;
 pub mod limits;
 pub mod manifest;
 pub mod read;
+pub mod secrets;
 pub mod write;
 
 pub use document::Document;
@@ -38,6 +40,7 @@ pub use earlier::Earlier;
 pub use error::BackupError;
 pub use manifest::{Container, Manifest, Since, Source};
 pub use read::Archive;
+pub use secrets::Secrets;
 pub use write::Writer;
 
 use sha2::{Digest, Sha256};

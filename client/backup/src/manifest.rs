@@ -2,6 +2,7 @@
 
 use crate::error::BackupError;
 use crate::limits::{LAYERS_MAX, PART_BYTES_MAX};
+use crate::secrets::Secrets;
 use phoenixmldb_types::limits::INDEXES_MAX;
 use phoenixmldb_types::{ContainerName, IndexDefinition, ShardKeyPath};
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,9 @@ pub struct Manifest {
     /// Files of containers that were deleted while the backup was taken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused: Vec<Part>,
+    /// Users, roles and keys. `None`: nobody has asked for them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<Secrets>,
 }
 
 /// A complete backup, of which another one has only what has changed since.

@@ -5,6 +5,7 @@ use crate::error::BackupError;
 use crate::layers::{Layers, Stored};
 use crate::limits::PART_BYTES;
 use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source};
+use crate::secrets::Secrets;
 use crate::sha256;
 use phoenixmldb_types::DocumentName;
 use std::io::Write;
@@ -29,6 +30,7 @@ pub struct Writer<W: Write> {
     layer: Option<(usize, Option<DocumentName>)>,
     /// The file of documents that is being filled.
     open: Option<OpenFile>,
+    secrets: Option<Secrets>,
 }
 
 struct OpenFile {
@@ -40,7 +42,12 @@ struct OpenFile {
 impl<W: Write> Writer<W> {
     pub fn new(out: W, time_s: u64) -> Self {
         let (containers, tar) = (Vec::new(), tar::Builder::new(out));
-        Self { tar, time_s, position: 0, files: 0, containers, layer: None, open: None }
+        Self { tar, time_s, position: 0, files: 0, containers, layer: None, open: None, secrets: None }
+    }
+
+    /// The archive is to have these users, roles and keys.
+    pub fn keep(&mut self, secrets: Secrets) {
+        self.secrets = Some(secrets);
     }
 
     /// Begins a container, or its next layer. Returns the layers that it has.
@@ -121,7 +128,8 @@ impl<W: Write> Writer<W> {
         containers: Vec<Container>,
     ) -> Result<(W, Manifest), BackupError> {
         self.end_file()?;
-        let mut manifest = Manifest { format: FORMAT, source, since, containers, unused: Vec::new() };
+        let mut manifest =
+            Manifest { format: FORMAT, source, since, containers, unused: Vec::new(), secrets: self.secrets.take() };
         for (written, layers) in std::mem::take(&mut self.containers) {
             let parts = |files: Vec<Stored>| files.into_iter().map(|file| file.part).collect::<Vec<_>>();
             let layers = layers.into_iter().filter(|files| !files.is_empty()).map(parts);

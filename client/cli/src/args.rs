@@ -47,6 +47,7 @@ pub const COMMANDS: &[Row] = &[
             "ListDocuments",
             "GetDocument",
             "RecordBackup",
+            "ExportAccess",
         ],
     ),
     row::<restore::Restore>(
@@ -83,7 +84,7 @@ pub const COMMANDS: &[Row] = &[
     row::<user::User>("user", &["AddUser", "SetUser", "RemoveUser", "ListUsers"]),
     row::<role::Role>("role", &["SetRole", "RemoveRole", "ListRoles"]),
     row::<key::Key>("key", &["CreateKey", "CreateCertificate", "RemoveKey", "ListKeys"]),
-    row::<secure::Secure>("secure", &["GetSecurity", "SetSecurityLevel", "RequireLogin"]),
+    row::<secure::Secure>("secure", &["GetSecurity", "SetSecurityLevel", "RequireLogin", "WhoAmI"]),
     row::<token::Token>("token", &["CreateJoinToken"]),
     row::<audit::Audit>("audit", &[]),
     row::<context::Context>("context", &[]),

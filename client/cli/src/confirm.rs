@@ -7,6 +7,17 @@ use crate::output::complain;
 use std::io::IsTerminal;
 
 impl Global {
+    /// The line that the operator types after a question. `None`: nobody can be asked.
+    pub(crate) fn answer(&self, question: &str) -> Result<Option<String>, CliError> {
+        if self.no_input || !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+            return Ok(None);
+        }
+        complain(question);
+        let mut typed = String::new();
+        std::io::stdin().read_line(&mut typed).map_err(|error| CliError::io(&error))?;
+        Ok(Some(typed))
+    }
+
     /// Has the operator type `name`, the name of a `thing`. With `--yes` nothing is asked.
     ///
     /// Error: something else was typed, or nobody can be asked, because of `--no-input` or without a terminal.
@@ -15,13 +26,10 @@ impl Global {
             return Ok(());
         }
         let next = "add --yes if that is what you want";
-        if self.no_input || !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        let Some(typed) = self.answer(&format!("This {consequence}. Type the name of the {thing} to go on: "))? else {
             let why = format!("it {consequence}, which nobody has confirmed");
             return Err(CliError::new(Exit::Refused, why).next(next));
-        }
-        complain(&format!("This {consequence}. Type the name of the {thing} to go on: "));
-        let mut typed = String::new();
-        std::io::stdin().read_line(&mut typed).map_err(|error| CliError::io(&error))?;
+        };
         if typed.trim() == name {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use crate::contexts::{Context, ContextTls};
 use crate::output::quoted;
-use phoenixmldb_client::Tls;
+use phoenixmldb_client::{ClientError, Code, Tls};
 use std::path::PathBuf;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -22,6 +22,11 @@ pub(crate) struct TlsFlags {
     /// Encrypt, and trust every node; for tests only
     #[arg(long, global = true, hide_short_help = true, conflicts_with = "tls_ca")]
     tls_skip_verify: bool,
+}
+
+/// Whether a call was refused only because its connection is not encrypted.
+pub(crate) fn lacks_encryption(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { error, .. } if error.code == Code::TlsRequired || error.get("needs") == Some("tls"))
 }
 
 /// The path as it can be used from any folder.

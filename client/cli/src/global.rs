@@ -91,7 +91,8 @@ impl Global {
     pub(crate) fn unsigned_options(&self, nodes: Vec<String>, mut context: Context) -> ClusterClientOptions {
         self.tls.apply(&mut context);
         let (tls, request_timeout) = (context.tls.map(Tls::from), self.timeout);
-        ClusterClientOptions { nodes, request_timeout, tls, ..ClusterClientOptions::default() }
+        let allow_plain_passwords = self.login.allow_plain_passwords;
+        ClusterClientOptions { nodes, request_timeout, tls, allow_plain_passwords, ..ClusterClientOptions::default() }
     }
 
     /// How clients reach the cluster, and as whom.

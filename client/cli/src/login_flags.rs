@@ -11,4 +11,7 @@ pub(crate) struct LoginFlags {
     /// File with the password or the key; - is standard input [env: PHOENIXMLDB_SECRET_FILE=, or PHOENIXMLDB_SECRET=]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) secret_file: Option<PathBuf>,
+    /// Send the password or the key also without encryption, to nodes that take it so
+    #[arg(long, global = true, hide_short_help = true)]
+    pub(crate) allow_plain_passwords: bool,
 }

@@ -38,10 +38,15 @@ pub(crate) fn read(flag: &str, path: &Path) -> Result<String, CliError> {
 impl Global {
     /// Has somebody type a secret, which the terminal does not show.
     pub(crate) fn ask(&self, prompt: &str) -> Result<String, CliError> {
+        self.ask_for("--secret-file", prompt)
+    }
+
+    /// The same, where `flag` would name a file with it.
+    pub(crate) fn ask_for(&self, flag: &str, prompt: &str) -> Result<String, CliError> {
         if self.no_input || !std::io::stdin().is_terminal() {
             let why = "there is no terminal to ask for a password";
             return Err(
-                CliError::new(Exit::Refused, why).next("give a file, or - for standard input: --password-file FILE")
+                CliError::new(Exit::Refused, why).next(format!("give a file, or - for standard input: {flag} FILE"))
             );
         }
         rpassword::prompt_password(prompt).map_err(|error| CliError::io(&error))
@@ -49,11 +54,16 @@ impl Global {
 
     /// A new password: from a file, or typed twice.
     pub(crate) fn new_password(&self, file: Option<&Path>) -> Result<String, CliError> {
+        self.new_secret("password", "--password-file", file)
+    }
+
+    /// A new secret of some kind: from the file that `flag` has named, or typed twice.
+    pub(crate) fn new_secret(&self, kind: &str, flag: &str, file: Option<&Path>) -> Result<String, CliError> {
         if let Some(file) = file {
-            return read("--password-file", file);
+            return read(flag, file);
         }
-        let typed = self.ask("New password: ")?;
-        match self.ask("The same again: ")? == typed {
+        let typed = self.ask_for(flag, &format!("New {kind}: "))?;
+        match self.ask_for(flag, "The same again: ")? == typed {
             true => Ok(typed),
             false => Err(CliError::new(Exit::Refused, "the two were not the same").next("type it again")),
         }

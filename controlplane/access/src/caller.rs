@@ -1,8 +1,10 @@
 //! Who calls, and with which rights.
 
 use crate::error::Denied;
+use crate::hexadecimal;
 use crate::permission::Permissions;
 use crate::rights::{Rights, Verdict};
+use sha2::{Digest, Sha256};
 use std::sync::{Arc, LazyLock, Mutex};
 
 /// A request, as the services see it: the gate of the client port has found out who has sent it.
@@ -17,6 +19,10 @@ pub struct Call {
 
 /// Most names that the audit log has of one call: a query may look up thousands of containers.
 const NAMES_MAX: usize = 16;
+
+/// Longest name in the audit log, in bytes: more than a container and a document have together. Names are noted before anybody has
+/// checked them.
+const NAME_BYTES_MAX: usize = 2_048;
 
 impl Call {
     /// A request of the node itself, or to an open cluster.
@@ -33,11 +39,27 @@ impl Call {
 
     /// Remembers a container, a user or another name for the audit log.
     pub fn note(&self, name: &str) {
+        let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
         let about = self.about.as_ref().and_then(|about| about.lock().ok());
         if let Some(mut about) =
             about.filter(|about| about.len() < NAMES_MAX && !about.iter().any(|known| known == name))
         {
             about.push(name.to_owned());
+        }
+    }
+
+    /// Remembers a document for the audit log.
+    pub fn note_document(&self, container: &str, name: &str) {
+        if self.about.is_some() {
+            self.note(container);
+            self.note(&format!("{container}/{name}"));
+        }
+    }
+
+    /// Remembers a query for the audit log, by its SHA-256: its text may hold what documents hold.
+    pub fn note_query(&self, text: &str) {
+        if self.about.is_some() {
+            self.note(&format!("sha256:{}", hexadecimal(&Sha256::digest(text.as_bytes()))));
         }
     }
 

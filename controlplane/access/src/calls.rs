@@ -129,6 +129,10 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("CreateCertificate", cluster(Admin)),
             ("RemoveKey", cluster(Admin)),
             ("RequireLogin", cluster(Admin)),
+            ("ExportAccess", cluster(Admin)),
+            ("ImportAccess", cluster(Admin)),
+            // Who does not trust a node yet sends it no login.
+            ("GetAuthorities", Need::Nobody),
         ],
     ),
     ("grpc.health.v1.Health", &[("Check", Need::Nobody), ("Watch", Need::Nobody)]),

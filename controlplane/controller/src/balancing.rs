@@ -16,7 +16,8 @@ use crate::limits::{
 };
 use crate::problems::{problem, size, subject};
 use phoenixmldb_placement::{
-    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Rules, even_leaders, imbalance, rebalance, spread_clock,
+    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
+    rebalance, relieve, spread_clock,
 };
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, Problem};
 use phoenixmldb_state::{Arrangement, Balancing, ClusterState, Command, Move, Relocation};
@@ -205,10 +206,29 @@ impl Balancer<'_> {
         }
     }
 
-    /// The shards that are to get another preferred leader.
+    fn is_pinned(&self, shard: usize) -> bool {
+        self.state.is_pinned(self.state.shards.shards[shard].id, self.now_ms)
+    }
+
+    /// The leaderships that would relieve a node which gets many more requests than the others.
+    fn relief(&self, shards: &Shards) -> Option<Relief> {
+        let groups = self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
+        let per_s: Vec<f64> = groups.map(|group| self.heartbeats.requests.per_s(group)).collect();
+        let (threshold, is_pinned) = (self.state.settings.rebalance_threshold, &|shard| self.is_pinned(shard));
+        relieve(&self.nodes(), &Requests { placed: &shards.refs(), per_s: &per_s, threshold, is_pinned })
+    }
+
+    /// The shards that are to get another preferred leader, and why. Their numbers come before their requests.
+    fn leaders_and_why(&self, shards: &Shards) -> (Vec<(usize, Vec<Replica>)>, String) {
+        let by_number = even_leaders(&self.nodes(), &shards.refs(), &|shard| self.is_pinned(shard));
+        match by_number.is_empty().then(|| self.relief(shards)).flatten() {
+            Some(relief) => (relief.shards.clone(), why_relief(&relief)),
+            None => (by_number, "it leads fewer shards".to_owned()),
+        }
+    }
+
     fn leaders(&self, shards: &Shards) -> Vec<(usize, Vec<Replica>)> {
-        let is_pinned = |shard: usize| self.state.is_pinned(self.state.shards.shards[shard].id, self.now_ms);
-        even_leaders(&self.nodes(), &shards.refs(), &is_pinned)
+        self.leaders_and_why(shards).0
     }
 
     /// How uneven the nodes are; 0 for what no move would make more even.
@@ -238,7 +258,8 @@ impl Balancer<'_> {
             return Some(why(next.reason));
         }
         let can_lead = uneven.leaders > threshold && !self.leaders(shards).is_empty();
-        can_lead.then(|| "some nodes lead more shards than others".to_owned())
+        let by_number = can_lead.then(|| "some nodes lead more shards than others".to_owned());
+        by_number.or_else(|| self.relief(shards).as_ref().map(why_relief))
     }
 
     /// The next command that evens out the nodes.
@@ -349,7 +370,8 @@ impl Balancer<'_> {
             Balancing::Running { .. } => ("running", true),
             Balancing::Paused => ("paused", false),
         };
-        let is_even = self.moves(&shards, true, 1).is_empty() && self.leads_evenly(&shards);
+        let requests = self.relief(&shards).map(|relief| relief.above_mean);
+        let is_even = self.moves(&shards, true, 1).is_empty() && self.leads_evenly(&shards) && requests.is_none();
         let moves = self.moves(&shards, false, most.max(1));
         let is_idle = moves.is_empty() && self.leaders(&shards).is_empty();
         let uneven = self.unevenness(&shards);
@@ -370,8 +392,11 @@ impl Balancer<'_> {
         let mut steps: Vec<BalanceStep> = moves.iter().take(most).map(|one| self.copy_step(one, &shards)).collect();
         if moves.len() < most {
             moves.iter().for_each(|one| shards.carry_out(one));
-            let leaders = self.leaders(&shards).into_iter().take(most - moves.len());
-            steps.extend(leaders.map(|(shard, replicas)| self.leader_step(&shards.replicas[shard], &replicas, shard)));
+            let (leaders, why) = self.leaders_and_why(&shards);
+            let step = |(shard, after): &(usize, Vec<Replica>)| {
+                self.leader_step(*shard, &shards.replicas[*shard], after, &why)
+            };
+            steps.extend(leaders.iter().take(most - moves.len()).map(step));
         }
         let Imbalance { copies, leaders, bytes } = uneven;
         BalanceView {
@@ -381,6 +406,7 @@ impl Balancer<'_> {
             copies_percent: rounded(copies),
             leaders_percent: rounded(leaders),
             bytes_percent: rounded(bytes),
+            requests_percent: rounded(requests.unwrap_or(0.0)),
             threshold_percent: rounded(threshold),
             steps,
         }
@@ -428,7 +454,7 @@ impl Balancer<'_> {
         }
     }
 
-    fn leader_step(&self, before: &[Replica], after: &[Replica], shard: usize) -> BalanceStep {
+    fn leader_step(&self, shard: usize, before: &[Replica], after: &[Replica], why: &str) -> BalanceStep {
         let name = |replicas: &[Replica]| replicas.first().map(|copy| copy.node.to_string()).unwrap_or_default();
         BalanceStep {
             shard: self.state.shards.shards[shard].id.0,
@@ -436,7 +462,7 @@ impl Balancer<'_> {
             from: name(before),
             to: name(after),
             bytes: 0,
-            reason: "it leads fewer shards".to_owned(),
+            reason: why.to_owned(),
         }
     }
 }
@@ -447,6 +473,10 @@ fn why(reason: Reason) -> String {
         Reason::Copies { from, to } => format!("one node has {from} copies, another one {to}"),
         Reason::Bytes { from, to } => format!("one node has {}, another one {}", size(from), size(to)),
     }
+}
+
+fn why_relief(Relief { from_per_s, to_per_s, .. }: &Relief) -> String {
+    format!("one node gets {from_per_s:.0} requests a second, another one {to_per_s:.0}")
 }
 
 /// In percent, with one digit behind the point.

@@ -19,6 +19,8 @@ struct Cluster {
     silent: Vec<u64>,
     /// Bytes of each shard.
     bytes: u64,
+    /// Groups that get a thousand requests a second. The others get none.
+    busy: Vec<GroupId>,
     /// The most copies that moved at a time, and the fewest votes that a shard had.
     most_moving: usize,
     fewest_votes: usize,
@@ -43,6 +45,7 @@ impl Cluster {
             broken: Vec::new(),
             silent: Vec::new(),
             bytes: 0,
+            busy: Vec::new(),
             most_moving: 0,
             fewest_votes: usize::MAX,
         };
@@ -84,7 +87,9 @@ impl Cluster {
             }
             let leader = state.voters(group).find(|copy| voters.contains(&number(copy))).unwrap();
             let (role, bytes) = ("leader".to_owned(), self.bytes);
-            let report = GroupReport { group: group.0, term: 1, role, voters, bytes, ..GroupReport::default() };
+            let requests_per_s = if self.busy.contains(&group) { 1_000.0 } else { 0.0 };
+            let report =
+                GroupReport { group: group.0, term: 1, role, voters, bytes, requests_per_s, ..GroupReport::default() };
             groups.entry(leader.node.clone()).or_default().insert(group.0, report);
         }
         self.most_moving = self.most_moving.max(state.moves.len());
@@ -253,4 +258,25 @@ fn leaders_that_an_operator_has_chosen_stay_for_a_while() {
     let mut leads: Vec<usize> = cluster.load().iter().map(|(_, leads)| *leads).collect();
     leads.sort_unstable();
     assert_eq!(leads, [5, 5, 6]);
+}
+
+#[test]
+fn leaderships_leave_a_node_that_stays_busier_than_the_others() {
+    let mut cluster = Cluster::new(0.1);
+    let of_node1 = cluster.state.shards.shards.iter().filter(|shard| number(&shard.replicas[0]) == 1);
+    cluster.busy = of_node1.take(3).map(|shard| GroupId::shard(shard.id)).collect();
+    let leaders = |cluster: &Cluster| -> BTreeSet<u64> {
+        cluster.busy.iter().map(|group| number(&cluster.state.shards.copies(*group)[0])).collect()
+    };
+    assert!(!(0..6).any(|_| cluster.step()), "three seconds are a burst");
+    (0..1_200).for_each(|_| cluster.beat());
+    let view = cluster.view();
+    assert_eq!((view.balanced, view.requests_percent), (false, 200.0));
+    assert!(view.steps[0].reason.ends_with("requests a second, another one 0"), "{view:?}");
+    cluster.settle();
+    assert_eq!((leaders(&cluster).len(), cluster.most_moving), (3, 0));
+    let mut counts: Vec<usize> = cluster.load().into_iter().map(|(_, led)| led).collect();
+    counts.sort_unstable();
+    assert_eq!((counts, cluster.view().balanced), (vec![5, 5, 6], true));
+    assert_eq!(cluster.events().last(), Some(&"rebalancing ends"));
 }

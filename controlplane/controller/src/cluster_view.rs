@@ -110,6 +110,8 @@ pub fn snapshot(
         clock_nodes: clock.into_iter().map(|name| name.to_string()).collect(),
         problems: problems(&known),
         security: security(state.security.level, &state.access),
+        security_details: (!state.security.is_default() || !state.access.is_open())
+            .then(|| crate::security_view::view(state, heartbeats, viewpoint.now)),
         // The control leader adds these: they depend on moves that have failed.
         balance: None,
         operations: Vec::new(),

@@ -44,7 +44,7 @@ pub struct Controller {
     pub(crate) settings_change: tokio::sync::Mutex<()>,
 }
 
-pub(crate) fn refused(refusal: &Refusal) -> PublicError {
+pub fn refused(refusal: &Refusal) -> PublicError {
     PublicError::new(refusal.code(), refusal.to_string()).help(refusal.help())
 }
 

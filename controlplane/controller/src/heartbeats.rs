@@ -2,7 +2,8 @@
 //! new leader starts with none.
 
 use crate::limits::{DOWN_AFTER_MS, NOTE_BYTES_MAX, NOTES_MAX, SUSPECT_AFTER_MS};
-use phoenixmldb_proto::admin::NodeLoad;
+use crate::request_rates::RequestRates;
+use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
 use phoenixmldb_proto::internal::{ElectionReport, GroupReport};
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
@@ -34,6 +35,10 @@ pub struct Heartbeat {
     pub plain_peers: u32,
     /// Addresses of clients that have lately called the node without encryption.
     pub plain_clients: Vec<String>,
+    /// The same for clients without a login, in a cluster that has users.
+    pub anonymous_clients: Vec<String>,
+    /// The latest calls that the node has refused because of their caller.
+    pub refusals: Vec<RefusedCall>,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
@@ -49,6 +54,14 @@ impl Heartbeat {
     pub fn bounded(mut self, state: &ClusterState) -> Self {
         self.notes.truncate(NOTES_MAX);
         self.notes.iter_mut().for_each(|note| shorten(note, NOTE_BYTES_MAX));
+        for clients in [&mut self.plain_clients, &mut self.anonymous_clients] {
+            clients.truncate(NOTES_MAX);
+            clients.iter_mut().for_each(|client| shorten(client, NOTE_BYTES_MAX));
+        }
+        self.refusals.truncate(NOTES_MAX);
+        for RefusedCall { node, user, address, call, code, .. } in &mut self.refusals {
+            [node, user, address, call, code].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));
+        }
         let is_ours = |group: GroupId| match group.as_shard() {
             Some(shard) => state.shards.shard(shard).is_some(),
             None => group == GroupId::CONTROL || group == GroupId::CLOCK,
@@ -120,13 +133,16 @@ pub struct Heartbeats {
     nodes: BTreeMap<NodeName, Heartbeat>,
     /// When this leader began to collect them, on the monotonic clock.
     since: Duration,
+    pub(crate) requests: RequestRates,
+    /// The version of the cluster map since which there are the newest authorities; 0: since before this leader.
+    authorities_since: u64,
 }
 
 impl Heartbeats {
     /// Begins to collect heartbeats, at `now` on the monotonic clock.
     #[must_use]
     pub fn since(now: Duration) -> Self {
-        Self { nodes: BTreeMap::new(), since: now }
+        Self { since: now, ..Self::default() }
     }
 
     /// How long this leader has collected heartbeats.
@@ -135,7 +151,21 @@ impl Heartbeats {
         now.saturating_sub(self.since)
     }
 
-    pub fn record(&mut self, node: NodeName, heartbeat: Heartbeat) {
+    /// The cluster has new authorities from this version of its map on. What nodes with older maps say of their certificates does
+    /// not count any more.
+    pub(crate) fn expect_new_certificates(&mut self, map_version: u64) {
+        self.authorities_since = map_version;
+        self.nodes
+            .values_mut()
+            .filter(|last| last.map_version < map_version)
+            .for_each(|last| last.certificate_ends_ms = None);
+    }
+
+    pub fn record(&mut self, node: NodeName, mut heartbeat: Heartbeat) {
+        heartbeat.certificate_ends_ms.take_if(|_| heartbeat.map_version < self.authorities_since);
+        for report in heartbeat.groups.values().filter(|report| report.role == "leader") {
+            self.requests.record(GroupId(report.group), report.requests_per_s, heartbeat.at);
+        }
         self.nodes.insert(node, heartbeat);
     }
 
@@ -245,6 +275,17 @@ mod tests {
         assert!(!heartbeats.has_other_process(&name(1), 8, at(SUSPECT_AFTER_MS)));
         heartbeats.accept_process(&name(1), 8);
         assert!(!heartbeats.has_other_process(&name(1), 8, at(0)) && heartbeats.has_other_process(&name(1), 7, at(0)));
+    }
+
+    #[test]
+    fn a_certificate_counts_only_if_its_node_knows_the_newest_authority() {
+        let mut heartbeats = Heartbeats::default();
+        let told = |map_version| Heartbeat { map_version, certificate_ends_ms: Some(9), ..Heartbeat::default() };
+        heartbeats.record(name(1), told(4));
+        heartbeats.expect_new_certificates(5);
+        heartbeats.record(name(2), told(4));
+        heartbeats.record(name(3), told(5));
+        assert_eq!([1, 2, 3].map(|n| heartbeats.get(&name(n)).unwrap().certificate_ends_ms), [None, None, Some(9)]);
     }
 
     #[test]

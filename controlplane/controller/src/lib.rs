@@ -16,12 +16,12 @@
 //! | [`removal`] | operators remove nodes, and replace lost disks |
 //! | `access` | admins change users, roles and keys |
 //! | `data_loss` | operators let shards go on without their majority |
-//! | `security` | operators close the cluster, or open it again |
+//! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |
 //! | `verbs` | what operators have asked for becomes an event |
 //! | `operations`, `stalls` | what operators have begun, how far it is, and why it waits; pure |
 //! | `votes`, `control_votes` | who votes in the control group, pure; and how the group agrees on it |
-//! | `balancing` | when copies and leaders move to even out the nodes, pure |
+//! | `balancing`, `request_rates` | when copies and leaders move to even out the nodes, and how busy each shard is; pure |
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
 //! | [`machine`], [`durable_file`] | the replicated state behind Raft, and its file |
@@ -57,7 +57,9 @@ mod operations;
 pub mod peers;
 pub mod problems;
 pub mod removal;
+mod request_rates;
 mod security;
+mod security_view;
 mod stalls;
 pub mod time_span;
 pub mod trends;

@@ -134,3 +134,10 @@ pub const OPERATION_STEPS_MAX: usize = 64;
 
 /// Longest wait until all nodes know who may do what, in milliseconds: they say so twice a second.
 pub const ACCESS_KNOWN_MS_MAX: u64 = 2_000;
+
+/// Time over which the requests of a shard are averaged before leaderships move because of them, in milliseconds: longer than a burst
+/// or a small import, and short against a working day.
+pub const REQUESTS_AVERAGED_MS: u64 = 120_000;
+
+/// Refused calls of all nodes that a view of the cluster has, in calls: as many as a dashboard shows.
+pub const REFUSALS_SHOWN_MAX: usize = 20;

@@ -38,6 +38,13 @@ fn already_former(state: &ClusterState, node: &NodeName) -> Option<NodeName> {
     going.rfind(|name| is_former(name)).cloned()
 }
 
+/// Error: the name stands for a lost disk. It would keep its copies and its vote, and never answer.
+fn check_can_stay(state: &ClusterState, name: &NodeName) -> Result<(), PublicError> {
+    let Some(node) = state.lost_disk_of(name) else { return Ok(()) };
+    let message = format!("{name} is the disk of {node} that was given up, and others are making its copies again");
+    Err(PublicError::new(Code::Refused, message).help(format!("phoenixmldb-cluster ops wait rebuild-{node}")))
+}
+
 impl Controller {
     /// Begins to remove a node, or releases a name that was reserved. Returns whether there was such a node, and how many
     /// copies have to move to other nodes first, that of the control group included. Errors: a group has no quorum without
@@ -62,8 +69,10 @@ impl Controller {
         Ok((true, copies))
     }
 
-    /// Stops the removal of a node, which keeps the copies that it still has.
+    /// Stops the removal of a node, which keeps the copies that it still has. Error: the name stands for a lost disk.
     pub async fn cancel_removal(&self, node: NodeName) -> Result<(), PublicError> {
+        self.confirm_leader().await?;
+        check_can_stay(&self.state.borrow(), &node)?;
         let command = Command::SetDraining { node, draining: false, now_ms: self.clock.wall_ms() };
         self.propose(&command).await.map(drop)
     }
@@ -127,5 +136,31 @@ impl Controller {
             format!("start {node} again")
         };
         Err(PublicError::new(Code::Refused, message).help(help))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{cluster, join, name};
+    use phoenixmldb_state::apply;
+
+    #[test]
+    fn a_lost_disk_cannot_be_told_to_stay() {
+        let (mut state, former) = (cluster(), NodeName::parse("node3-old").unwrap());
+        apply(&mut state, &Command::ReplaceDisk { node: name(3), former: former.clone(), now_ms: 5 });
+        let refused = check_can_stay(&state, &former).unwrap_err();
+        assert_eq!(refused.help, "phoenixmldb-cluster ops wait rebuild-node3");
+        let mut node = state.nodes[&former].node.clone();
+        (node.name, node.raft_id.0) = (name(3), 33);
+        apply(&mut state, &Command::Register { node: node.clone(), version: String::new(), now_ms: 6 });
+        assert_eq!(check_can_stay(&state, &former), Err(refused), "also when node3 is back");
+
+        // An operator may give a node such a name.
+        join(&mut state, 4, false);
+        (node.name, node.raft_id.0, node.controller) = (NodeName::parse("node4-old").unwrap(), 44, false);
+        apply(&mut state, &Command::Register { node: node.clone(), version: String::new(), now_ms: 7 });
+        apply(&mut state, &Command::SetDraining { node: node.name.clone(), draining: true, now_ms: 8 });
+        assert!(state.nodes[&node.name].draining && check_can_stay(&state, &node.name).is_ok());
     }
 }

@@ -1,9 +1,9 @@
 //! Decides who votes in the control group. Pure: `control_votes.rs` lets the group agree on it.
 //!
-//! `phoenixmldb_placement::change_votes` chooses the nodes. Here are the steps to them, none of which costs the quorum.
+//! `phoenixmldb_placement` chooses the nodes and the steps to them. Here is what the heartbeats say of each node.
 
 use crate::heartbeats::{Health, Heartbeats};
-use phoenixmldb_placement::{ControlNode, Future, VoteChanges, change_votes};
+use phoenixmldb_placement::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_state::{ClusterState, NodeRecord};
 use phoenixmldb_types::{MapNode, NodeName, RaftId};
@@ -63,35 +63,25 @@ pub(crate) fn vote_steps(
     voters: &BTreeMap<u64, Peer>,
     now: Duration,
 ) -> VoteSteps {
-    let healthy = |node: &NodeName| heartbeats.health(node, now) == Health::Healthy;
     // Before shards are placed, the first nodes may still be on their way.
     let VoteChanges { added, removed } = if state.shards.is_formed() {
         change_votes(&control_nodes(state, heartbeats, voters, now))
     } else {
         VoteChanges::default()
     };
-    let has_vote = |node: &&MapNode| voters.contains_key(&node.raft_id.0);
-    let goes = |name: &NodeName| removed.contains(name);
-    let members = state.nodes.values().map(|record| &record.node).filter(|node| node.controller);
-    let new: Vec<&MapNode> = members.filter(|node| !has_vote(node) && !goes(&node.name)).collect();
-    let of_peer = |peer: &Peer| state.by_raft_id(RaftId(peer.raft_id)).map(|node| &node.name);
-    let staying: Vec<&Peer> = voters.values().filter(|peer| !of_peer(peer).is_some_and(goes)).collect();
-    let answering = staying.iter().filter(|peer| of_peer(peer).is_some_and(healthy)).count() + new.len();
-    let is_safe = new.iter().all(|node| healthy(&node.name)) && answering * 2 > staying.len() + new.len();
-    let (staying, removed) =
-        if removed.is_empty() || is_safe { (staying, removed) } else { (voters.values().collect(), Vec::new()) };
-    let peer = |node: &MapNode| Peer {
+    let nodes: Vec<&MapNode> = state.nodes.values().map(|record| &record.node).collect();
+    let ids: Vec<RaftId> = voters.keys().copied().map(RaftId).collect();
+    let is_healthy = |node: &MapNode| heartbeats.health(&node.name, now) == Health::Healthy;
+    let Some(NextVoters { voters: next, removed }) = next_voters(&nodes, &ids, removed, &is_healthy) else {
+        return VoteSteps { added, ..VoteSteps::default() };
+    };
+    let newcomer = |node: &MapNode| Peer {
         raft_id: node.raft_id.0,
         name: node.name.to_string(),
         address: node.peer_address.clone(),
     };
-    let newcomers: Vec<Peer> = new.into_iter().filter(|node| healthy(&node.name)).map(peer).collect();
-    let voters = if newcomers.is_empty() && removed.is_empty() {
-        Vec::new()
-    } else {
-        staying.into_iter().cloned().chain(newcomers).collect()
-    };
-    VoteSteps { added, voters, removed }
+    let peer = |id: RaftId| voters.get(&id.0).cloned().or_else(|| state.by_raft_id(id).map(newcomer));
+    VoteSteps { added, voters: next.into_iter().filter_map(peer).collect(), removed }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! than three.
 
 use crate::limits::{CONTROL_VOTES_DEFAULT, CONTROL_VOTES_MAX};
-use phoenixmldb_types::NodeName;
+use phoenixmldb_types::{MapNode, NodeName, RaftId};
 
 /// A node, as far as the control group is concerned.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,6 +73,38 @@ pub fn change_votes(nodes: &[ControlNode]) -> VoteChanges {
     let goes =
         |node: &&&ControlNode| !staying.len().is_multiple_of(2) || (node.future == Future::Leaves && !has_successor);
     VoteChanges { added, removed: going.iter().filter(goes).map(|node| node.name.clone()).collect() }
+}
+
+/// A change of the members of the control group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NextVoters {
+    /// All voters that the group is to have.
+    pub voters: Vec<RaftId>,
+    /// Nodes that the group does without as soon as it has agreed on these voters.
+    pub removed: Vec<NodeName>,
+}
+
+/// The next change for a group with these `voters`, so that those of the `nodes` vote who are to, without the `removed` ones. No
+/// change costs the quorum. `None`: there is nothing to do now.
+#[must_use]
+pub fn next_voters(
+    nodes: &[&MapNode],
+    voters: &[RaftId],
+    mut removed: Vec<NodeName>,
+    is_healthy: &dyn Fn(&MapNode) -> bool,
+) -> Option<NextVoters> {
+    let known = |voter: &RaftId| nodes.iter().copied().find(|node| node.raft_id == *voter);
+    let is_new = |node: &&MapNode| node.controller && !voters.contains(&node.raft_id) && !removed.contains(&node.name);
+    let (new, silent): (Vec<&MapNode>, Vec<&MapNode>) =
+        nodes.iter().copied().filter(is_new).partition(|node| is_healthy(node));
+    let stays = |voter: &RaftId| known(voter).is_none_or(|node| !removed.contains(&node.name));
+    let mut staying: Vec<RaftId> = voters.iter().copied().filter(stays).collect();
+    let answering = staying.iter().filter(|voter| known(voter).is_some_and(is_healthy)).count() + new.len();
+    if !silent.is_empty() || answering * 2 <= staying.len() + new.len() {
+        (staying, removed) = (voters.to_vec(), Vec::new());
+    }
+    staying.extend(new.iter().map(|node| node.raft_id));
+    (!new.is_empty() || !removed.is_empty()).then_some(NextVoters { voters: staying, removed })
 }
 
 #[cfg(test)]

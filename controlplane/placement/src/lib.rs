@@ -13,6 +13,7 @@
 //! | `shrink` | which copies go when there are more than needed |
 //! | `repair` | new copies for those of nodes that are lost or removed |
 //! | `rebalance` | moves that even out the nodes, when one has joined or shards have grown |
+//! | `requests` | leaderships that move away from a node whose shards get most requests |
 //! | `clock_group` | which nodes have a copy of the clock group |
 //! | `control_votes` | which nodes vote in the control group |
 //! | `roster`, `ring`, `balance`, `leaders` | nodes by zone; preferences; how many copies each node gets; preferred leaders |
@@ -32,6 +33,7 @@ pub mod limits;
 mod place;
 mod rebalance;
 mod repair;
+mod requests;
 mod ring;
 mod roster;
 mod shrink;
@@ -42,11 +44,12 @@ mod place_test;
 mod rebalance_test;
 
 pub use clock_group::{clock_size, clock_voters, grow_clock, spread_clock};
-pub use control_votes::{ControlNode, Future, VoteChanges, change_votes};
+pub use control_votes::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 pub use growth::grow;
 pub use leaders::even_leaders;
 pub use place::{PlacementError, place};
 pub use rebalance::{CopyMove, Imbalance, PlacedShard, Reason, Rules, imbalance, rebalance};
 pub use repair::{Replacement, repair, without_place};
+pub use requests::{Relief, Requests, relieve};
 pub use roster::PlacementNode;
 pub use shrink::{shrink, shrink_clock};

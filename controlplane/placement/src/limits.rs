@@ -18,3 +18,7 @@ pub const BYTES_APART_MIN: u64 = 1 << 30;
 /// Most bytes that move for each byte by which two nodes come closer, in bytes: more would cost other requests more than
 /// even disks are worth.
 pub const BYTES_MOVED_PER_GAIN_MAX: u64 = 4;
+
+/// Least requests by which a node has to be above the mean before leaderships move because of them, and least by which a move has to
+/// relieve it, in requests per second: a node does not notice fewer.
+pub const REQUESTS_APART_MIN: f64 = 50.0;

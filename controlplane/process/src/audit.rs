@@ -65,15 +65,21 @@ impl AuditLog {
         self.state.lost.load(Ordering::Relaxed)
     }
 
-    /// Adds an entry. Waits until it is on the disk if `is_awaited`, but not for ever.
-    pub(crate) async fn add(&self, entry: Entry, is_awaited: bool) {
-        let (sender, written) = oneshot::channel();
-        let line = Line { entry, written: is_awaited.then_some(sender) };
+    fn send(&self, line: Line) {
         if self.lines.try_send(line).is_err() {
             self.state.lost.fetch_add(1, Ordering::Relaxed);
-        } else if is_awaited {
-            drop(tokio::time::timeout(Duration::from_millis(2 * AUDIT_SYNC_MS_MAX), written).await);
         }
+    }
+
+    pub(crate) fn add(&self, entry: Entry) {
+        self.send(Line { entry, written: None });
+    }
+
+    /// Adds an entry, and waits until it is on the disk, but not for ever.
+    pub(crate) async fn add_durably(&self, entry: Entry) {
+        let (sender, written) = oneshot::channel();
+        self.send(Line { entry, written: Some(sender) });
+        drop(tokio::time::timeout(Duration::from_millis(2 * AUDIT_SYNC_MS_MAX), written).await);
     }
 }
 
@@ -211,12 +217,12 @@ mod tests {
         let file = folder.path().join(FILE);
         for call in ["one", "two"] {
             let log = AuditLog::new(folder.path(), Arc::new(SystemClock));
-            log.add(entry(call), true).await;
+            log.add_durably(entry(call)).await;
             let text = std::fs::read_to_string(&file).unwrap();
             std::fs::write(&file, text + "{\"number\":9,\"bef").unwrap();
         }
         let log = AuditLog::new(folder.path(), Arc::new(SystemClock));
-        log.add(entry("three"), true).await;
+        log.add_durably(entry("three")).await;
         let text = std::fs::read_to_string(&file).unwrap();
         assert_eq!(verify(&text).unwrap().0, 3, "{text}");
         assert!(!log.is_broken() && log.lost_total() == 0);
@@ -239,7 +245,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join(FILE)).unwrap();
         let log = AuditLog::new(folder.path(), Arc::new(SystemClock));
-        log.add(entry("one"), true).await;
+        log.add_durably(entry("one")).await;
         assert!(log.is_broken() && log.lost_total() == 1);
     }
 }

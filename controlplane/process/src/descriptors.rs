@@ -51,6 +51,16 @@ impl Descriptors {
         self.part(3)
     }
 
+    /// As [`Self::for_clients`], or fewer if an operator wants fewer.
+    #[must_use]
+    pub fn for_clients_up_to(self, wanted: Option<u64>) -> usize {
+        let (most, wanted) = (self.for_clients(), wanted.and_then(|wanted| usize::try_from(wanted).ok()));
+        if wanted.is_some_and(|wanted| wanted > most) {
+            tracing::warn!("server.maxConnections is more than the file descriptors allow: it is {most} (ulimit -Hn)");
+        }
+        wanted.map_or(most, |wanted| wanted.min(most))
+    }
+
     /// Each other node opens a few connections.
     #[must_use]
     pub fn for_peers(self) -> usize {
@@ -69,6 +79,14 @@ mod tests {
             let parts = all.for_documents() + all.for_logs() + all.for_clients() + all.for_peers();
             assert!(parts as u64 <= all.0 * 5 / 6, "{all:?}");
         }
+    }
+
+    #[test]
+    fn an_operator_can_allow_fewer_clients_and_not_more() {
+        assert_eq!(
+            [None, Some(9), Some(9_000)].map(|wanted| Descriptors(300).for_clients_up_to(wanted)),
+            [100, 9, 100]
+        );
     }
 
     #[test]

@@ -211,3 +211,7 @@ pub const AUDIT_SYNC_MS_MAX: u64 = 1_000;
 
 /// Lines that wait for the disk, in lines: those of a second with ten thousand refusals.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
+
+/// Most bytes of the users, roles and keys in a backup: they are restored by one message, and gRPC takes 4 MiB. 10,000 users with a
+/// key each have about 3 MiB.
+pub const EXPORTED_ACCESS_BYTES_MAX: usize = (4 << 20) - 4_096;

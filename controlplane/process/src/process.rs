@@ -110,8 +110,8 @@ impl Process {
         let here = tokio::runtime::Handle::current();
         readiness.set_cluster_id(config.cluster_id.as_ref().map(ToString::to_string));
         let health = forming_routes(readiness.clone());
-        let client_port =
-            Port::open(Users::Clients, (&config.bind, config.port), health, descriptors.for_clients(), &here).await?;
+        let clients_max = descriptors.for_clients_up_to(config.callers.max_connections);
+        let client_port = Port::open(Users::Clients, (&config.bind, config.port), health, clients_max, &here).await?;
         let rejections = Rejections::default();
         let greet = ControlServiceServer::new(ControlRpc::forming(greeting_state.clone(), rejections.clone()));
         let mut greetings = RoutesBuilder::default();
@@ -126,8 +126,10 @@ impl Process {
         };
         let protects = (config.tls.is_required, answers_near_only);
         let security = NodeSecurity::open(dir.path(), protects, ports.0, ports.1).map_err(StartError::Tls)?;
+        let mut requires_login = config.callers.require_auth || config.access.is_some();
         if let Some(map) = dir.read::<ClusterMap>("map.json")? {
             security.follow(&map).map_err(StartError::Tls)?;
+            requires_login |= map.access.requires_login;
         }
         let token = config.tls.join_token.as_deref();
         security.use_token(token, &config.node_id, config.clock.wall_ms()).map_err(StartError::Tls)?;
@@ -141,11 +143,16 @@ impl Process {
         }
         let ports = [&client_port, &peer_port];
         if ports.into_iter().any(|port| !is_loopback(&port.address().to_string())) {
-            let lacks = if config.tls.certificate.is_some() { "encryption between nodes" } else { "encryption" };
-            let answers = if answers_near_only { "private networks" } else { "everybody" };
-            tracing::warn!(
-                "open to {answers}: no authentication, no {lacks}; to protect it: phoenixmldb-cluster secure"
-            );
+            let lacks = security.lacks(requires_login).join(", ");
+            if !lacks.is_empty() {
+                let answers = if answers_near_only { "private networks" } else { "everybody" };
+                tracing::warn!("open to {answers}: {lacks}; to protect it: phoenixmldb-cluster secure");
+            }
+            if config.callers.allow_plain_passwords {
+                tracing::warn!(
+                    "passwords are taken without encryption, and others in the network can read them: server.allowPlainPasswords"
+                );
+            }
             if !config.alone && is_loopback(&found.peer) {
                 let peer = &found.peer;
                 tracing::warn!("other nodes cannot reach this one at {peer}, a loopback address: set --advertise");
@@ -339,15 +346,13 @@ impl Process {
         client.add_service(AccessServiceServer::new(AccessRpc::new(view.clone(), self.config.clock.clone())));
         health::add(&mut client, self.config.data_role, &self.readiness)?;
         add_client(&mut client);
-        let (security, clock) = (self.security.clone(), self.config.clock.clone());
-        let given = self.config.access.clone();
-        let gate =
-            Gate::new(self.own.name.clone(), link.map(), clock, self.dir.path(), security.clone(), given.is_some());
+        let (security, given) = (self.security.clone(), self.config.access.clone());
+        let gate = Gate::new(&self.config, link.map(), self.dir.path(), security.clone());
         if let Some(given) = given {
             tokio::spawn(given_users::follow(given, link.client().clone(), link.map()));
         }
         tokio::spawn(user_reset::follow(self.dir.path().to_owned(), link.client().clone()));
-        let counted = gate.clone();
+        let (counted, control) = (gate.clone(), link.client().clone());
         let (own, readiness, scraped) = (self.own.name.clone(), self.readiness.clone(), groups.clone());
         let (rejections, descriptors) = (self.rejections.clone(), self.descriptors);
         let process: Scrape = Arc::new(move || {
@@ -362,7 +367,7 @@ impl Process {
                 lateness: scraped.lateness(),
                 traffic: scraped.traffic(),
             });
-            families.extend(counted.families());
+            families.extend(counted.families(control.silent_ms()));
             families.extend(security.families());
             families.extend(more());
             async move { Scraped { families, control_applied: None } }.boxed()

@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_access::{Grant, Permission, Permissions, roles};
 use phoenixmldb_types::access::{Access, User};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 fn refuse<T>(refusal: AccessRefusal) -> Result<T, Refusal> {
@@ -34,6 +34,59 @@ fn has_admin(access: &Access) -> bool {
 
 fn bounded(what: &str, count: usize, max: usize) -> Result<(), Refusal> {
     if count < max { Ok(()) } else { Err(Refusal::TooMany { what: what.to_owned(), max }) }
+}
+
+/// The users of a backup whose names belong to other users here.
+#[must_use]
+pub fn left_out<'a>(access: &Access, backup: &'a Access) -> Vec<&'a String> {
+    let is_other = |(name, user): &(&String, &User)| access.users.get(*name).is_some_and(|known| known != *user);
+    backup.users.iter().filter(is_other).map(|(name, _)| name).collect()
+}
+
+/// Adds what a backup has, by the rules that hold for each role, user and key.
+fn import(access: &mut Access, backup: &Access, now_ms: u64) -> Result<String, Refusal> {
+    for (name, grants) in &backup.roles {
+        match access.roles.get(name) {
+            Some(known) if known == grants => {}
+            // What callers without a login may do here was decided here.
+            Some(_) if name == roles::ANONYMOUS => {}
+            Some(_) => return refuse(AccessRefusal::RoleDiffers(name.clone())),
+            None => {
+                carry_out(access, &AccessChange::SetRole { name: name.clone(), grants: grants.clone() }, now_ms)?;
+            }
+        }
+    }
+    let left_out: BTreeSet<&String> = left_out(access, backup).into_iter().collect();
+    let before = access.users.len();
+    for (name, user) in &backup.users {
+        if !access.users.contains_key(name) {
+            bounded("users", access.users.len(), USERS_MAX)?;
+            check_roles(access, &user.roles)?;
+            access.users.insert(name.clone(), user.clone());
+        }
+    }
+    // One by one, each key would count all others.
+    let mut keys: BTreeMap<String, usize> = BTreeMap::new();
+    access.keys.values().for_each(|key| *keys.entry(key.user.clone()).or_default() += 1);
+    for (id, key) in &backup.keys {
+        if access.keys.contains_key(id) || left_out.contains(&key.user) {
+            continue;
+        }
+        if !backup.users.contains_key(&key.user) {
+            return refuse(AccessRefusal::UserNotFound(key.user.clone()));
+        }
+        let count = keys.entry(key.user.clone()).or_default();
+        bounded("keys of this user", *count, KEYS_PER_USER_MAX)?;
+        *count += 1;
+        access.keys.insert(id.clone(), key.clone());
+    }
+    if !access.users.is_empty() {
+        access.requires_login |= backup.requires_login;
+        if access.transaction_key.0.is_empty() {
+            access.transaction_key = backup.transaction_key.clone();
+        }
+    }
+    Ok(format!("{} users of a backup added", access.users.len() - before))
 }
 
 /// Carries out a change, and returns the event that tells of it.
@@ -132,6 +185,7 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
             let user = access.keys.remove(id).map(|key| key.user).unwrap_or_default();
             format!("key {id} of user {user} removed")
         }
+        AccessChange::Import { access: backup } => import(access, backup, now_ms)?,
         AccessChange::RequireLogin { required } => {
             if *required && access.users.is_empty() {
                 return refuse(AccessRefusal::NoUser);
@@ -145,6 +199,16 @@ fn carry_out(access: &mut Access, change: &AccessChange, now_ms: u64) -> Result<
     })
 }
 
+/// Users, roles and keys after a change, and the event that tells of it.
+pub fn changed(before: &Access, change: &AccessChange, now_ms: u64) -> Result<(Access, String), Refusal> {
+    let mut access = before.clone();
+    let text = carry_out(&mut access, change, now_ms)?;
+    if access != *before && !access.users.is_empty() && !has_admin(&access) {
+        return refuse(AccessRefusal::NoAdmin);
+    }
+    Ok((access, text))
+}
+
 /// Carries out a change of users, roles or keys. `by` is who asked for it.
 pub(crate) fn change(
     state: &mut ClusterState,
@@ -152,16 +216,11 @@ pub(crate) fn change(
     by: &str,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let mut access = (*state.access).clone();
-    let text = carry_out(&mut access, change, now_ms)?;
-    if access == *state.access {
-        return Ok(Outcome::Done);
+    let (access, text) = changed(&state.access, change, now_ms)?;
+    if access != *state.access {
+        state.access = Arc::new(access);
+        state.version += 1;
+        state.record(now_ms, Level::Info, "access", &text, by);
     }
-    if !access.users.is_empty() && !has_admin(&access) {
-        return refuse(AccessRefusal::NoAdmin);
-    }
-    state.access = Arc::new(access);
-    state.version += 1;
-    state.record(now_ms, Level::Info, "access", &text, by);
     Ok(Outcome::Done)
 }

@@ -1,7 +1,7 @@
 //! What can be changed about users, roles and keys, and why a change is refused.
 
 use phoenixmldb_types::Code;
-use phoenixmldb_types::access::{Hidden, Key};
+use phoenixmldb_types::access::{Access, Hidden, Key};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -49,6 +49,11 @@ pub enum AccessChange {
     RequireLogin {
         required: bool,
     },
+    /// Adds the users, roles and keys of a backup. Replaces nothing: a user whose name another one has is left out, with all
+    /// keys. Logins are required afterwards if they were in the backup.
+    Import {
+        access: Access,
+    },
 }
 
 impl AccessChange {
@@ -64,6 +69,7 @@ impl AccessChange {
             Self::AddKey { id, .. } | Self::RemoveKey { id } => id,
             Self::RequireLogin { required: true } => "login",
             Self::RequireLogin { required: false } => "no login",
+            Self::Import { .. } => "users of a backup",
         }
     }
 }
@@ -83,6 +89,9 @@ pub enum AccessRefusal {
     RoleIsFixed(String),
     #[error("role {role:?} belongs to {}", users.join(", "))]
     RoleInUse { role: String, users: Vec<String> },
+    /// Users of the backup would get other rights than they had.
+    #[error("role {0:?} allows something else here than in the backup")]
+    RoleDiffers(String),
     /// The grant, and what is wrong with it.
     #[error("{0}")]
     BadGrant(String),
@@ -108,6 +117,7 @@ impl AccessRefusal {
             Self::UserExists(_)
             | Self::RoleIsFixed(_)
             | Self::RoleInUse { .. }
+            | Self::RoleDiffers(_)
             | Self::AnonymousAdmin
             | Self::NoAdmin
             | Self::NoUser
@@ -129,6 +139,7 @@ impl AccessRefusal {
                 let user = users.first().map(String::as_str).unwrap_or_default();
                 format!("give them other roles first: phoenixmldb-cluster user set {user} --role ROLE")
             }
+            Self::RoleDiffers(role) => format!("phoenixmldb-cluster role rm {role}"),
             Self::BadGrant(_) => "phoenixmldb-cluster role set --help".to_owned(),
             Self::AnonymousAdmin => "give it to a user: phoenixmldb-cluster user add NAME --role admin".to_owned(),
             Self::NoAdmin | Self::NoUser => "phoenixmldb-cluster user add NAME --role admin".to_owned(),

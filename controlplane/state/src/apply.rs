@@ -144,6 +144,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::CompleteIndexes { all, known_by_all, now_ms } => {
             Ok(indexes::complete(state, all, *known_by_all, *now_ms))
         }
+        Command::SetChain { chain, now_ms } => Ok(certificates::set_chain(state, chain, *now_ms)),
         Command::TrustAuthorities { node, user, now_ms } => Ok(certificates::trust(state, node, user, *now_ms)),
         Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, *now_ms),
         Command::ChangeAccess { change, by, now_ms } => access::change(state, change, by, *now_ms),

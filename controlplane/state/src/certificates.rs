@@ -26,6 +26,20 @@ pub(crate) fn trust(state: &mut ClusterState, node: &str, user: &str, now_ms: u6
     Outcome::Done
 }
 
+/// From now on nodes show these certificates to clients, behind their own ones.
+pub(crate) fn set_chain(state: &mut ClusterState, chain: &str, now_ms: u64) -> Outcome {
+    if state.security.chain != chain {
+        chain.clone_into(&mut state.security.chain);
+        state.version += 1;
+        let text = match chain.is_empty() {
+            true => "nodes show no other authority's certificates any more",
+            false => "nodes show that another authority has signed that of the cluster",
+        };
+        state.record(now_ms, Level::Info, "security", text, "operator");
+    }
+    Outcome::Done
+}
+
 /// Closes the cluster, or opens it again.
 pub(crate) fn set_level(state: &mut ClusterState, level: SecurityLevel, now_ms: u64) -> Result<Outcome, Refusal> {
     let before = state.security.level;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Generation of the newest commands. A controller says it to the leader, who proposes nothing that others cannot read.
-pub const GENERATION: u32 = 9;
+pub const GENERATION: u32 = 10;
 
 /// Indexes that all shards have completed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -194,6 +194,8 @@ pub enum Command {
         user: String,
         now_ms: u64,
     },
+    /// Nodes show these certificates to clients behind their own ones; none if the text is empty.
+    SetChain { chain: String, now_ms: u64 },
     /// Closes the cluster, or opens it again.
     SetSecurityLevel { level: SecurityLevel, now_ms: u64 },
     /// Changes who may do what.
@@ -296,6 +298,7 @@ impl Command {
             // Says that nodes know definitions of this generation, so that it belongs to it.
             Self::CompleteIndexes { known_by_all, .. } => 5.max(*known_by_all),
             Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => 8,
+            Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => 10,
             Self::ChangeAccess { .. } => 9,
         }
     }
@@ -330,6 +333,7 @@ impl Command {
             | Self::AcceptDataLoss { .. }
             | Self::CompleteIndexes { .. }
             | Self::TrustAuthorities { .. }
+            | Self::SetChain { .. }
             | Self::SetSecurityLevel { .. }
             | Self::ChangeAccess { .. } => None,
         }

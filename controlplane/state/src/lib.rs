@@ -35,7 +35,7 @@
 
 #![allow(missing_docs)] // only our own crates import this one
 
-mod access;
+pub mod access;
 mod access_change;
 pub mod apply;
 mod balancing;
@@ -56,7 +56,7 @@ pub mod outcome;
 mod placing;
 pub mod refusal;
 pub mod settings;
-mod units;
+pub mod units;
 
 #[cfg(test)]
 mod apply_test;

@@ -17,6 +17,16 @@ pub fn node_of_lost_disk(name: &NodeName) -> Option<&str> {
 }
 
 impl ClusterState {
+    /// The node whose lost disk has this name. `None`: it is the name of a node, even if it looks like that of a lost disk.
+    #[must_use]
+    pub fn lost_disk_of<'a>(&self, name: &'a NodeName) -> Option<&'a str> {
+        let node = node_of_lost_disk(name).filter(|_| self.nodes.get(name).is_some_and(|record| record.draining))?;
+        let is_awaited = self.announced.keys().any(|known| known.as_str() == node);
+        let told = format!("and {name} is removed");
+        let was_lost = self.events.iter().any(|event| event.subject == node && event.text.ends_with(&told));
+        (is_awaited || was_lost).then_some(node)
+    }
+
     /// Nodes that have not come back with another disk yet, and whose lost disk has a vote in the control group.
     pub fn awaited_voters(&self) -> impl Iterator<Item = &NodeName> {
         let lost = |node: &NodeName| {

@@ -3,7 +3,7 @@
 use bytesize::ByteSize;
 
 /// Reads a duration: `50ms`, `2s`, `5min`, or a number of milliseconds.
-pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
+pub fn duration_ms(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);

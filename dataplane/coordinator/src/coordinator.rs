@@ -12,6 +12,7 @@ use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, Standing, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::shards::transport::{ControlPlane, Read, ReadConsistency, ShardTransport, TransportError};
+use crate::slow_queries::SlowQueries;
 use crate::transactions::table::TransactionTable;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
@@ -32,6 +33,7 @@ pub struct Coordinator {
     transaction_bytes_max: u64,
     queries: QueryAdmission,
     running_queries: Arc<RunningQueries>,
+    slow_queries: Arc<SlowQueries>,
     nodes_asked: Arc<NodesAsked>,
     /// A strong read that finds no leader is repeated as a stale read.
     has_stale_fallback: bool,
@@ -50,6 +52,7 @@ impl Coordinator {
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
             running_queries: Arc::default(),
+            slow_queries: Arc::default(),
             nodes_asked: Arc::default(),
             has_stale_fallback: false,
             call: Call::unrestricted(),
@@ -66,6 +69,16 @@ impl Coordinator {
     #[must_use]
     pub fn with_queries_bytes_max(self, bytes: u64) -> Self {
         Self { queries: QueryAdmission::new(QUERIES_MAX, bytes), ..self }
+    }
+
+    /// Sets another time from which queries are logged as slow; `None`: none is.
+    #[must_use]
+    pub fn with_slow_queries_from(self, threshold: Option<Duration>) -> Self {
+        Self { slow_queries: Arc::new(SlowQueries::new(threshold)), ..self }
+    }
+
+    pub(crate) fn slow_queries(&self) -> &SlowQueries {
+        &self.slow_queries
     }
 
     /// A clone for one read. If the read has a stale fallback, it does not wait for a leader until its deadline.

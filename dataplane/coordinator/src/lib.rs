@@ -17,7 +17,7 @@
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
-//! | `running_queries.rs` | the queries that run on this node, for operators |
+//! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
 //!
 //! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which itself does not
@@ -42,6 +42,7 @@ pub mod memory_pool;
 mod query;
 mod running_queries;
 mod shards;
+mod slow_queries;
 mod time;
 mod transactions;
 

@@ -144,3 +144,15 @@ pub const INDEXED_VALUES_MAX: usize = 1_000;
 
 /// Different words of a document in one index of texts, in words, as above: a novel has as many.
 pub const INDEXED_WORDS_MAX: usize = 10_000;
+
+/// Time from which a query is logged as slow, in milliseconds, unless an operator sets another: people notice a second.
+pub const SLOW_QUERY_MS_DEFAULT: u64 = 1_000;
+
+/// Time after which the log tells of the same slow shape again, in milliseconds: programs repeat a query many times a second.
+pub const SLOW_SHAPE_REPEATED_AFTER_MS: u64 = 60_000;
+
+/// Most slow shapes that the log tells of within that time, in shapes: more than anybody reads.
+pub const SLOW_SHAPES_MAX: usize = 100;
+
+/// Longest shape of a query in the log, in bytes: enough to recognise it.
+pub const SHAPE_BYTES_MAX: usize = 1_000;

@@ -47,6 +47,8 @@ pub struct DataNodeConfig {
     pub control: Arc<dyn ControlPlane>,
     /// Bytes that one transaction may change.
     pub transaction_bytes_max: u64,
+    /// Time from which a query is logged as slow. `None`: none is.
+    pub slow_query: Option<Duration>,
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -98,6 +100,7 @@ impl DataNode {
             NodeTransport::new(name.clone(), cluster_id.to_string(), replicas.clone(), timestamps.clone(), peers);
         let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
             .with_transaction_bytes_max(transaction_bytes_max)
+            .with_slow_queries_from(config.slow_query)
             .with_queries_bytes_max(queries_bytes_max());
         replicas.set_coordinator(coordinator.clone());
         let replicas_task = tokio::spawn({

@@ -246,3 +246,5 @@ pub const GC_VERSIONS_READ_MAX: usize = 20_000;
 /// Steps of garbage collection in one round, in steps. With the pause until the next round, a shard uses only a part of
 /// a thread.
 pub const GC_STEPS_MAX: usize = 8;
+
+pub use phoenixmldb_coordinator::limits::SLOW_QUERY_MS_DEFAULT;

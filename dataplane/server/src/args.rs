@@ -1,15 +1,17 @@
 //! The command line of `phoenixmldb-server`, and the configuration that it gives together with environment and file.
 
 use clap::{ArgMatches, Args, Parser, Subcommand};
+use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
 use phoenixmldb_process::config::{
     ConfigError, ConfigVerb, FileConfig, NodeFlags, NodeRole, ProcessConfig, Row, Sources, TlsConfig, add_recorded,
-    peers, txn_max_bytes,
+    peers, slow_query_ms, txn_max_bytes,
 };
 use phoenixmldb_types::clock::SystemClock;
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 use phoenixmldb_types::{NodeName, Settings};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 const EXAMPLES: &str = "Every flag can be set in the environment: --raft-port as PHOENIXMLDB_RAFT_PORT.
 
@@ -73,6 +75,9 @@ pub(crate) struct Flags {
     /// Most bytes that one transaction may change through this node [default: 67108864, which is also the most]
     #[arg(long, env = "PHOENIXMLDB_TXN_MAX_BYTES", hide_env_values = true, value_name = "BYTES", value_parser = txn_max_bytes)]
     txn_max_bytes: Option<u64>,
+    /// Log queries that take so long, such as 500ms; off: none [default: 1s]
+    #[arg(long, env = "PHOENIXMLDB_SLOW_QUERY", hide_env_values = true, value_name = "TIME", value_parser = slow_query_ms)]
+    slow_query: Option<u64>,
     #[command(flatten)]
     node: NodeFlags,
 }
@@ -86,6 +91,7 @@ pub(crate) struct Configured {
     pub(crate) process: ProcessConfig,
     /// Most bytes that one transaction may change through this node.
     pub(crate) txn_max_bytes: u64,
+    pub(crate) slow_query: Option<Duration>,
     /// Warnings for the log.
     pub(crate) notes: Vec<String>,
 }
@@ -105,6 +111,7 @@ struct Resolved {
     /// Separate controllers of its cluster.
     controllers: Vec<String>,
     txn_max_bytes: u64,
+    slow_query: Option<Duration>,
     tls: TlsConfig,
 }
 
@@ -154,6 +161,8 @@ impl Flags {
         }
         let data = self.node.folder(&file, (!single).then_some(&node_id));
         let txn_max_bytes = self.txn_max_bytes.or(file.txn_max_bytes).unwrap_or(TRANSACTION_BYTES_MAX);
+        let slow_query_ms = self.slow_query.or(file.slow_query_ms).unwrap_or(SLOW_QUERY_MS_DEFAULT);
+        let slow_query = (slow_query_ms > 0).then(|| Duration::from_millis(slow_query_ms));
         let tls = self.node.tls(&file)?;
         Ok(Resolved {
             file,
@@ -167,6 +176,7 @@ impl Flags {
             peers,
             controllers,
             txn_max_bytes,
+            slow_query,
             tls,
         })
     }
@@ -197,6 +207,7 @@ impl Flags {
             advertise: self.node.advertise.clone().or(file.advertise),
             advertise_raft: self.node.advertise_raft.clone().or(file.advertise_raft),
             tls: resolved.tls,
+            callers: self.node.callers.over(&file.callers),
             access: file.access,
             controller: resolved.roles.contains(&NodeRole::Controller),
             data_role: resolved.roles.contains(&NodeRole::Data),
@@ -211,7 +222,12 @@ impl Flags {
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
         };
-        Ok(Configured { process, txn_max_bytes: resolved.txn_max_bytes, notes: resolved.notes })
+        Ok(Configured {
+            process,
+            txn_max_bytes: resolved.txn_max_bytes,
+            slow_query: resolved.slow_query,
+            notes: resolved.notes,
+        })
     }
 
     /// All values with their origins, and warnings.
@@ -247,9 +263,15 @@ impl Flags {
             ("server.tls.certificate", "tls_cert", path(&resolved.tls.certificate)),
             ("server.tls.key", "tls_key", path(&resolved.tls.key)),
             ("server.tls.required", "require_tls", resolved.tls.is_required.to_string()),
+            (
+                "server.slowQuery",
+                "slow_query",
+                resolved.slow_query.map_or_else(|| "off".to_owned(), |time| format!("{}ms", time.as_millis())),
+            ),
             ("txn.maxBytes", "txn_max_bytes", resolved.txn_max_bytes.to_string()),
         ];
-        let mut rows = sources.rows(values, &resolved.settings);
+        let mut rows =
+            sources.rows(values.into_iter().chain(node.callers.over(&file.callers).shown()), &resolved.settings);
         let mut notes = resolved.notes;
         add_recorded(&mut rows, &mut notes, &resolved.data);
         Ok((rows, notes))

@@ -99,6 +99,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         map: link.map(),
         control: Arc::new(control_plane::Control(link.clone())),
         transaction_bytes_max: config.txn_max_bytes,
+        slow_query: config.slow_query,
         on_fatal,
     })
     .map_err(|fault| StartError::Fault(fault.to_string()))?;

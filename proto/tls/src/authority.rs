@@ -5,9 +5,10 @@ use crate::names::Subject;
 use phoenixmldb_types::{ClusterId, Identity};
 use rcgen::string::Ia5String;
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, SanType, SubjectPublicKeyInfo,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod,
+    KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SubjectPublicKeyInfo,
 };
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use time::OffsetDateTime;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -61,9 +62,13 @@ pub fn new_key() -> Result<(String, Vec<u8>), TlsError> {
     Ok((key.serialize_pem(), key.subject_public_key_info()))
 }
 
-/// What the certificate of an authority says.
-fn of_authority(cluster: &ClusterId, signs: Signs, now_ms: u64) -> Result<CertificateParams, TlsError> {
+/// What the certificate of the authority with this key says.
+fn of_authority(cluster: &ClusterId, signs: Signs, key: &KeyPair, now_ms: u64) -> Result<CertificateParams, TlsError> {
     let mut params = CertificateParams::default();
+    // Other authorities name a key in this way (RFC 5280, 4.2.1.2). With another name, OpenSSL would not see that what they
+    // sign belongs to this authority. The name only helps to find a certificate, and proves nothing.
+    let name = digest(&SHA1_FOR_LEGACY_USE_ONLY, key.der_bytes());
+    params.key_identifier_method = KeyIdMethod::PreSpecified(name.as_ref().to_vec());
     params.distinguished_name = DistinguishedName::new();
     let whose = match signs {
         Signs::Nodes => "nodes",
@@ -81,7 +86,8 @@ fn of_authority(cluster: &ClusterId, signs: Signs, now_ms: u64) -> Result<Certif
 impl Authority {
     /// A new authority of a cluster, with a new key.
     pub fn new(cluster: &ClusterId, signs: Signs, now_ms: u64) -> Result<Self, TlsError> {
-        let (key, params) = (KeyPair::generate().map_err(fault)?, of_authority(cluster, signs, now_ms)?);
+        let key = KeyPair::generate().map_err(fault)?;
+        let params = of_authority(cluster, signs, &key, now_ms)?;
         let certificate = params.self_signed(&key).map_err(fault)?.pem();
         Ok(Self { certificate, link: String::new(), issuer: Issuer::new(params, key) })
     }
@@ -89,9 +95,17 @@ impl Authority {
     /// A new authority that takes the place of this one. Who trusts only this one accepts the certificates of both.
     pub fn successor(&self, cluster: &ClusterId, signs: Signs, now_ms: u64) -> Result<Self, TlsError> {
         let next = Self::new(cluster, signs, now_ms)?;
-        let link =
-            of_authority(cluster, signs, now_ms)?.signed_by(next.issuer.key(), &self.issuer).map_err(fault)?.pem();
+        let mut params = of_authority(cluster, signs, next.issuer.key(), now_ms)?;
+        // Both have the same name: without the key of the signer, OpenSSL takes the link for one that has signed itself.
+        params.use_authority_key_identifier_extension = true;
+        let link = params.signed_by(next.issuer.key(), &self.issuer).map_err(fault)?.pem();
         Ok(Self { link, ..next })
+    }
+
+    /// Asks another authority to sign this one: a certificate signing request in PEM form.
+    pub fn signing_request(&self, cluster: &ClusterId, signs: Signs) -> Result<String, TlsError> {
+        let params = of_authority(cluster, signs, self.issuer.key(), 0)?;
+        params.serialize_request(self.issuer.key()).and_then(|request| request.pem()).map_err(fault)
     }
 
     /// Reads what [`certificate`](Self::certificate), [`link`](Self::link) and [`key`](Self::key) gave.

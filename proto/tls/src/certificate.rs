@@ -2,6 +2,7 @@
 
 use crate::error::TlsError;
 use crate::names::Subject;
+use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::GeneralName;
@@ -40,4 +41,11 @@ impl Certificate {
         let (begins_ms, ends_ms) = (ms(validity.not_before.timestamp()), ms(validity.not_after.timestamp()));
         Ok(Self { subject, begins_ms, ends_ms })
     }
+}
+
+/// The SHA-256 of the first certificate of a text in PEM form, in hexadecimal digits.
+pub fn fingerprint(text: &str) -> Result<String, TlsError> {
+    let der = CertificateDer::from_pem_slice(text.as_bytes());
+    let der = der.map_err(|error| TlsError::Malformed(format!("no certificate: {error}")))?;
+    Ok(digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
 }

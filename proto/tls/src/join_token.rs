@@ -5,6 +5,7 @@
 
 use crate::authority::{Authority, new_key};
 use crate::certificate::Certificate;
+use crate::chain::certificates;
 use crate::error::TlsError;
 use crate::names::Subject;
 use crate::pair::Pair;
@@ -12,9 +13,6 @@ use phoenixmldb_types::{ClusterId, Identity, NEWCOMER, NodeName};
 
 /// How long a token can be used, in milliseconds: long enough to copy it to the new machine and start the node there.
 const TOKEN_MS: u64 = 60 * 60 * 1_000;
-
-const BEGINS: &str = "-----BEGIN CERTIFICATE-----";
-const ENDS: &str = "-----END CERTIFICATE-----";
 
 pub struct JoinToken {
     pub cluster: ClusterId,
@@ -32,12 +30,6 @@ impl std::fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "a join token for {} of {}", self.node, self.cluster)
     }
-}
-
-/// The certificates in a text, each in PEM form.
-fn certificates(text: &str) -> Vec<String> {
-    let blocks = text.split(BEGINS).skip(1).filter_map(|rest| rest.split_once(ENDS));
-    blocks.map(|(block, _)| format!("{BEGINS}{block}{ENDS}\n")).collect()
 }
 
 impl JoinToken {
@@ -63,7 +55,8 @@ impl JoinToken {
         let Certificate { subject, ends_ms, .. } = pair.certificate().clone();
         let subject = subject.ok_or_else(malformed)?;
         let node = subject.identity.newcomer().ok_or_else(malformed)?.clone();
-        let authorities = certificates(&text).split_off(1);
+        // What stands before the key belongs to the token's own certificate.
+        let authorities = text.rsplit_once("PRIVATE KEY-----").map(|(_, rest)| certificates(rest)).unwrap_or_default();
         if authorities.is_empty() {
             return Err(malformed());
         }

@@ -16,6 +16,7 @@
 mod acceptor;
 mod authority;
 mod certificate;
+mod chain;
 mod connector;
 mod error;
 mod handshake;
@@ -25,7 +26,8 @@ mod pair;
 
 pub use acceptor::Acceptor;
 pub use authority::{Authority, Signs, new_key};
-pub use certificate::Certificate;
+pub use certificate::{Certificate, fingerprint};
+pub use chain::Chain;
 pub use connector::{Connector, Trust};
 pub use error::TlsError;
 pub use join_token::JoinToken;

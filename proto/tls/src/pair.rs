@@ -87,6 +87,15 @@ impl Pair {
         }
     }
 
+    /// The same pair, which shows these certificates in PEM form behind its own ones.
+    pub fn with_chain(&self, chain: &str) -> Result<Self, TlsError> {
+        let mut certified = CertifiedKey::clone(&self.certified);
+        if !chain.is_empty() {
+            certified.cert.extend(certificates(Path::new("chain"), chain.as_bytes())?);
+        }
+        Ok(Self { certified: Arc::new(certified), certificate: self.certificate.clone() })
+    }
+
     /// What the certificate says.
     #[must_use]
     pub fn certificate(&self) -> &Certificate {

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_tls::{
-    Acceptor, Authority, Connector, JoinToken, Pair, Signs, Subject, TlsError, Trust, new_key, read_authorities,
+    Acceptor, Authority, Chain, Connector, JoinToken, Pair, Signs, Subject, TlsError, Trust, new_key, read_authorities,
 };
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
@@ -215,4 +215,66 @@ fn an_authority_goes_on_from_its_certificate_and_key() {
     let pair = signed(&again, "c", &node("node1"), now_ms());
     assert!(pair.certificate().ends_ms > now_ms() + YEAR_MS - 60_000);
     assert!(!format!("{again:?}").contains("PRIVATE"));
+}
+
+/// The authority of a company, and what it makes of the request of a cluster's authority.
+fn company_signs(
+    request: &str,
+    change: impl FnOnce(&mut rcgen::CertificateParams),
+) -> (CertificateDer<'static>, rcgen::Issuer<'static, rcgen::KeyPair>, String) {
+    use rustls::pki_types::pem::PemObject;
+    use x509_parser::prelude::{FromDer, X509CertificationRequest};
+    let (key, mut root) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::default());
+    root.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let certificate = root.self_signed(&key).unwrap().der().clone();
+    let request = rustls::pki_types::CertificateSigningRequestDer::from_pem_slice(request.as_bytes()).unwrap();
+    let asked = X509CertificationRequest::from_der(&request).unwrap().1.certification_request_info;
+    let mut params = root.clone();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, "PhoenixmlDb Cluster");
+    params.distinguished_name.push(rcgen::DnType::CommonName, "nodes of c");
+    let identifier =
+        ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, &asked.subject_pki.subject_public_key.data);
+    params.key_identifier_method = rcgen::KeyIdMethod::PreSpecified(identifier.as_ref().to_vec());
+    change(&mut params);
+    let issuer = rcgen::Issuer::new(root, key);
+    let signed = params.signed_by(&rcgen::SubjectPublicKeyInfo::from_der(asked.subject_pki.raw).unwrap(), &issuer);
+    (certificate, issuer, signed.unwrap().pem())
+}
+
+#[tokio::test]
+async fn who_trusts_a_company_accepts_the_nodes_that_it_vouches_for() {
+    let (nodes, cluster) = (authority("c", Signs::Nodes), ClusterId::parse("c").unwrap());
+    let (root, company, chain) = company_signs(&nodes.signing_request(&cluster, Signs::Nodes).unwrap(), |_| ());
+    let pasted = format!("{}{}", company.key().serialize_pem(), chain.replace('\n', " \r\n"));
+    let chain = Chain::read(&pasted, nodes.certificate(), now_ms()).unwrap();
+    assert!(!chain.text.contains("PRIVATE") && chain.signed_by.starts_with("CN=rcgen"), "{chain:?}");
+    let client = Connector::new(Trust::Authorities(vec![root]), None).unwrap();
+    let next = nodes.successor(&cluster, Signs::Nodes, now_ms()).unwrap();
+    for (signer, chain, accepts) in [(&nodes, "", false), (&nodes, &chain.text, true), (&next, &chain.text, true)] {
+        let shown = signed(signer, "c", &node("node1"), now_ms()).with_chain(chain).unwrap();
+        let reached = meet(&Acceptor::new(&shown, &[]).unwrap(), &client, "node1.example").await.1;
+        assert_eq!(reached.is_ok(), accepts, "{reached:?}");
+    }
+}
+
+#[test]
+fn a_chain_that_no_client_would_follow_is_refused() {
+    let (nodes, cluster) = (authority("c", Signs::Nodes), ClusterId::parse("c").unwrap());
+    let request = nodes.signing_request(&cluster, Signs::Nodes).unwrap();
+    let made = |change: fn(&mut rcgen::CertificateParams)| company_signs(&request, change).2;
+    for (text, why) in [
+        (request.clone(), "it holds no certificate in PEM form"),
+        (nodes.certificate().to_owned(), "it is the cluster's own certificate"),
+        (authority("c", Signs::Nodes).certificate().to_owned(), "no certificate in it has the key"),
+        (made(|_| ()).repeat(6), "it has more than 5 certificates"),
+        (made(|_| ()).replacen("MII", "AAA", 1), "a certificate is damaged"),
+        (made(|params| params.is_ca = rcgen::IsCa::ExplicitNoCa), "it lacks CA:TRUE"),
+        (made(|params| params.distinguished_name.push(rcgen::DnType::CommonName, "other")), "and has to be for"),
+        (made(|params| params.key_identifier_method = rcgen::KeyIdMethod::Sha256), "another key identifier"),
+        (made(|params| params.not_after = rcgen::date_time_ymd(2020, 1, 1)), "it has ended"),
+    ] {
+        let refused = Chain::read(&text, nodes.certificate(), now_ms()).unwrap_err().to_string();
+        assert!(refused.contains(why), "{why}: {refused}");
+    }
 }

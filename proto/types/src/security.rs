@@ -64,6 +64,10 @@ pub struct Security {
     /// Certificates of the authorities that sign users, in PEM form, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub user_authorities: Vec<String>,
+    /// What another authority says of one that signs nodes, and the certificates from there towards a root, in PEM form.
+    /// Nodes show them to clients, and trust nobody because of them.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub chain: String,
 }
 
 impl Security {

@@ -10,6 +10,7 @@
 //! | [`recorder`] | keeps what passes on the way to a port |
 //! | [`random`] | documents of every shape, from a seed |
 //! | [`rounds`] | documents that are replaced round by round |
+//! | [`secrets`] | passwords, and clients that sign in |
 //!
 //! The programs are those beside the test's own program. `./check` builds them first.
 
@@ -22,6 +23,7 @@ pub mod metrics;
 pub mod random;
 pub mod recorder;
 pub mod rounds;
+pub mod secrets;
 mod slow_link;
 
 use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
@@ -84,8 +86,14 @@ pub fn documented_status(cluster: &str, status: &str) -> String {
 
 /// Starts a single database in `folder`. Returns it with a client.
 pub async fn single(folder: &Path) -> (LocalNode, Client) {
+    single_with(folder, &[]).await
+}
+
+/// As [`single`], with more flags.
+pub async fn single_with(folder: &Path, flags: &[&str]) -> (LocalNode, Client) {
     let port = free_ports(1).unwrap()[0];
     let mut node = LocalNode::single(folder, port).unwrap();
+    node.add_args(flags);
     node.start().unwrap();
     let client = client(vec![node.client.clone()]);
     healthy(&client).await;

@@ -7,17 +7,9 @@ use phoenixmldb_cli::status::balanced;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::recorder::Recorder;
+use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, client, formed, healthy, http, ok, single, until};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-
-const PASSWORD: &str = "correct horse battery staple";
-
-fn write_private(file: &Path, text: &str) -> String {
-    std::fs::write(file, text).unwrap();
-    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
-    file.display().to_string()
-}
 
 fn signed_in(nodes: Vec<String>, ca: &Path, credentials: Option<Credentials>) -> Client {
     let tls = Some(Tls { ca: Some(ca.to_owned()), ..Tls::default() });
@@ -159,7 +151,10 @@ async fn no_secret_is_written_shown_or_sent() {
     admin.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     admin.put_document("orders", "o1.xml", "<o/>").await.unwrap();
     let backup = folder.path().join("backup.tar").display().to_string();
-    as_anna(&["backup", "--to", &backup]);
+    const PASSPHRASE: &str = "another five words for backups";
+    let passphrase = write_private(&clients.join("passphrase"), PASSPHRASE);
+    as_anna(&["backup", "--to", &backup, "--with-secrets", "--passphrase-file", &passphrase]);
+    assert!(!contains(&std::fs::read(&backup).unwrap(), "argon2id$"), "not even hashes can be read");
 
     let line = |text: &str| {
         let secret = text.split("PRIVATE KEY-----").nth(1).unwrap();
@@ -168,6 +163,7 @@ async fn no_secret_is_written_shown_or_sent() {
     let authorities = std::fs::read_to_string(nodes.join("node1/tls/authorities.json")).unwrap();
     let secrets = [
         PASSWORD.to_owned(),
+        PASSPHRASE.to_owned(),
         key.trim().rsplit('_').next().unwrap().to_owned(),
         line(&token),
         line(&std::fs::read_to_string(&pair).unwrap()),
@@ -176,6 +172,8 @@ async fn no_secret_is_written_shown_or_sent() {
     ];
     let mut places = vec![
         ("events".to_owned(), as_anna(&["events"]).into_bytes()),
+        ("configuration".to_owned(), as_anna(&["config", "show", "--cluster"]).into_bytes()),
+        ("doctor".to_owned(), cli(&at, &[&["doctor"][..], &login].concat()).stdout),
         ("status".to_owned(), as_anna(&["status", "--verbose", "--json"]).into_bytes()),
         ("backup".to_owned(), std::fs::read(&backup).unwrap()),
     ];

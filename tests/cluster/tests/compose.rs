@@ -1,10 +1,11 @@
-//! Both compose files, in containers. Their image is built without a registry.
+//! The compose files, in containers. Their image is built without a registry.
 //!
 //! Needs a Docker engine and docker-compose. Where there is none, the test prints that it is skipped.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; a skipped test prints why
 
 use phoenixmldb_cli::demo::local::sibling;
+use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
 use phoenixmldb_cluster_tests::{alone, documented_status, until};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,6 +13,8 @@ use std::process::Command;
 struct Compose {
     file: PathBuf,
     project: String,
+    /// Has the password of the first admin, for the cluster that closes itself.
+    folder: tempfile::TempDir,
 }
 
 fn root() -> PathBuf {
@@ -43,15 +46,22 @@ impl Compose {
             .unwrap();
         assert!(build.status.success(), "{}", String::from_utf8_lossy(&build.stderr));
         let project = format!("px{}{}", std::process::id(), file.len());
-        let compose = Self { file: root().join("deploy/compose").join(file), project };
+        let compose =
+            Self { file: root().join("deploy/compose").join(file), project, folder: tempfile::tempdir().unwrap() };
+        write_private(&compose.password(), PASSWORD);
         let (up, text) = compose.call(&["up", "-d"]);
         assert!(up, "{text}");
         Some(compose)
     }
 
     fn call(&self, args: &[&str]) -> (bool, String) {
-        let base = ["-p", &self.project, "-f", self.file.to_str().unwrap()];
-        run("docker-compose", &[&base[..], args].concat())
+        let password = format!("PHOENIXMLDB_ADMIN_PASSWORD_FILE={}", self.password().display());
+        let base = [&password, "docker-compose", "-p", &self.project, "-f", self.file.to_str().unwrap()];
+        run("env", &[&base[..], args].concat())
+    }
+
+    fn password(&self) -> PathBuf {
+        self.folder.path().join("admin.password")
     }
 
     fn status(&self, service: &str) -> (bool, String) {
@@ -74,7 +84,7 @@ impl Drop for Compose {
     }
 }
 
-// One test for both files, because they publish the same ports and share the image.
+// One test for all files, because they publish the same ports and share the image.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compose_clusters_form_and_survive_a_killed_container() {
     let _alone = alone().await;
@@ -102,11 +112,27 @@ async fn compose_clusters_form_and_survive_a_killed_container() {
     let Some(split) = Compose::up("split.yml") else { return };
     let status = split.healthy("d1").await;
     assert!(status.starts_with("Cluster: split\n") && status.contains("  d3: healthy (data)\n"), "{status}");
+    drop(split);
+
+    let Some(closed) = Compose::up("secure.yml") else { return };
+    until("the cluster is closed", || async { closed.call(&["logs", "close"]).1.contains("Fingerprint: ") }).await;
+    let log = closed.call(&["logs", "close"]).1;
+    let fingerprint = &log.split_once("Fingerprint: ").unwrap().1[..64];
+    // As the head of the file says, from outside of the containers.
+    let (home, program) = (format!("HOME={}", closed.folder.path().display()), sibling("phoenixmldb-cluster").unwrap());
+    let outside = |args: &[&str]| run("env", &[&["-i", &home, program.to_str().unwrap()], args].concat());
+    let (is_served, text) = outside(&["status"]);
+    assert!(!is_served && text.contains("this port wants encrypted connections"), "{text}");
+    let (signed_in, text) =
+        outside(&["login", "admin", "--secret-file", closed.password().to_str().unwrap(), "--trust", fingerprint]);
+    assert!(signed_in, "{text}");
+    let (is_served, text) = outside(&["secure"]);
+    assert!(is_served && text.starts_with("Level: clients"), "{text}");
 }
 
 #[test]
 fn compose_files_publish_ports_only_on_localhost() {
-    for file in ["docker-compose.yml", "split.yml"] {
+    for file in ["docker-compose.yml", "split.yml", "secure.yml"] {
         let text = std::fs::read_to_string(root().join("deploy/compose").join(file)).unwrap();
         let published: Vec<&str> = text.lines().map(str::trim).filter(|line| line.ends_with(":5432\"")).collect();
         assert!(!published.is_empty(), "{file}");

@@ -4,7 +4,10 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod alerts;
+mod audit;
+mod authorities;
 mod backup;
+mod backup_secrets;
 mod batch;
 mod client;
 mod closed;
@@ -38,8 +41,10 @@ mod operations;
 mod pty;
 mod queries;
 mod query_equivalence;
+mod query_profile;
 mod query_resources;
 mod quorum_loss;
+mod raft_port;
 mod rebalance;
 mod recovery;
 mod released;
@@ -50,6 +55,7 @@ mod running_queries;
 mod security;
 mod server_process;
 mod shard_keys;
+mod sign_in;
 mod single_node;
 mod startup;
 mod status;

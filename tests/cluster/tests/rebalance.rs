@@ -109,7 +109,10 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     let plan = ok(&cli(&at, &["rebalance", "--dry-run"]));
     assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 17), "{plan}");
     let why = ok(&cli(&at, &["rebalance", "--explain"]));
-    assert!(why.starts_with("Uneven: copies 33.3%, leaders 0%, bytes 0%; it begins by itself above 50%\n"), "{why}");
+    assert!(
+        why.starts_with("Uneven: copies 33.3%, leaders 0%, bytes 0%, requests 0%; it begins by itself above 50%\n"),
+        "{why}"
+    );
     assert!(why.contains("Waits: 33.3% is not above the threshold of 50%\n"), "{why}");
     assert_eq!(ok(&cli(&at, &["rebalance", "--pause"])), "rebalancing is paused\n");
     assert!(ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: an operator has paused it)\n"));

@@ -2,29 +2,10 @@
 
 use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
-use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, Credentials, PublicError, RetryPolicy};
+use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
+use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, client, formed, http, ok, refused, single, until};
 use std::path::Path;
-
-const PASSWORD: &str = "correct horse battery";
-
-fn signed_in(nodes: Vec<String>, credentials: Credentials) -> Client {
-    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
-    let credentials = Some(credentials);
-    Client::new(ClusterClientOptions { nodes, credentials, retry_policy, ..ClusterClientOptions::default() }).unwrap()
-}
-
-fn user(nodes: &[String], name: &str) -> Client {
-    signed_in(nodes.to_vec(), Credentials::Password { user: name.into(), password: PASSWORD.into() })
-}
-
-/// The refusal of a call.
-fn refusal<T: std::fmt::Debug>(answer: Result<T, ClientError>) -> PublicError {
-    match answer {
-        Err(ClientError::Refused { error, .. }) => *error,
-        other => panic!("it should have been refused: {other:?}"),
-    }
-}
 
 /// A file with a password, as a script has it.
 fn password_file(folder: &Path) -> String {
@@ -63,6 +44,7 @@ async fn answers(client: &Client, container: &str) -> Vec<String> {
         told(query(format!("count(collection('{container}'))")).await),
         told(query(format!("doc('{container}/a.xml')")).await),
         told(query(format!("let $c := concat('{container}', '') return collection($c)//x")).await),
+        told(query(format!("declare function local:all() {{ collection('{container}') }}; local:all()//x")).await),
         told(query(format!("for $o in collection('orders')/o, $s in collection('{container}')/s return $s")).await),
     ];
     let explained =
@@ -112,6 +94,19 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
     let read = refusal(bob.get_document("orders", "a.xml", Consistency::Strong).await);
     assert_eq!(read.message, "bob may not do that: it needs get:orders", "put does not read");
     assert_eq!(refusal(bob.get_cluster().await).message, "bob may not do that: it needs monitor");
+    let deleting = refusal(bob.delete_container("orders", false).await);
+    assert_eq!(deleting.message, "bob may not do that: it needs container:orders");
+    anna.create_container("orders-2026", ContainerOptions::default(), false).await.unwrap();
+    bob.put_document("orders-2026", "a.xml", "<o/>").await.unwrap();
+    let joined = "count(for $a in collection('orders')/o, $b in collection('orders-2026')/o return $b)";
+    assert_eq!(bob.query(joined).await.unwrap().items[0].text, "1");
+
+    // No right leads to the files of a node.
+    let file = folder.path().join("local/node.json").display().to_string();
+    for function in ["doc", "unparsed-text", "json-doc"] {
+        let outside = refusal(anna.query(&format!("{function}('file://{file}')")).await);
+        assert!(outside.code == Code::QueryDynamic && outside.message.contains("file://"), "{outside:?}");
+    }
     assert_eq!(bob.query("count(collection('orders')/o)").await.unwrap().items[0].text, "1");
 }
 
@@ -148,6 +143,13 @@ async fn a_transaction_belongs_to_who_began_it() {
     // An update needs the right on each document that it changes.
     let update = "delete node doc('orders/a.xml')";
     assert_eq!(refusal(txn.execute(update).await).message, "bob may not do that: it needs delete:orders");
+    anna.set_role("reviewer", vec!["query".into()]).await.unwrap();
+    anna.add_user("ray", Some(PASSWORD), vec!["reviewer".into()]).await.unwrap();
+    let reviewing = user(&at, "ray").begin(Default::default()).await.unwrap();
+    let denied = refusal(reviewing.execute("insert node <x/> into doc('archive/a.xml')/o").await);
+    assert_eq!(denied.message, "ray may not do that: it needs put:archive");
+    drop(reviewing.commit().await);
+    assert_eq!(anna.query("count(doc('archive/a.xml')//x)").await.unwrap().items[0].text, "0");
     // The right is lost before the commit: nothing is written.
     anna.set_role("clerk", vec!["query:orders".into()]).await.unwrap();
     assert_eq!(refusal(txn.commit().await).message, "bob may not do that: it needs put:orders");
@@ -200,6 +202,19 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     let (known, unknown) = (refusal(wrong("bob").who_am_i().await), refusal(wrong("nobody").who_am_i().await));
     assert_eq!((known.code, format!("{known:?}")), (Code::Unauthenticated, format!("{unknown:?}")));
 
+    // Every node knows whose a transaction is.
+    let txn = bob.begin(Default::default()).await.unwrap();
+    for node in &at {
+        let credentials = Some(Credentials::Password { user: "bob".into(), password: PASSWORD.into() });
+        let only =
+            ClusterClientOptions { nodes: vec![node.clone()], no_discovery: true, credentials, ..Default::default() };
+        assert_eq!(
+            Client::new(only).unwrap().get_transaction(txn.transaction_id(), false).await.unwrap().state,
+            "open"
+        );
+    }
+    txn.rollback().await.unwrap();
+
     // Without the controller everything goes on but changes of users.
     cluster.node("control1").unwrap().kill().unwrap();
     for node in &at {
@@ -212,8 +227,13 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     cluster.node("control1").unwrap().start().unwrap();
     until("the controller leads again", || async { anna.set_role("guest", Vec::new()).await.is_ok() }).await;
 
-    // A removed user is refused at once, also with a key and with a login that was remembered.
+    // A removed user is refused at once, also with a key and with a login that was remembered. What he watches ends.
+    anna.set_user("bob", None, vec!["clerk".into(), "monitor".into()]).await.unwrap();
+    let mut watched = bob.watch_cluster(100).await.unwrap();
+    assert!(watched.message().await.unwrap().is_some());
     anna.remove_user("bob").await.unwrap();
+    let ends = async { while matches!(watched.message().await, Ok(Some(_))) {} };
+    tokio::time::timeout(std::time::Duration::from_secs(60), ends).await.unwrap();
     for client in [&bob, &signed_in(at.clone(), Credentials::Key(key))] {
         assert_eq!(refusal(client.put_document("orders", "c.xml", "<o/>").await).code, Code::Unauthenticated);
     }

@@ -6,10 +6,11 @@ use phoenixmldb_cli::status::balanced;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Tls};
 use phoenixmldb_cluster_tests::http::get;
+use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, alone, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, until,
 };
-use phoenixmldb_tls::{Authority, Signs, Subject, new_key};
+use phoenixmldb_tls::{Authority, JoinToken, Signs, Subject, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
 use std::os::unix::fs::PermissionsExt;
@@ -24,8 +25,7 @@ fn write_pair(folder: &Path) -> [PathBuf; 3] {
     let certificate = authority.sign(&Subject { cluster, identity }, &[], &public, now_ms).unwrap();
     let files = ["ca.crt", "server.crt", "server.key"].map(|name| folder.join(name));
     for (file, text) in files.iter().zip([authority.certificate(), &certificate, &key]) {
-        std::fs::write(file, text).unwrap();
-        std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
+        write_private(file, text);
     }
     files
 }
@@ -176,12 +176,8 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     let (mut cluster, client, _) = closed_to_strangers(folder.path()).await;
     let (at, peer) = (cluster.endpoints(), cluster.nodes[0].peer.clone());
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
-    let token = |node: &str| {
-        let file = folder.path().join(format!("{node}.token"));
-        std::fs::write(&file, ok(&run(&["token", "--for", node]))).unwrap();
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
-        file.display().to_string()
-    };
+    let token =
+        |node: &str| write_private(&folder.path().join(format!("{node}.token")), &ok(&run(&["token", "--for", node])));
     let ports = free_ports(4).unwrap();
     let start = |name: &str, ports: &[u16], args: &[&str]| {
         let args = [&["--cluster"], args, LONG_TIMEOUTS].concat();
@@ -201,16 +197,55 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     // The token of another node does not help.
     let (for_node2, for_node3) = (token("node2"), token("node3"));
     let data = folder.path().join("node2").display().to_string();
-    let wrong = ["--cluster", "--node-id", "node2", "--data", &data, "--peers", &peer, "--join-token-file", &for_node3];
+    let wrong = [
+        "--bind",
+        "127.0.0.1",
+        "--port",
+        "0",
+        "--raft-port",
+        "0",
+        "--cluster",
+        "--node-id",
+        "node2",
+        "--data",
+        &data,
+        "--peers",
+        &peer,
+        "--join-token-file",
+        &for_node3,
+    ];
     let (code, error) = run_server("phoenixmldb-server", &wrong);
     assert!(code == 1 && error.contains("this token is for node3, and not for node2"), "{code} {error}");
+
+    // Nor does one that has ended, or one of another cluster: then the node trusts nobody here.
+    let (ours, name, now_ms) =
+        (ClusterId::parse("my-cluster").unwrap(), NodeName::parse("node2").unwrap(), SystemClock.wall_ms());
+    let other = Authority::new(&ours, Signs::Nodes, now_ms).unwrap();
+    let made = |at_ms| JoinToken::make(&other, &[other.certificate().to_owned()], (&ours, &name), at_ms).unwrap();
+    let old = write_private(&folder.path().join("old.token"), &made(now_ms - 61 * 60 * 1_000));
+    let mut server = std::process::Command::new(phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap());
+    let (code, error) =
+        refused(&server.args(&wrong[..wrong.len() - 2]).env("PHOENIXMLDB_JOIN_TOKEN_FILE", old).output().unwrap());
+    assert!(code == 1 && error.contains("this token has ended"), "{code} {error}");
+    let foreign = write_private(&folder.path().join("foreign.token"), &made(now_ms));
+    let mut misled = start("node2", &ports[..2], &["--peers", &peer, "--join-token-file", &foreign]);
+    misled.start().unwrap();
+    until("the node says that it does not trust its peer", || async {
+        tokio::net::TcpStream::connect(&misled.client).await.is_ok()
+            && get(&misled.client, "/ready").await.body.contains("not from an authority that is trusted here")
+    })
+    .await;
+    misled.kill().unwrap();
+    assert!(!folder.path().join("node2/tls").exists() && client.get_cluster().await.unwrap().nodes.len() == 1);
 
     node2.add_args(&["--join-token-file", &for_node2]);
     node2.start().unwrap();
     // `join` leaves the token in the folder, and the node removes it.
     let data = folder.path().join("node3");
     let join = ["join", "--node-id", "node3", "--bootstrap-peer", &peer, "--data", &data.display().to_string()];
-    let recorded = ok(&run(&[&join[..], &["--token-file", &for_node3]].concat()));
+    let mut joining = std::process::Command::new(phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap());
+    joining.args(join).args(["--token-file", "-"]).stdin(std::fs::File::open(&for_node3).unwrap());
+    let recorded = ok(&joining.env("HOME", folder.path()).output().unwrap());
     assert!(recorded.starts_with("node3 is recorded with its token"), "{recorded}");
     let mut node3 = start("node3", &ports[2..], &[]);
     node3.start().unwrap();

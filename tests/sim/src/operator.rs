@@ -4,7 +4,7 @@
 use crate::members::Members;
 use crate::world::{World, controllers};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_state::Command;
+use phoenixmldb_state::{Command, node_of_lost_disk};
 use phoenixmldb_types::NodeName;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +38,11 @@ pub(crate) async fn move_votes(world: Arc<World>, members: Arc<Members>) -> u64 
         let map = world.map();
         let voting: Vec<&NodeName> = map.nodes.iter().filter(|node| node.controller).map(|node| &node.name).collect();
         let node = voting[dice.between(0, voting.len() as u64 - 1) as usize];
+        let is_lost_disk = node_of_lost_disk(node).is_some();
+        // Who removes a voter that nobody can follow asks for two votes, and gets them.
+        if !is_lost_disk && map.nodes.iter().all(|other| other.controller || world.is_lost(other.raft_id.0)) {
+            continue;
+        }
         world.history.note(&format!("{node} is to go"));
         let drain = Command::Drain { node: node.clone(), now_ms: 0 };
         let begun = controllers::propose_until(&world, &drain, |state| {
@@ -50,6 +55,10 @@ pub(crate) async fn move_votes(world: Arc<World>, members: Arc<Members>) -> u64 
                 }
             };
             moved += u64::from(timeout(Duration::from_millis(MOVE_MS), gone).await.is_ok());
+        }
+        // The control leader refuses to let it stay.
+        if is_lost_disk {
+            continue;
         }
         // Also if nobody has answered: the command may have been carried out.
         let stay = Command::SetDraining { node: node.clone(), draining: false, now_ms: 0 };

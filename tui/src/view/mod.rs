@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`overview`] | problems, load, control plane, nodes, events |
 //! | [`shards`] | the shard map, balance, moves, the shard under the cursor |
+//! | [`security`] | certificates, callers without encryption or login, refusals |
 //! | [`panel`], [`layout`] | a box with a title; classes of width |
 //! | [`plain`] | a drawn frame as text, and in ASCII |
 //! | [`svg`] | a drawn frame as a picture |
@@ -13,6 +14,7 @@ pub mod layout;
 pub mod overview;
 pub mod panel;
 pub mod plain;
+pub mod security;
 pub mod shards;
 pub mod svg;
 
@@ -46,6 +48,7 @@ pub fn draw(model: &Model, area: Rect, buffer: &mut Buffer) {
             (None, _) => waiting(model, body, buffer),
             (Some(cluster), Screen::Overview) => overview::draw(model, cluster, body, buffer),
             (Some(cluster), Screen::Shards) => shards::draw(model, cluster, body, buffer),
+            (Some(cluster), Screen::Security) => security::draw(model, cluster, body, buffer),
         }
         if model.stale_ms().is_some() {
             buffer.set_style(body, Style::new().add_modifier(Modifier::DIM));
@@ -69,6 +72,7 @@ pub fn lines_wanted(model: &Model, columns: u16) -> u16 {
         (None, _) => 3,
         (Some(cluster), Screen::Overview) => overview::lines_wanted(model, cluster, columns),
         (Some(cluster), Screen::Shards) => shards::lines_wanted(model, cluster, columns),
+        (Some(cluster), Screen::Security) => security::lines_wanted(model, cluster),
     };
     (body + 1 + u16::from(model.interactive)).clamp(LINES_MIN, PLAIN_LINES_MAX)
 }
@@ -126,10 +130,7 @@ fn header(model: &Model, area: Rect, buffer: &mut Buffer) {
     let paint = |ink| style(model.palette, ink);
     let name = model.cluster().map_or("", |cluster| cluster.cluster_id.as_str());
     let name = if name.is_empty() { "PhoenixmlDb" } else { name };
-    let screen = match model.screen {
-        Screen::Overview => "Overview",
-        Screen::Shards => "Shards",
-    };
+    let screen = model.screen.title();
     let mut left = vec![Span::styled(format!(" {name}"), paint(Ink::Title))];
     if class > Class::Narrow {
         left.push(Span::raw(format!(" > {screen}")));
@@ -141,8 +142,10 @@ fn header(model: &Model, area: Rect, buffer: &mut Buffer) {
         right.push(Span::raw("  "));
     }
     let security = model.cluster().and_then(|cluster| cluster.security.split(';').next()).unwrap_or_default();
-    if class == Class::Wide && !matches!(security, "" | "open") {
-        right.push(Span::styled(format!("closed: {security}  "), paint(Ink::Dim)));
+    match security {
+        _ if class != Class::Wide || security.is_empty() => {}
+        "open" => right.push(Span::styled("OPEN  ", paint(Ink::Warn))),
+        closed => right.push(Span::styled(format!("closed: {closed}  "), paint(Ink::Dim))),
     }
     if class == Class::Wide && model.interactive {
         right.push(Span::styled(format!("every {}  ", interval(model.interval_ms)), paint(Ink::Dim)));
@@ -212,10 +215,7 @@ fn waiting(model: &Model, area: Rect, buffer: &mut Buffer) {
 }
 
 fn help(model: &Model, body: Rect, buffer: &mut Buffer) {
-    let screen = match model.screen {
-        Screen::Overview => "Overview",
-        Screen::Shards => "Shards",
-    };
+    let screen = model.screen.title();
     let lines: Vec<Line<'static>> = keys::help(model)
         .into_iter()
         .map(|(topic, text)| {

@@ -8,7 +8,7 @@ use crate::event::{Event, Key};
 use crate::fixture;
 use crate::format::is_obeyed;
 use crate::update::update;
-use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeCertificate, RefusedCall, SecurityView};
 use proptest::prelude::*;
 use ratatui::Terminal;
 use ratatui::backend::{CrosstermBackend, TestBackend};
@@ -66,7 +66,45 @@ fn a_closed_cluster_is_shown_as_such() {
         let cluster = ClusterSnapshot { security: security.into(), ..fixture::healthy() };
         let text = plain::text(&drawn(&model(Screen::Overview, &cluster), 160, 48));
         assert_eq!(text.lines().next().unwrap().contains("closed: "), shown.is_some(), "{text}");
-        assert!(shown.is_none_or(|shown| text.contains(shown)), "{text}");
+        assert!(text.contains(shown.unwrap_or("OPEN  ")), "{text}");
+    }
+}
+
+/// A cluster that is being closed: one certificate ends soon, one node has none, and a stranger chooses his own name.
+fn closing() -> ClusterSnapshot {
+    let cluster = fixture::healthy();
+    let node = |node: &str, days: u64, obstacle: &str| NodeCertificate {
+        node: node.into(),
+        ends_ms: cluster.taken_ms + days * 86_400_000,
+        obstacle: obstacle.into(),
+        plain_clients: (days == 300).then(|| "10.0.0.7".to_owned()).into_iter().collect(),
+        anonymous_clients: (days == 3).then(|| "10.0.0.8".to_owned()).into_iter().collect(),
+    };
+    let refused = |user: &str, call: &str, code: &str| RefusedCall {
+        time_ms: cluster.taken_ms,
+        node: "node1".into(),
+        user: user.into(),
+        address: "10.0.0.9:4711".into(),
+        call: call.into(),
+        code: code.into(),
+    };
+    let view = SecurityView {
+        level: "tls".into(),
+        nodes: vec![node("node1", 300, ""), node("node2", 3, ""), node("node3", 0, "it has no certificate yet")],
+        refusals: vec![refused("bob", "PutDocument", "PERMISSION_DENIED"), refused("", "\u{1b}[2J", "UNAUTHENTICATED")],
+        ..SecurityView::default()
+    };
+    let security = "tls, users; callers without a login have the role anonymous".into();
+    ClusterSnapshot { security, security_details: Some(view), ..cluster }
+}
+
+#[test]
+fn the_screen_about_security() {
+    let open = ClusterSnapshot { security: "open".into(), ..fixture::healthy() };
+    for (name, cluster) in [("security_open", open), ("security_closing", closing())] {
+        let text = plain::text(&drawn(&model(Screen::Security, &cluster), 100, 24));
+        assert!(!text.chars().any(is_obeyed), "{text:?}");
+        insta::assert_snapshot!(name, text);
     }
 }
 
@@ -213,6 +251,7 @@ fn any_cluster() -> impl Strategy<Value = ClusterSnapshot> {
     (0_usize..12, 0_u32..80, prop::collection::vec((word, state, any::<u64>(), any::<f64>()), 12), any::<[bool; 4]>())
         .prop_map(|(nodes, shards, words, [formed, quorum, empty, moving])| {
             let mut cluster = if moving { fixture::degraded() } else { fixture::cluster(nodes.max(1), shards) };
+            cluster.security_details = closing().security_details.filter(|_| moving);
             cluster.formed = formed;
             cluster.quorum = quorum;
             if empty {
@@ -245,7 +284,7 @@ proptest! {
         cluster in any_cluster(),
         (columns, lines) in (1_u16..=200, 1_u16..=60),
         keys in prop::collection::vec(prop_oneof![
-            prop::sample::select("12sSFhzC?/p<>ynode!".chars().map(Key::Char).collect::<Vec<_>>()),
+            prop::sample::select("123sSFhzC?/p<>ynode!".chars().map(Key::Char).collect::<Vec<_>>()),
             prop::sample::select(vec![Key::Tab, Key::Up, Key::Down, Key::Left, Key::Right, Key::Enter, Key::Esc]),
         ], 0..12),
         ascii: bool,

@@ -1,12 +1,13 @@
 //! `login`: checks a user's password or a key, and remembers where it is.
 
 use crate::command::Command;
-use crate::contexts::{Context, Contexts, secret_path, write};
+use crate::contexts::{Context, ContextTls, Contexts, secret_path, write};
+use crate::encryption::lacks_encryption;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::login::credentials;
-use phoenixmldb_client::{Client, ClusterClientOptions};
+use phoenixmldb_client::{Client, ClusterClientOptions, Tls};
 use std::path::{Path, PathBuf};
 
 /// The context of a cluster that was only given by its addresses.
@@ -22,13 +23,52 @@ Examples:
   phoenixmldb-cluster login --forget
 
 A password that is typed goes into a file beside that of the contexts, which only you can read. A file that is given stays where
-it is, and the context remembers its place. Without a name the secret is a key.")]
+it is, and the context remembers its place. Without a name the secret is a key.
+
+Where the password needs encryption and the cluster's authority is not known yet, its fingerprint is shown and asked about.")]
 pub(crate) struct Login {
     /// The user [default: the one of the context]
     name: Option<String>,
     /// Forget the login of this context
     #[arg(long, conflicts_with = "name")]
     forget: bool,
+    /// Trust the cluster's authority if it has this fingerprint, which `secure` shows
+    #[arg(long, value_name = "FINGERPRINT", conflicts_with = "forget")]
+    trust: Option<String>,
+}
+
+/// Writes a file beside that of the contexts.
+fn keep(path: &Path, text: &str) -> Result<(), CliError> {
+    let folder = path.parent().map_or(Ok(()), fs_err::create_dir_all);
+    folder.and_then(|()| write(path, text.as_bytes())).map_err(|error| CliError::io(&error))
+}
+
+/// The certificate of the cluster's authority, once somebody has vouched for its fingerprint. The node that tells it is not verified,
+/// and gets no login. `None`: the cluster has none.
+async fn trusted_authority(
+    global: &Global,
+    nodes: Vec<String>,
+    vouched: Option<&str>,
+) -> Result<Option<String>, CliError> {
+    let tls = Some(Tls { skip_verify: true, ..Tls::default() });
+    let options =
+        ClusterClientOptions { tls, no_discovery: true, ..global.unsigned_options(nodes, Context::default()) };
+    let Ok(Some(authority)) = Client::new(options)?.get_authority().await else { return Ok(None) };
+    let has = format!("the authority of this cluster has the fingerprint {}", authority.fingerprint);
+    let compare = "compare it with what `phoenixmldb-cluster secure` shows on a node";
+    let is_trusted = match vouched {
+        // OpenSSL writes capitals with colons.
+        Some(vouched) => vouched.trim().replace(':', "").eq_ignore_ascii_case(&authority.fingerprint),
+        None => {
+            let typed = global.answer(&format!("Not known yet: {has}.\nPlease {compare}. Type yes to trust it: "))?;
+            typed.is_some_and(|typed| typed.trim().eq_ignore_ascii_case("yes"))
+        }
+    };
+    if !is_trusted {
+        let why = format!("{has}, which nobody has vouched for");
+        return Err(CliError::new(Exit::Auth, why).next(format!("{compare}, then add --trust FINGERPRINT")));
+    }
+    Ok(Some(authority.certificate))
 }
 
 impl Login {
@@ -57,7 +97,7 @@ impl Command for Login {
         }
         let (out, mut contexts) = (global.out()?, Contexts::load()?);
         let (nodes, known) = global.target()?;
-        let (name, known) = known.unwrap_or_else(|| (CONTEXT_DEFAULT.to_owned(), Context::default()));
+        let (name, mut known) = known.unwrap_or_else(|| (CONTEXT_DEFAULT.to_owned(), Context::default()));
         let file = global.login.secret_file.clone().filter(|file| file != Path::new("-"));
         let given = global.given_secret()?;
         let user =
@@ -70,8 +110,29 @@ impl Command for Login {
             }
         };
         let credentials = Some(credentials(user.clone(), secret.clone()));
-        let options = ClusterClientOptions { credentials, ..global.unsigned_options(nodes.clone(), known.clone()) };
-        let me = Client::new(options)?.who_am_i().await?;
+        let sign_in = async |context: Context| {
+            let options = global.unsigned_options(nodes.clone(), context);
+            Client::new(ClusterClientOptions { credentials: credentials.clone(), ..options })?.who_am_i().await
+        };
+        // With a fingerprint nothing is tried without encryption.
+        let first = if self.trust.is_none() { Some(sign_in(known.clone()).await) } else { None };
+        let me = match first {
+            Some(Ok(me)) => me,
+            Some(Err(refused)) if !lacks_encryption(&refused) => return Err(refused.into()),
+            refused => {
+                let Some(authority) = trusted_authority(&global, nodes.clone(), self.trust.as_deref()).await? else {
+                    let none = || {
+                        CliError::new(Exit::Refused, "no node has told an authority for certificates")
+                            .next("phoenixmldb-cluster secure")
+                    };
+                    return Err(refused.and_then(Result::err).map_or_else(none, CliError::from));
+                };
+                let ca = secret_path(&name)?.with_extension("crt");
+                keep(&ca, &authority)?;
+                known.tls = Some(ContextTls { ca: Some(ca), ..ContextTls::default() });
+                sign_in(known.clone()).await?
+            }
+        };
         if me.open {
             let why = "this cluster has no users: everybody may do everything";
             return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster user add NAME --role admin"));
@@ -80,10 +141,7 @@ impl Command for Login {
             Some(file) => fs_err::canonicalize(file).map_err(|error| CliError::io(&error))?,
             None => {
                 let path = secret_path(&name)?;
-                if let Some(folder) = path.parent() {
-                    fs_err::create_dir_all(folder).map_err(|error| CliError::io(&error))?;
-                }
-                write(&path, secret.as_bytes()).map_err(|error| CliError::io(&error))?;
+                keep(&path, &secret)?;
                 path
             }
         };

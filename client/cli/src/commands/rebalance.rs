@@ -132,10 +132,11 @@ fn plan(balance: &BalanceView) -> String {
 }
 
 fn explanation(balance: &BalanceView) -> String {
-    let BalanceView { copies_percent, leaders_percent, bytes_percent, threshold_percent, .. } = balance;
+    let BalanceView { copies_percent, leaders_percent, bytes_percent, requests_percent, threshold_percent, .. } =
+        balance;
     let mut text = format!(
-        "Uneven: copies {copies_percent}%, leaders {leaders_percent}%, bytes {bytes_percent}%; it begins by itself above \
-         {threshold_percent}%\nState: {}\n",
+        "Uneven: copies {copies_percent}%, leaders {leaders_percent}%, bytes {bytes_percent}%, requests {requests_percent}%; \
+         it begins by itself above {threshold_percent}%\nState: {}\n",
         balance.state
     );
     if !balance.waits_for.is_empty() {

@@ -64,7 +64,12 @@ pub fn balanced(cluster: &ClusterSnapshot) -> bool {
 /// How far the fullest data node is above the mean, in percent. Of leaders, copies and bytes the worst figure counts.
 pub(super) fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
     if let Some(balance) = &cluster.balance {
-        return balance.copies_percent.max(balance.leaders_percent).max(balance.bytes_percent).round() as u32;
+        return balance
+            .copies_percent
+            .max(balance.leaders_percent)
+            .max(balance.bytes_percent)
+            .max(balance.requests_percent)
+            .round() as u32;
     }
     let over = |counts: Vec<u32>| {
         let (sum, most) = (counts.iter().sum::<u32>(), counts.iter().max().copied().unwrap_or(0));

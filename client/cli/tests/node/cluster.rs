@@ -34,14 +34,15 @@ pub(crate) fn unanswered(shard: u32) -> ShardCheck {
 
 /// A cluster whose nodes have certificates.
 fn security(level: &str) -> SecurityView {
-    let node = NodeCertificate {
-        node: "node1".into(),
-        ends_ms: 1_798_761_600_000,
-        obstacle: String::new(),
-        plain_clients: vec![],
-    };
+    let node = NodeCertificate { node: "node1".into(), ends_ms: 1_798_761_600_000, ..NodeCertificate::default() };
     let authorities = "-----BEGIN CERTIFICATE-----\n".to_owned();
-    SecurityView { level: level.into(), nodes: vec![node], authorities, authority_ends_ms: 2_082_758_400_000 }
+    SecurityView {
+        level: level.into(),
+        nodes: vec![node],
+        authorities,
+        authority_ends_ms: 2_082_758_400_000,
+        ..SecurityView::default()
+    }
 }
 
 /// A node that always answers with the same view of the cluster, and the same comparison of its copies.

@@ -104,6 +104,7 @@ impl Flags {
             advertise: node.advertise.clone().or_else(|| file.advertise.clone()),
             advertise_raft: node.advertise_raft.clone().or_else(|| file.advertise_raft.clone()),
             tls: resolved.tls,
+            callers: node.callers.over(&file.callers),
             access: file.access.clone(),
             controller: true,
             data_role: false,
@@ -146,7 +147,8 @@ impl Flags {
             ("server.tls.key", "tls_key", path(&resolved.tls.key)),
             ("server.tls.required", "require_tls", resolved.tls.is_required.to_string()),
         ];
-        let mut rows = sources.rows(values, &resolved.settings);
+        let mut rows =
+            sources.rows(values.into_iter().chain(node.callers.over(&file.callers).shown()), &resolved.settings);
         let mut notes = resolved.notes;
         add_recorded(&mut rows, &mut notes, &resolved.data);
         Ok((rows, notes))

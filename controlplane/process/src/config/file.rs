@@ -4,6 +4,7 @@
 //! so that a typing error never passes for a default. Keys that only the original product has give a warning.
 
 use super::addresses::{address, read_peers};
+use super::callers::{CallerRules, switch};
 use super::error::{ConfigError, wrong};
 use super::section::{Section, both, is_off, port, small};
 use super::settings::check_settings;
@@ -37,9 +38,12 @@ pub struct FileConfig {
     pub advertise_raft: Option<String>,
     pub zone: Option<String>,
     pub tls: TlsConfig,
+    pub callers: CallerRules,
     /// Users and roles for a cluster that has no users. `None`: the file does not ask for logins.
     pub access: Option<GivenAccess>,
     pub txn_max_bytes: Option<u64>,
+    /// 0: no query is logged as slow.
+    pub slow_query_ms: Option<u64>,
     /// The `raft` and `sharding` sections over the defaults.
     pub settings: Settings,
     /// What is allowed and may surprise.
@@ -126,7 +130,9 @@ impl FileConfig {
             config.advertise = section.text("advertise", address)?;
             config.advertise_raft = section.text("advertiseRaft", address)?;
             config.zone = section.text("zone", |text| Ok(text.to_owned()))?;
-            config.ignore(&mut section, &["maxConnections", "connectionTimeout"]);
+            config.slow_query_ms = section.text("slowQuery", slow_query_ms)?;
+            config.callers.read_server(&mut section)?;
+            config.ignore(&mut section, &["connectionTimeout"]);
             config.read_tls(&mut section)?;
             authentication = config.asked(&mut section, "authentication");
             config.finish(section)?;
@@ -135,6 +141,12 @@ impl FileConfig {
         if let Some(txn) = txn {
             let mut section = Section::new(&path, txn)?;
             config.txn_max_bytes = section.text("maxBytes", txn_max_bytes)?;
+            config.finish(section)?;
+        }
+        let (path, audit) = root.key("audit");
+        if let Some(audit) = audit {
+            let mut section = Section::new(&path, audit)?;
+            config.callers.read_audit(&mut section)?;
             config.finish(section)?;
         }
         config.ignore(&mut root, &["storage", "logging", "query", "indexing"]);
@@ -146,6 +158,11 @@ impl FileConfig {
                 let authorization = config.asked(&mut root, "authorization");
                 let authorization = authorization.as_ref().map(|(path, asked)| (path.as_str(), *asked));
                 config.access = Some(GivenAccess::read((&path, asked), authorization, &mut config.warnings)?);
+                // The clients of such a file cannot encrypt, and would all be shut out.
+                if config.tls.certificate.is_none() && !config.given.contains("server.allowPlainPasswords") {
+                    config.callers.allow_plain_passwords = true;
+                    config.given.insert("server.allowPlainPasswords".to_owned());
+                }
             }
             // Rules for users have no effect in a file that switches authentication off.
             None if is_open => config.ignore(&mut root, &["authorization"]),
@@ -191,16 +208,11 @@ impl FileConfig {
         let read = TlsConfig {
             certificate: tls.text("certificate", |text| Ok(PathBuf::from(text)))?,
             key: tls.text("key", |text| Ok(PathBuf::from(text)))?,
-            is_required: tls.get("required", "true or false", Value::as_bool)?.unwrap_or(false),
+            is_required: switch(&mut tls, "required")?,
             open_to: None,
             join_token: None,
         };
-        if tls.get("clientCertificates", "true or false", Value::as_bool)? == Some(true) {
-            return Err(wrong(
-                format!("{path}.clientCertificates"),
-                "this release does not ask clients for certificates",
-            ));
-        }
+        self.callers.require_client_cert |= switch(&mut tls, "clientCertificates")?;
         if read.certificate.is_none() || read.key.is_none() {
             return Err(wrong(path, "it needs certificate and key, the paths of two files"));
         }
@@ -262,6 +274,11 @@ impl FileConfig {
 pub fn txn_max_bytes(text: &str) -> Result<u64, String> {
     let bytes = text.trim().parse().ok().filter(|bytes| (1..=TRANSACTION_BYTES_MAX).contains(bytes));
     bytes.ok_or_else(|| format!("{text:?} is not a number of bytes from 1 to {TRANSACTION_BYTES_MAX}"))
+}
+
+/// Reads the time from which a query is logged as slow, in milliseconds; `off` is 0.
+pub fn slow_query_ms(text: &str) -> Result<u64, String> {
+    if text.trim().eq_ignore_ascii_case("off") { Ok(0) } else { phoenixmldb_state::units::duration_ms(text) }
 }
 
 /// Reads roles: a list, or a text with commas.
@@ -376,7 +393,8 @@ mod tests {
         }"#;
         let config = FileConfig::parse(file, "f").unwrap();
         assert_eq!((config.bind.as_deref(), config.port), (Some("0.0.0.0"), Some(6000)));
-        let left_alone = ["server.maxConnections", "server.tls", "storage", "logging", "query"];
+        assert_eq!(config.callers.max_connections, Some(9));
+        let left_alone = ["server.tls", "storage", "logging", "query"];
         assert_eq!(config.warnings, left_alone.map(|key| format!("{key} has no effect")));
     }
 
@@ -394,13 +412,39 @@ mod tests {
             (r#"{"tls":{"enabled":true}}"#, "f: tls", "certificate and key"),
             (r#"{"tls":{"certificate":"c","key":"k","kee":1}}"#, "f: tls.kee", "did you mean \"key\""),
             (
-                r#"{"tls":{"certificate":"c","key":"k","clientCertificates":true}}"#,
+                r#"{"tls":{"certificate":"c","key":"k","clientCertificates":1}}"#,
                 "f: tls.clientCertificates",
-                "does not ask",
+                "true or false",
             ),
         ] {
             let error = FileConfig::parse(text, "f").unwrap_err();
             assert!(error.what == what && error.rule.contains(rule), "{error}");
+        }
+    }
+
+    #[test]
+    fn rules_for_callers_mean_what_they_say() {
+        let rules = |text: &str| FileConfig::parse(text, "f").map(|config| config.callers);
+        let text = r#"{"server": {"openMetrics": true, "requireAuth": true}, "audit": {"writes": true},
+            "tls": {"certificate": "c", "key": "k", "clientCertificates": true}}"#;
+        let on = CallerRules {
+            open_metrics: true,
+            require_auth: true,
+            audit_writes: true,
+            require_client_cert: true,
+            ..CallerRules::default()
+        };
+        assert_eq!(rules(text).unwrap(), on);
+        assert_eq!(rules(r#"{"server": {"maxConnections": 0}}"#).unwrap_err().what, "f: server.maxConnections");
+        assert!(rules(r#"{"audit": {"raeds": true}}"#).unwrap_err().rule.contains("did you mean \"reads\""));
+        let users =
+            r#""authentication": {"users": {"anna": "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"}}"#;
+        for (more, takes_plain) in [
+            (r#""txn": {}"#, true),
+            (r#""tls": {"certificate": "c", "key": "k"}"#, false),
+            (r#""server": {"allowPlainPasswords": false}"#, false),
+        ] {
+            assert_eq!(rules(&format!("{{{users}, {more}}}")).unwrap().allow_plain_passwords, takes_plain, "{more}");
         }
     }
 

@@ -3,6 +3,7 @@
 #![allow(rustdoc::broken_intra_doc_links, rustdoc::invalid_html_tags)] // these comments are the help texts of a terminal
 
 use super::addresses::{address, peers};
+use super::callers::CallerRules;
 use super::error::{ConfigError, wrong};
 use super::file::FileConfig;
 use super::settings::{SettingFlags, check_settings, notes};
@@ -59,6 +60,8 @@ pub struct NodeFlags {
     /// Who may call while the cluster is open: private networks, or anybody [default: near; any for folders of older releases]
     #[arg(long, env = "PHOENIXMLDB_OPEN_TO", hide_env_values = true, value_enum)]
     pub open_to: Option<OpenTo>,
+    #[command(flatten)]
+    pub callers: CallerRules,
     /// File with a join token, for a cluster that takes nodes with a certificate only
     #[arg(long, env = "PHOENIXMLDB_JOIN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub join_token_file: Option<PathBuf>,

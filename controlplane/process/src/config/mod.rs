@@ -8,10 +8,12 @@
 //! | `comments`, `unique_keys` | JSON as people write it, and without keys that stand twice |
 //! | `sources` | where each value comes from |
 //! | `users` | users and roles in that file |
+//! | `callers` | what a node asks of its callers beyond what the cluster asks |
 //! | `node`, `tls` | the result: what a node is started with |
 //! | `show` | `config show` and `config validate` |
 
 mod addresses;
+mod callers;
 mod comments;
 mod error;
 mod file;
@@ -26,8 +28,9 @@ mod unique_keys;
 mod users;
 
 pub use addresses::peers;
+pub use callers::CallerRules;
 pub use error::ConfigError;
-pub use file::{FileConfig, NodeRole, txn_max_bytes};
+pub use file::{FileConfig, NodeRole, slow_query_ms, txn_max_bytes};
 pub use flags::NodeFlags;
 pub use node::ProcessConfig;
 pub use settings::check_settings;

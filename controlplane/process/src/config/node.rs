@@ -1,5 +1,6 @@
 //! What a node is started with.
 
+use super::callers::CallerRules;
 use super::sources::Given;
 use super::tls::TlsConfig;
 use super::users::GivenAccess;
@@ -29,6 +30,7 @@ pub struct ProcessConfig {
     pub advertise_raft: Option<String>,
     /// The certificate of the client port.
     pub tls: TlsConfig,
+    pub callers: CallerRules,
     /// Users and roles for a cluster that has no users. With them the node lets nobody in before that.
     pub access: Option<GivenAccess>,
     /// The node has the controller role.

@@ -125,7 +125,11 @@ impl<'a> Sources<'a> {
     }
 
     /// All values: those of this program, each with its key and its flag, and then the settings of the cluster.
-    pub fn rows<const N: usize>(&self, values: [(&'static str, &str, String); N], settings: &Settings) -> Vec<Row> {
+    pub fn rows(
+        &self,
+        values: impl IntoIterator<Item = (&'static str, &'static str, String)>,
+        settings: &Settings,
+    ) -> Vec<Row> {
         let rows = values.into_iter().map(|(key, flag, value)| Row { key, value, origin: self.of(flag, key) });
         rows.chain(self.settings(settings)).collect()
     }

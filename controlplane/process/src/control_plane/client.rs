@@ -22,6 +22,7 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_connection::connect_lazily;
 use phoenixmldb_state::AccessChange;
+use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::{
     CallId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, NodeName, RaftId,
 };
@@ -81,12 +82,23 @@ pub async fn hello(address: &str, greeting: Greeting) -> Result<Greeting, Unansw
     let limit = Duration::from_millis(CALL_TIMEOUT_MS);
     match tokio::time::timeout(limit, client.hello(greeting)).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
-        Ok(Err(status)) => Err(Unanswered { is_reachable: !never_sent(&status), error: PublicError::from(&status) }),
+        Ok(Err(status)) => {
+            let error = distrusted(address, &status).unwrap_or_else(|| PublicError::from(&status));
+            Err(Unanswered { is_reachable: !never_sent(&status), error })
+        }
         Err(_) => {
             let error = unavailable(format!("no answer within {} ms", limit.as_millis()));
             Err(Unanswered { is_reachable: true, error })
         }
     }
+}
+
+/// The error of a call that was never sent, because the certificate at this address is not one of this cluster.
+fn distrusted(address: &str, status: &tonic::Status) -> Option<PublicError> {
+    let mut causes = std::iter::successors(std::error::Error::source(status), |error| (*error).source());
+    let TlsError::Distrusted(why) = causes.find_map(|cause| cause.downcast_ref::<TlsError>())? else { return None };
+    let help = "check the address, and that a join token comes from that cluster";
+    Some(PublicError::new(Code::TlsRequired, format!("{address}: {why}")).help(help))
 }
 
 fn unavailable(message: String) -> PublicError {
@@ -424,7 +436,7 @@ impl ControlClient {
 
     /// Closes the cluster or opens it again, or makes new authorities. By default it only asks how closed the cluster is.
     pub async fn secure(&self, asked: &SetSecurityLevelRequest) -> Result<SecurityView, PublicError> {
-        let SetSecurityLevelRequest { level, force, new_authority } = asked;
+        let SetSecurityLevelRequest { level, force, new_authority, chain } = asked;
         let answer = self.ask(Self::search(), |mut client| {
             let (cluster_id, incarnation) = (self.cluster_id.clone(), self.incarnation.clone());
             let request = SecureRequest {
@@ -433,6 +445,7 @@ impl ControlClient {
                 level: level.clone(),
                 force: *force,
                 new_authority: *new_authority,
+                chain: chain.clone(),
             };
             async move { client.secure(request).await }
         });

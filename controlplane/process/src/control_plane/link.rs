@@ -229,6 +229,8 @@ impl Link {
                 notes.iter().for_each(|note| tracing::warn!("{note}"));
                 logged.clone_from(&notes);
             }
+            let (callers, now_ms) = (self.security.as_ref().map(|own| &own.callers), readiness.now_ms());
+            let refusals = callers.map(|callers| callers.refusals(now_ms)).unwrap_or_default();
             let request = HeartbeatRequest {
                 node: self.node.name.clone(),
                 raft_id: self.node.raft_id,
@@ -238,12 +240,14 @@ impl Link {
                 boot_id: self.node.boot_id,
                 command_generation: phoenixmldb_state::GENERATION,
                 can_vote: self.can_vote,
-                certificate_ends_ms: self.security.as_ref().and_then(|own| own.certificate_ends_ms()).unwrap_or(0),
-                plain_clients: self
+                certificate_ends_ms: self
                     .security
                     .as_ref()
-                    .map(|own| own.plain_clients.recent(readiness.now_ms()))
-                    .unwrap_or_default(),
+                    .and_then(|own| own.certificate_ends_ms(map.as_ref()?))
+                    .unwrap_or(0),
+                plain_clients: callers.map(|callers| callers.plain.recent(now_ms)).unwrap_or_default(),
+                anonymous_clients: callers.map(|callers| callers.anonymous.recent(now_ms)).unwrap_or_default(),
+                refusals: refusals.iter().map(|refused| refused.encode_to_vec().into()).collect(),
                 plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
                 load: load.encode_to_vec().into(),
                 groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),

@@ -11,39 +11,50 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `rules` | what this node asks of connections, and which calls its audit log has |
 //! | `sign_in` | who a login belongs to |
 //! | `passwords` | hashes of passwords, and how many are computed at a time |
 //! | `keys` | keys for programs |
 //! | `remembered` | logins that were found right a moment ago |
 //! | `delays` | waits after wrong passwords |
-//! | `streams` | ends the watches of callers who have lost a right |
+//! | `streams` | ends the watches of callers who have lost a right; tells how the result of a query has ended |
 
 mod delays;
 pub(crate) mod keys;
 pub(crate) mod passwords;
 mod remembered;
+mod rules;
 mod sign_in;
 mod streams;
 
 use crate::audit::AuditLog;
+use crate::config::{CallerRules, ProcessConfig};
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use phoenixmldb_access::audit::Entry;
-use phoenixmldb_access::{Call, Caller, Denied, Need, Permission, Permissions, need};
+use phoenixmldb_access::{Call, Caller, Denied, Need, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::RefusedCall;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::Connection;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::{Access, ClusterMap, Code, NodeName, SecurityLevel};
+use rules::Audited;
 use sign_in::{SignIn, claimed_name};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
+
+/// Longest name of a call in the audit log, in characters: the longest that exists has 70, and strangers choose the rest.
+const CALL_CHARS_MAX: usize = 128;
+
+/// The names that a call is about, as the services note them.
+type About = Arc<Mutex<Vec<String>>>;
 
 /// The gate. Cheap to clone.
 #[derive(Clone)]
@@ -57,6 +68,7 @@ pub(crate) struct Gate {
     security: Arc<NodeSecurity>,
     /// The configuration file has users. Until the cluster has them too, nobody is let in.
     awaits_users: bool,
+    rules: Arc<CallerRules>,
 }
 
 /// Refused requests since the start.
@@ -66,32 +78,10 @@ struct Refused {
     denied: AtomicU64,
 }
 
-/// How the audit log treats a call that succeeds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Audited {
-    No,
-    Yes,
-    /// The caller gets the answer when the line is on the disk.
-    First,
-}
-
-/// Whether others depend on what a call changes.
-fn audited(path: &str, needed: Need) -> Audited {
-    match needed {
-        _ if path.ends_with("/ChangePassword") => Audited::First,
-        Need::Cluster(needed) if needed.has(Permission::Admin) => Audited::First,
-        Need::Cluster(needed) if needed.has(Permission::Operate) => Audited::Yes,
-        Need::Container(needed) if needed.has(Permission::Container) || needed.has(Permission::Delete) => Audited::Yes,
-        Need::Nobody | Need::Login | Need::Cluster(_) | Need::Container(_) => Audited::No,
-    }
-}
-
-/// The refusal in an answer. An answer that begins well counts as a success, even if it breaks off.
-fn refusal(answer: &Response) -> Option<Code> {
-    let status = answer.headers().get("grpc-status")?;
-    (status != "0")
-        .then(|| tonic::Status::from_header_map(answer.headers()))?
-        .map(|status| PublicError::from(&status).code)
+/// The refusal in the headers of an answer, or in its trailers.
+fn refusal(headers: &HeaderMap) -> Option<Code> {
+    let status = headers.get("grpc-status")?;
+    (status != "0").then(|| tonic::Status::from_header_map(headers))?.map(|status| PublicError::from(&status).code)
 }
 
 /// The refusal of a caller who lacks a permission.
@@ -118,20 +108,20 @@ fn refuse(error: PublicError, is_grpc: bool) -> Response {
 impl Gate {
     /// The gate of a node, with its audit log in `folder`.
     pub(crate) fn new(
-        node: NodeName,
+        config: &ProcessConfig,
         map: watch::Receiver<Option<Arc<ClusterMap>>>,
-        clock: Arc<dyn Clock>,
         folder: &Path,
         security: Arc<NodeSecurity>,
-        awaits_users: bool,
     ) -> Self {
-        let log = AuditLog::new(folder, clock.clone());
-        let sign_in = Arc::new(SignIn::new(clock.clone()));
-        Self { node, map, sign_in, clock, log, refused: Arc::default(), security, awaits_users }
+        let (node, clock, rules) = (config.node_id.clone(), config.clock.clone(), Arc::new(config.callers.clone()));
+        let (log, sign_in) =
+            (AuditLog::new(folder, clock.clone()), Arc::new(SignIn::new(clock.clone(), rules.clone())));
+        let awaits_users = config.access.is_some();
+        Self { node, map, sign_in, clock, log, refused: Arc::default(), security, awaits_users, rules }
     }
 
-    /// The metrics of the gate.
-    pub(crate) fn families(&self) -> Vec<Family> {
+    /// The metrics of the gate. `silent_ms`: for how long the node has not heard from the control leader.
+    pub(crate) fn families(&self, silent_ms: u64) -> Vec<Family> {
         let (logins, refused) = (self.sign_in.logins(), &self.refused);
         let mut checked = Family::counter("phoenixmldb_logins_total", "Passwords that were hashed, by result.");
         checked.add(&[("result", "right")], logins.0);
@@ -140,25 +130,49 @@ impl Gate {
         denied.add(&[("code", Code::Unauthenticated.name())], refused.unauthenticated.load(Ordering::Relaxed));
         denied.add(&[("code", Code::PermissionDenied.name())], refused.denied.load(Ordering::Relaxed));
         let lost = Family::counter("phoenixmldb_audit_lost_total", "Lines that the audit log lacks.");
-        vec![checked, denied, lost.with(&[], self.log.lost_total())]
+        let mut callers = Family::gauge(
+            "phoenixmldb_callers",
+            "Addresses that have called within the last hour in a way that a closed cluster refuses.",
+        );
+        let (known, now_ms) = (&self.security.callers, self.clock.wall_ms());
+        callers.add(&[("way", "plain")], known.plain.count(now_ms));
+        callers.add(&[("way", "anonymous")], known.anonymous.count(now_ms));
+        let age = Family::gauge(
+            "phoenixmldb_access_age_seconds",
+            "For how long changes of users, roles and keys cannot have reached this node.",
+        );
+        vec![checked, denied, lost.with(&[], self.log.lost_total()), callers, age.with(&[], silent_ms / 1_000)]
     }
 
-    /// Counts a request that was refused because of its caller.
-    fn count(&self, code: Code) {
-        let counter = match code {
-            Code::Unauthenticated => &self.refused.unauthenticated,
-            Code::PermissionDenied => &self.refused.denied,
-            _ => return,
+    /// Completes the entry of a call that has ended. Counts and remembers it if it was refused because of its caller.
+    fn ended(&self, mut entry: Entry, about: Option<About>, refusal: Option<Code>) -> Entry {
+        (entry.time_ms, entry.outcome) = (self.clock.wall_ms(), refusal.map_or("OK", Code::name).to_owned());
+        entry.about = about.and_then(|about| about.lock().ok().map(|about| about.clone())).unwrap_or_default();
+        let counter = match refusal {
+            Some(Code::Unauthenticated) => &self.refused.unauthenticated,
+            Some(Code::PermissionDenied) => &self.refused.denied,
+            _ => return entry,
         };
         counter.fetch_add(1, Ordering::Relaxed);
+        let Entry { time_ms, node, user, address, call, outcome, .. } = entry.clone();
+        let call = call.rsplit('/').next().unwrap_or_default().to_owned();
+        self.security.callers.note_refusal(RefusedCall { time_ms, node, user, address, call, code: outcome });
+        entry
     }
 
     /// Notes callers without encryption once the cluster has certificates.
     fn note(&self, by: Option<&Connection>) {
         let could_encrypt = || self.map.borrow().as_ref().is_some_and(|map| map.security.level >= SecurityLevel::Tls);
         if let Some(by) = by.filter(|by| !by.is_tls && could_encrypt()) {
-            self.security.plain_clients.note(by, self.clock.wall_ms());
+            self.security.callers.plain.note(by.remote.ip(), self.clock.wall_ms());
         }
+    }
+
+    /// Whether a caller may read why this node is not ready: the reason names nodes and addresses.
+    async fn may_know_why(&self, login: Option<&HeaderValue>, by: Option<&Connection>) -> bool {
+        let monitor = Permissions::of(&[Permission::Monitor]);
+        by.is_some_and(Connection::is_local)
+            || self.sign_in.caller(&self.access(), login, by).await.is_ok_and(|caller| caller.rights.has(monitor))
     }
 
     fn access(&self) -> Arc<Access> {
@@ -187,7 +201,11 @@ impl Gate {
         login: Option<&HeaderValue>,
         connection: Option<&Connection>,
     ) -> Result<Call, PublicError> {
+        rules::check_connection(&self.rules, true, connection)?;
         let caller = self.sign_in.caller(&self.access(), login, connection).await?;
+        if let Some(by) = connection.filter(|_| caller.user.is_none()) {
+            self.security.callers.anonymous.note(by.remote.ip(), self.clock.wall_ms());
+        }
         let needed = match needed {
             Need::Nobody | Need::Login => Permissions::NONE,
             Need::Cluster(needed) => {
@@ -200,11 +218,25 @@ impl Gate {
     }
 }
 
+/// Answers a request that needs no login.
+async fn serve_anybody(gate: &Gate, request: Request, next: Next) -> Response {
+    if request.uri().path() != "/ready" {
+        return next.run(request).await;
+    }
+    let login = request.headers().get(header::AUTHORIZATION).cloned();
+    let by = request.extensions().get::<Connection>().cloned();
+    let answer = next.run(request).await;
+    match answer.status() == StatusCode::OK || gate.may_know_why(login.as_ref(), by.as_ref()).await {
+        true => answer,
+        false => (answer.status(), "not ready; who has the permission monitor is told why\n").into_response(),
+    }
+}
+
 /// Lets a request through, with its [`Call`], or answers it with a refusal.
 pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: Next) -> Response {
-    let needed = need(request.uri().path());
+    let needed = rules::needed(&gate.rules, request.uri().path());
     if needed == Need::Nobody {
-        return next.run(request).await;
+        return serve_anybody(&gate, request, next).await;
     }
     gate.note(request.extensions().get());
     if gate.access().is_open() {
@@ -214,6 +246,9 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
                 PublicError::new(Code::ControlUnavailable, message).help("wait a moment; phoenixmldb-cluster ready");
             return refuse(error, is_grpc(&request));
         }
+        if let Err(error) = rules::check_connection(&gate.rules, false, request.extensions().get()) {
+            return refuse(error, is_grpc(&request));
+        }
         let needed = if let Need::Container(needed) = needed { needed } else { Permissions::NONE };
         request.extensions_mut().insert(Call { needed, ..Call::unrestricted() });
         return next.run(request).await;
@@ -221,65 +256,52 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     let login = request.headers().get(header::AUTHORIZATION).cloned();
     let connection = request.extensions().get::<Connection>().cloned();
     let (uri, from) = (request.uri().clone(), connection.as_ref().map(|connection| connection.remote));
-    let audited = audited(uri.path(), needed);
+    let audited = rules::audited(&gate.rules, uri.path(), needed);
     let admitted = match audited == Audited::First && gate.log.is_broken() {
         true => Err(PublicError::new(Code::ReadOnly, "the audit log of this node cannot be written")
             .help("free space on its disk, or ask another node")),
         false => gate.admit(needed, login.as_ref(), connection.as_ref()).await,
     };
-    let entry = |user: Option<String>, outcome: Option<Code>, about: Vec<String>| Entry {
-        time_ms: gate.clock.wall_ms(),
+    let mut entry = Entry {
         node: gate.node.to_string(),
-        user: user.unwrap_or_default(),
         address: from.map(|from| from.to_string()).unwrap_or_default(),
-        call: uri.path().trim_start_matches('/').to_owned(),
-        about,
-        outcome: outcome.map_or("OK", Code::name).to_owned(),
+        call: uri.path().trim_start_matches('/').chars().take(CALL_CHARS_MAX).collect(),
+        ..Entry::default()
     };
     let mut call = match admitted {
         Ok(call) => call,
         Err(error) => {
-            gate.count(error.code);
-            let user = login.as_ref().and_then(claimed_name);
-            gate.log.add(entry(user, Some(error.code), Vec::new()), false).await;
+            entry.user = login.as_ref().and_then(claimed_name).unwrap_or_default();
+            gate.log.add(gate.ended(entry, None, Some(error.code)));
             return refuse(error, is_grpc(&request));
         }
     };
-    let (caller, about) = (call.caller.clone(), (audited != Audited::No).then(Arc::<Mutex<Vec<String>>>::default));
+    // A query finds out what it is about, and whether it may, while its result is on its way.
+    let is_query = streams::is_query(uri.path());
+    let (caller, about) = (call.caller.clone(), (is_query || audited != Audited::No).then(About::default));
     call.about.clone_from(&about);
+    entry.user = caller.user.clone().unwrap_or_default();
     request.extensions_mut().insert(call);
     let answer = next.run(request).await;
-    let refusal = refusal(&answer);
-    if let Some(code) = refusal {
-        gate.count(code);
+    let is_logged = move |refusal| {
+        audited != Audited::No || matches!(refusal, Some(Code::PermissionDenied | Code::Unauthenticated))
+    };
+    let refused = refusal(answer.headers());
+    if is_query && refused.is_none() {
+        return streams::at_end(answer, move |trailers| {
+            let refused = trailers.map_or(Some(Code::Cancelled), refusal);
+            if is_logged(refused) {
+                gate.log.add(gate.ended(entry, about, refused));
+            }
+        });
     }
-    if audited != Audited::No || refusal == Some(Code::PermissionDenied) {
-        let about = about.and_then(|about| about.lock().ok().map(|about| about.clone())).unwrap_or_default();
-        gate.log.add(entry(caller.user.clone(), refusal, about), audited == Audited::First).await;
+    match audited {
+        Audited::First => gate.log.add_durably(gate.ended(entry, about, refused)).await,
+        Audited::Yes | Audited::No if is_logged(refused) => gate.log.add(gate.ended(entry, about, refused)),
+        Audited::Yes | Audited::No => {}
     }
     match streams::is_endless(uri.path()) {
         true => streams::until(gate.lost(caller), answer),
         false => answer,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_log_has_what_others_depend_on() {
-        for (path, expected) in [
-            ("/phoenixmldb.v1.DocumentService/GetDocument", Audited::No),
-            ("/phoenixmldb.v1.DocumentService/PutDocument", Audited::No),
-            ("/phoenixmldb.v1.DocumentService/DeleteDocument", Audited::Yes),
-            ("/phoenixmldb.v1.ContainerService/CreateContainer", Audited::Yes),
-            ("/phoenixmldb.admin.v1.ClusterService/RemoveNode", Audited::Yes),
-            ("/phoenixmldb.admin.v1.AccessService/AddUser", Audited::First),
-            ("/phoenixmldb.admin.v1.AccessService/ChangePassword", Audited::First),
-            ("/metrics", Audited::No),
-        ] {
-            assert_eq!(audited(path, need(path)), expected, "{path}");
-        }
     }
 }

@@ -16,6 +16,10 @@ use tokio::sync::Semaphore;
 /// Highest cost of a bcrypt hash: each step doubles the time, and 14 takes a second.
 const BCRYPT_COST_MAX: u32 = 14;
 
+/// Highest costs of an argon2 hash from a file or a backup: five times the memory of ours, in KiB, and five times the passes.
+const ARGON2_KIB_MAX: u32 = 100 << 10;
+const ARGON2_PASSES_MAX: u32 = 10;
+
 /// Computes hashes, a few at a time.
 pub(crate) struct Hashing {
     at_work: Arc<Semaphore>,
@@ -31,7 +35,9 @@ enum Kind {
 
 fn kind(hash: &str) -> Option<Kind> {
     if hash.starts_with("$argon2id$") {
-        return PasswordHash::new(hash).is_ok().then_some(Kind::Argon2);
+        let costs = argon2::Params::try_from(&PasswordHash::new(hash).ok()?).ok()?;
+        let is_bounded = costs.m_cost() <= ARGON2_KIB_MAX && costs.t_cost() <= ARGON2_PASSES_MAX;
+        return is_bounded.then_some(Kind::Argon2);
     }
     let rest = ["$2a$", "$2b$", "$2y$"].iter().find_map(|beginning| hash.strip_prefix(beginning))?;
     let (cost, digest) = rest.split_once('$')?;
@@ -133,6 +139,8 @@ mod tests {
             "$2b$05$short",
             "$1$abc$def",
             "$argon2id$v=19$m=4294967295,t=2,p=1$c2FsdHNhbHQ$x",
+            &password::hash("correct horse").unwrap().replace("m=19456", "m=16000000"),
+            &password::hash("correct horse").unwrap().replace("t=2", "t=4000000"),
         ] {
             assert!(kind(wrong).is_none() && !fits("secret", wrong), "{wrong}");
         }

@@ -5,6 +5,7 @@ use super::delays::Delays;
 use super::keys;
 use super::passwords::Hashing;
 use super::remembered::{Fingerprint, Remembered};
+use crate::config::CallerRules;
 use axum::http::HeaderValue;
 use base64::Engine;
 use base64::alphabet::STANDARD;
@@ -14,7 +15,7 @@ use phoenixmldb_access::{Caller, names, roles};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::{Connection, Identity};
-use phoenixmldb_types::{Access, Code};
+use phoenixmldb_types::{Access, Code, is_near};
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -56,6 +57,7 @@ impl Callers {
 /// Finds out who sends a request.
 pub(super) struct SignIn {
     clock: Arc<dyn Clock>,
+    rules: Arc<CallerRules>,
     /// Makes the fingerprints of headers worthless outside of this process.
     secret: String,
     callers: Mutex<Callers>,
@@ -92,9 +94,10 @@ pub(super) fn claimed_name(login: &HeaderValue) -> Option<String> {
 }
 
 impl SignIn {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(clock: Arc<dyn Clock>, rules: Arc<CallerRules>) -> Self {
         Self {
             clock,
+            rules,
             secret: keys::random::<32>(),
             callers: Mutex::default(),
             remembered: Mutex::default(),
@@ -112,7 +115,8 @@ impl SignIn {
 
     /// A user with the rights of this moment. `None`: the user is gone, or callers without a login are refused.
     pub(super) fn present(&self, access: &Arc<Access>, user: Option<&str>) -> Option<Arc<Caller>> {
-        let is_let_in = user.map_or(!access.requires_login, |user| access.users.contains_key(user));
+        let is_let_in =
+            user.map_or(!access.requires_login && !self.rules.require_auth, |user| access.users.contains_key(user));
         is_let_in.then(|| self.callers.lock().get(access, user))
     }
 
@@ -150,12 +154,13 @@ impl SignIn {
             let how = "it is Basic with name:password in base64, or Bearer with a key";
             return Err(refuse("the header authorization cannot be read", how));
         }
-        if !connection.is_some_and(|connection| connection.is_tls || connection.is_local()) {
+        let is_allowed = |by: &Connection| self.rules.allow_plain_passwords && is_near(by.remote.ip());
+        if !connection.is_some_and(|by| by.is_private() || is_allowed(by)) {
             let what = if is_key { "key" } else { "password" };
             let message =
                 format!("this {what} came over a connection that is not encrypted, and others may have read it");
             let help = format!("change the {what}, and connect with TLS");
-            return Err(refuse(message, help));
+            return Err(refuse(message, help).with("needs", "tls"));
         }
         if is_key {
             self.user_of_key(access, value.trim())
@@ -235,4 +240,85 @@ fn user_of_certificate(access: &Access, connection: Option<&Connection>) -> Resu
     };
     let name = names::name(name).ok().filter(|name| access.users.contains_key(name));
     name.map(Some).ok_or_else(|| refuse("the user of this certificate does not exist", "phoenixmldb-cluster login"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_types::access::{Hidden, Key, User};
+    use phoenixmldb_types::clock::SystemClock;
+
+    const PASSWORD: &str = "correct horse battery";
+
+    /// A cluster with the user anna, and a key of hers that ends then.
+    fn cluster(ends_ms: Option<u64>) -> (Arc<Access>, HeaderValue) {
+        let password = Some(Hidden(phoenixmldb_access::password::hash(PASSWORD).unwrap()));
+        let (id, hash, whole) = keys::new_key();
+        let key = Key { user: "anna".into(), hash: Hidden(hash), since_ms: 0, ends_ms };
+        let users = [("anna".to_owned(), User { password, ..User::default() })].into();
+        let access = Access { users, keys: [(id, key)].into(), ..Access::default() };
+        (Arc::new(access), format!("Bearer {whole}").parse().unwrap())
+    }
+
+    fn basic(user: &str, password: &str) -> HeaderValue {
+        format!("Basic {}", BASE64.encode(format!("{user}:{password}"))).parse().unwrap()
+    }
+
+    /// The user, or the message of the refusal.
+    async fn who(sign_in: &SignIn, access: &Arc<Access>, login: Option<&HeaderValue>, from: &str) -> String {
+        match sign_in.caller(access, login, Some(&Connection::plain(from.parse().unwrap()))).await {
+            Ok(caller) => caller.shown().to_owned(),
+            Err(error) => {
+                assert_eq!(error.code, Code::Unauthenticated);
+                error.message
+            }
+        }
+    }
+
+    fn sign_in(rules: CallerRules) -> SignIn {
+        SignIn::new(Arc::new(SystemClock), Arc::new(rules))
+    }
+
+    #[tokio::test]
+    async fn a_plain_password_is_refused_unless_the_operator_allows_it() {
+        let (access, anna) = (cluster(None).0, basic("anna", PASSWORD));
+        let refused = "this password came over a connection that is not encrypted, and others may have read it";
+        for (allow_plain_passwords, from, expected) in [
+            (false, "127.0.0.1:7", "anna"),
+            (false, "10.0.0.1:7", refused),
+            (true, "10.0.0.1:7", "anna"),
+            (true, "192.0.2.1:7", refused),
+        ] {
+            let sign_in = sign_in(CallerRules { allow_plain_passwords, ..CallerRules::default() });
+            assert_eq!(who(&sign_in, &access, Some(&anna), from).await, expected, "{from}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_key_that_has_ended_is_refused() {
+        for (ends_ms, expected) in
+            [(None, "anna"), (Some(u64::MAX), "anna"), (Some(1), "this key is not valid, or has ended")]
+        {
+            let (access, key) = cluster(ends_ms);
+            assert_eq!(who(&sign_in(CallerRules::default()), &access, Some(&key), "127.0.0.1:7").await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_may_want_a_login_before_the_cluster_does() {
+        for (require_auth, expected) in [(false, "a caller without login"), (true, "this cluster wants a login")] {
+            let sign_in = sign_in(CallerRules { require_auth, ..CallerRules::default() });
+            assert_eq!(who(&sign_in, &cluster(None).0, None, "127.0.0.1:7").await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_unknown_user_costs_a_hash_as_a_wrong_password_does() {
+        let (sign_in, access) = (sign_in(CallerRules::default()), cluster(None).0);
+        for (hashed, user) in (1..).zip(["anna", "nobody", "an\nna"]) {
+            let refused = who(&sign_in, &access, Some(&basic(user, "a wrong password")), "127.0.0.1:7").await;
+            assert_eq!((refused.as_str(), sign_in.logins()), ("wrong user or password", (0, hashed)));
+        }
+        assert_eq!(claimed_name(&basic("an\nna", "")), None, "the audit log gets no second line");
+    }
 }

@@ -1,6 +1,8 @@
-//! Answers that go on for ever end when their caller loses a right: a removed user watches the cluster no longer.
+//! Answers that come in pieces. Those that go on for ever end when their caller loses a right: a removed user watches the cluster no
+//! longer. Those of queries tell the audit log how they have ended.
 
 use axum::body::{Body, Bytes};
+use axum::http::HeaderMap;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyper::body::{Frame, SizeHint};
@@ -44,6 +46,54 @@ pub(super) fn is_endless(path: &str) -> bool {
 /// The same answer, which breaks off when `lost` is ready.
 pub(super) fn until(lost: impl Future<Output = ()> + Send + 'static, answer: Response) -> Response {
     answer.map(|body| Body::new(Watched { body, lost: Box::pin(lost) }))
+}
+
+/// Whether a call answers with the result of a query.
+pub(super) fn is_query(path: &str) -> bool {
+    path.ends_with("/Execute") || path.ends_with("/TransactionExecute")
+}
+
+/// A body that tells once how it has ended.
+struct Observed<F: FnOnce(Option<&HeaderMap>)> {
+    body: Body,
+    tell: Option<F>,
+}
+
+impl<F: FnOnce(Option<&HeaderMap>) + Unpin> hyper::body::Body for Observed<F> {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(cx);
+        if let Poll::Ready(Some(Ok(frame))) = &polled
+            && let Some(trailers) = frame.trailers_ref()
+            && let Some(tell) = self.tell.take()
+        {
+            tell(Some(trailers));
+        }
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl<F: FnOnce(Option<&HeaderMap>)> Drop for Observed<F> {
+    fn drop(&mut self) {
+        if let Some(tell) = self.tell.take() {
+            tell(None);
+        }
+    }
+}
+
+/// The same answer, which calls `tell` with its trailers, or without if its reader has left before them.
+pub(super) fn at_end(answer: Response, tell: impl FnOnce(Option<&HeaderMap>) + Send + Unpin + 'static) -> Response {
+    answer.map(|body| Body::new(Observed { body, tell: Some(tell) }))
 }
 
 #[cfg(test)]

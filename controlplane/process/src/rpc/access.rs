@@ -2,6 +2,7 @@
 //! leader. Passwords and keys are hashed here, so that no other node ever sees them.
 
 use super::caller::check_encrypted;
+use super::exported_access;
 use super::verbs::Verb;
 use crate::gate::keys::{new_key, random};
 use crate::gate::passwords::Hashing;
@@ -12,12 +13,14 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::{
     AddUserRequest, AddUserResponse, ChangePasswordRequest, ChangePasswordResponse, CreateCertificateRequest,
-    CreateCertificateResponse, CreateKeyRequest, CreateKeyResponse, KeyInfo, ListKeysRequest, ListKeysResponse,
-    ListRolesRequest, ListRolesResponse, ListUsersRequest, ListUsersResponse, RemoveKeyRequest, RemoveKeyResponse,
-    RemoveRoleRequest, RemoveRoleResponse, RemoveUserRequest, RemoveUserResponse, RequireLoginRequest,
-    RequireLoginResponse, RoleInfo, SetRoleRequest, SetRoleResponse, SetUserRequest, SetUserResponse, UserInfo,
-    WhoAmIRequest, WhoAmIResponse,
+    CreateCertificateResponse, CreateKeyRequest, CreateKeyResponse, ExportAccessRequest, ExportAccessResponse,
+    GetAuthoritiesRequest, GetAuthoritiesResponse, ImportAccessRequest, ImportAccessResponse, KeyInfo, ListKeysRequest,
+    ListKeysResponse, ListRolesRequest, ListRolesResponse, ListUsersRequest, ListUsersResponse, RemoveKeyRequest,
+    RemoveKeyResponse, RemoveRoleRequest, RemoveRoleResponse, RemoveUserRequest, RemoveUserResponse,
+    RequireLoginRequest, RequireLoginResponse, RoleInfo, SetRoleRequest, SetRoleResponse, SetUserRequest,
+    SetUserResponse, UserInfo, WhoAmIRequest, WhoAmIResponse,
 };
+use phoenixmldb_state::access::{changed, left_out};
 use phoenixmldb_state::{AccessChange, AccessRefusal};
 use phoenixmldb_types::access::{Access, Hidden, Key};
 use phoenixmldb_types::clock::Clock;
@@ -255,5 +258,39 @@ impl AccessService for AccessRpc {
         }
         let missing_nodes = self.change(&request, AccessChange::RequireLogin { required }).await?;
         Ok(Response::new(RequireLoginResponse { missing_nodes }))
+    }
+
+    async fn export_access(
+        &self,
+        request: Request<ExportAccessRequest>,
+    ) -> Result<Response<ExportAccessResponse>, Status> {
+        check_encrypted(&request)?;
+        Ok(Response::new(ExportAccessResponse { access: exported_access::write(&*self.access()?)?.into() }))
+    }
+
+    async fn import_access(
+        &self,
+        request: Request<ImportAccessRequest>,
+    ) -> Result<Response<ImportAccessResponse>, Status> {
+        check_encrypted(&request)?;
+        let (backup, before) = (exported_access::read(&request.get_ref().access)?, self.access()?);
+        let left_out: Vec<String> = left_out(&before, &backup).into_iter().cloned().collect();
+        let users = u32::try_from(backup.users.len() - left_out.len()).unwrap_or(u32::MAX);
+        let change = AccessChange::Import { access: Access { transaction_key: Hidden(random::<32>()), ..backup } };
+        let missing_nodes = match request.get_ref().dry_run {
+            true => changed(&before, &change, 0)
+                .map(|_| Vec::new())
+                .map_err(|refusal| phoenixmldb_controller::controller::refused(&refusal))?,
+            false => self.change(&request, change).await?,
+        };
+        Ok(Response::new(ImportAccessResponse { missing_nodes, users, left_out }))
+    }
+
+    async fn get_authorities(
+        &self,
+        _: Request<GetAuthoritiesRequest>,
+    ) -> Result<Response<GetAuthoritiesResponse>, Status> {
+        let authorities = self.view.known_map()?.security.node_authorities.concat();
+        Ok(Response::new(GetAuthoritiesResponse { authorities }))
     }
 }

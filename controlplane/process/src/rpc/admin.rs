@@ -242,12 +242,15 @@ impl ClusterService for AdminRpc {
         request: Request<SetSecurityLevelRequest>,
     ) -> Result<Response<SetSecurityLevelResponse>, Status> {
         let (asked, client) = (request.get_ref(), &self.view.client);
-        if asked.level.is_empty() && !asked.new_authority {
+        if asked.level.is_empty() && !asked.new_authority && asked.chain.is_none() {
             let message = "level is missing: one of open, tls, peers, clients";
             return Err(PublicError::new(Code::InvalidArgument, message).into());
         }
-        let text =
-            if asked.new_authority { "secure --new-authority".into() } else { format!("secure {}", asked.level) };
+        let text = match asked.chain {
+            Some(_) => "secure --chain".to_owned(),
+            None if asked.new_authority => "secure --new-authority".to_owned(),
+            None => format!("secure {}", asked.level),
+        };
         let verb = Verb::new(&request, "security", text);
         let security = Some(verb.carry_out(client, client.secure(asked)).await?);
         Ok(Response::new(SetSecurityLevelResponse { security }))

@@ -10,7 +10,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SecurityView;
 use phoenixmldb_proto::internal::CertifyRequest;
 use phoenixmldb_state::{ClusterState, Command};
-use phoenixmldb_tls::Certificate;
+use phoenixmldb_tls::{Certificate, Chain, fingerprint};
 use phoenixmldb_types::{Code, Connection, Identity, MapNode, NEWCOMER, NodeName, RaftId, SecurityLevel};
 
 fn refused(message: String) -> PublicError {
@@ -158,16 +158,42 @@ impl ControlRpc {
             controller.set_security_level(level, force).await?;
         }
         let mut view = controller.security().await?;
-        let newest = controller.state().borrow().security.node_authorities.first().cloned();
-        let newest = newest.and_then(|newest| Certificate::from_text(&newest).ok());
-        view.authority_ends_ms = newest.map_or(0, |newest| newest.ends_ms);
+        let state = controller.state().borrow().clone();
+        if let (Some(newest), Some((cluster, _))) = (state.security.node_authorities.first(), &state.identity) {
+            view.authority_ends_ms = Certificate::from_text(newest).map_or(0, |newest| newest.ends_ms);
+            view.fingerprint = fingerprint(newest).unwrap_or_default();
+            let chain = Chain::read(&state.security.chain, newest, controller.now_ms());
+            view.signed_by = chain.map(|chain| chain.signed_by).unwrap_or_default();
+            // A new control leader may not have the key yet.
+            view.signing_request = self.signer()?.signing_request((cluster, &state.security)).unwrap_or_default();
+        }
         Ok(view)
+    }
+
+    /// Has nodes show what another authority says of that of the cluster, or nothing if the text is empty.
+    pub(super) async fn set_chain(&self, controller: &Controller, text: &str) -> Result<SecurityView, PublicError> {
+        controller.confirm_leader().await?;
+        let (newest, now_ms) =
+            (controller.state().borrow().security.node_authorities.first().cloned(), controller.now_ms());
+        let no_authority = || refused("the cluster has no authority for certificates yet".to_owned());
+        let newest = newest.ok_or_else(|| no_authority().help("phoenixmldb-cluster secure tls"))?;
+        let chain = if text.is_empty() {
+            Ok(String::new())
+        } else {
+            Chain::read(text, &newest, now_ms).map(|chain| chain.text)
+        };
+        let chain = chain.map_err(|error| {
+            PublicError::new(Code::InvalidArgument, format!("the chain: {error}"))
+                .help("have an authority sign this, as one that may sign others: phoenixmldb-cluster secure --request cluster.csr")
+        })?;
+        controller.propose(&Command::SetChain { chain, now_ms }).await?;
+        self.change_security(controller, "", false).await
     }
 
     /// Makes new authorities, which take the place of those that the cluster has. Nodes get certificates from them by
     /// themselves.
     pub(super) async fn replace_authorities(&self, controller: &Controller) -> Result<SecurityView, PublicError> {
-        controller.confirm_leader().await?;
+        controller.check_new_authorities().await?;
         let state = controller.state().borrow().clone();
         if !self.signer()?.is_ready(&state.security) {
             let message =
@@ -175,9 +201,7 @@ impl ControlRpc {
             return Err(refused(message.to_owned()));
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
-        let now_ms = controller.now_ms();
-        let (node, user) = self.signer()?.make((cluster, &state.security), now_ms)?;
-        controller.propose(&Command::TrustAuthorities { node, user, now_ms }).await?;
+        controller.trust_authorities(self.signer()?.make((cluster, &state.security), controller.now_ms())?).await?;
         self.change_security(controller, "", false).await
     }
 
@@ -193,9 +217,7 @@ impl ControlRpc {
             return Ok(());
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
-        let now_ms = controller.now_ms();
-        let (node, user) = self.signer()?.make((cluster, &state.security), now_ms)?;
-        controller.propose(&Command::TrustAuthorities { node, user, now_ms }).await?;
+        controller.trust_authorities(self.signer()?.make((cluster, &state.security), controller.now_ms())?).await?;
         Ok(())
     }
 }

@@ -18,7 +18,7 @@ use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::cluster_view::events;
 use phoenixmldb_controller::heartbeats::Heartbeat;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest};
+use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest, RefusedCall};
 use phoenixmldb_proto::internal::control_service_server::ControlService;
 use phoenixmldb_proto::internal::{
     AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
@@ -263,6 +263,13 @@ impl ControlService for ControlRpc {
             certificate_ends_ms: Some(request.certificate_ends_ms).filter(|ends_ms| *ends_ms > 0),
             plain_peers: request.plain_peers,
             plain_clients: request.plain_clients,
+            anonymous_clients: request.anonymous_clients,
+            refusals: request
+                .refusals
+                .into_iter()
+                .map(RefusedCall::decode)
+                .collect::<Result<_, _>>()
+                .map_err(invalid)?,
             ..Heartbeat::default()
         };
         let node = NodeName::parse(&request.node).map_err(invalid)?;
@@ -527,9 +534,10 @@ impl ControlService for ControlRpc {
     async fn secure(&self, request: Request<SecureRequest>) -> Result<Response<SecureResponse>, Status> {
         let request = request.into_inner();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let security = match request.new_authority {
-            true => self.replace_authorities(&controller).await?,
-            false => self.change_security(&controller, &request.level, request.force).await?,
+        let security = match &request.chain {
+            Some(chain) => self.set_chain(&controller, chain).await?,
+            None if request.new_authority => self.replace_authorities(&controller).await?,
+            None => self.change_security(&controller, &request.level, request.force).await?,
         };
         Ok(Response::new(SecureResponse { security: security.encode_to_vec().into() }))
     }

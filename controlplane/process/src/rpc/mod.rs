@@ -6,5 +6,6 @@ mod caller;
 mod certificates;
 mod check_shards;
 pub mod control;
+mod exported_access;
 mod registration;
 mod verbs;

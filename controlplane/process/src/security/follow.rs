@@ -7,6 +7,7 @@ use crate::control_plane::client::ControlClient;
 use crate::forming::greeting_state::GreetingState;
 use crate::limits::{CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_raft::encryption::plain_peers;
 use phoenixmldb_raft::peer_connection::encrypt_the_rest;
 use phoenixmldb_tls::{Pair, new_key};
 use phoenixmldb_types::clock::Clock;
@@ -28,6 +29,16 @@ fn fault(error: &dyn std::fmt::Display) -> PublicError {
     PublicError::new(Code::Internal, format!("the certificate of this node: {error}"))
 }
 
+/// Connections open at any time, also just after a step has found all of them encrypted.
+async fn until_a_peer_is_plain() {
+    loop {
+        tokio::time::sleep(Duration::from_millis(CERTIFICATE_RETRY_MS)).await;
+        if plain_peers() > 0 {
+            return;
+        }
+    }
+}
+
 impl Follower {
     /// Goes on for as long as the process runs.
     pub(crate) async fn run(self, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
@@ -37,7 +48,7 @@ impl Follower {
             let done = match &map {
                 Some(map) => self.step(map).await,
                 // Without a certificate of its own, the node gets no map.
-                None if self.security.is_newcomer() => self.renew().await.map(|()| true),
+                None if self.security.is_newcomer() => self.renew(None).await.map(|()| true),
                 None => Ok(true),
             };
             let pause_ms = match done {
@@ -51,8 +62,11 @@ impl Follower {
                     CERTIFICATE_RETRY_MS
                 }
             };
-            // The sender lives as long as the process.
-            drop(tokio::time::timeout(Duration::from_millis(pause_ms), maps.changed()).await);
+            tokio::select! {
+                // The sender lives as long as the process.
+                _ = tokio::time::timeout(Duration::from_millis(pause_ms), maps.changed()) => {}
+                () = until_a_peer_is_plain() => {}
+            }
         }
     }
 
@@ -64,12 +78,12 @@ impl Follower {
         }
         self.security.folder.write_certificates(&map.security.node_authorities).map_err(|error| fault(&error))?;
         let soon_ms = self.clock.wall_ms() + CERTIFICATE_RENEW_MS;
-        if self.security.certificate_ends_ms().is_none_or(|ends_ms| ends_ms < soon_ms) {
-            self.renew().await?;
+        if self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms) {
+            self.renew(Some(map)).await?;
         }
         let others = map.nodes.iter().map(|node| node.peer_address.clone()).collect();
         encrypt_the_rest(&others).await;
-        let is_encrypted = phoenixmldb_raft::encryption::plain_peers() == 0;
+        let is_encrypted = plain_peers() == 0;
         let votes = map.nodes.iter().any(|node| node.raft_id == self.own.1 && node.controller);
         if votes && !self.signer.is_ready(&map.security) {
             match self.client.share_authorities().await {
@@ -85,13 +99,23 @@ impl Follower {
         Ok(is_encrypted)
     }
 
-    /// Gets a certificate for a new key.
-    async fn renew(&self) -> Result<(), PublicError> {
+    /// Gets a certificate for a new key. A controller signs its own one: so a cluster whose certificates have all ended while it
+    /// was off comes back, although no node would answer another.
+    async fn renew(&self, map: Option<&ClusterMap>) -> Result<(), PublicError> {
         let (key, public) = new_key().map_err(|error| fault(&error))?;
-        // The signer asks for it at the address of this node.
-        self.greeting.want_certificate(&public);
         let (name, raft_id) = &self.own;
-        let certificate = self.client.certify(name, *raft_id, &public).await?;
+        let signing = map.filter(|map| self.signer.is_ready(&map.security));
+        let own = signing.and_then(|map| Some((map, map.nodes.iter().find(|node| node.raft_id == *raft_id)?)));
+        let certificate = match own {
+            Some((map, own)) => {
+                self.signer.sign((&map.cluster_id, &map.security), own, &public, self.clock.wall_ms())?
+            }
+            None => {
+                // The signer asks for it at the address of this node.
+                self.greeting.want_certificate(&public);
+                self.client.certify(name, *raft_id, &public).await?
+            }
+        };
         self.security.folder.write_own(&certificate, &key).map_err(|error| fault(&error))?;
         let own = Pair::from_text(&certificate, &key).map_err(|error| fault(&error))?;
         self.security.use_own(own).map_err(|error| fault(&error))?;

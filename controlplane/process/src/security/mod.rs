@@ -8,11 +8,11 @@
 //!  folder tls/: keys of the authorities ─► Signer, on controllers
 //! ```
 
+pub(crate) mod callers;
 pub(crate) mod certificate_files;
 pub(crate) mod follow;
 pub(crate) mod given_users;
 pub mod node_security;
-pub(crate) mod plain_clients;
 pub mod signer;
 mod tls_folder;
 pub(crate) mod user_reset;

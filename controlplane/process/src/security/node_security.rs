@@ -1,6 +1,6 @@
 //! What a node has of certificates now, and how its ports and its connections to other nodes use them.
 
-use super::plain_clients::PlainClients;
+use super::callers::Callers;
 use super::tls_folder::TlsFolder;
 use crate::ports::encryption::Encryption;
 use parking_lot::Mutex;
@@ -34,7 +34,7 @@ pub struct NodeSecurity {
     answers_near_only: bool,
     client_port: Arc<watch::Sender<Encryption>>,
     raft_port: Arc<watch::Sender<Encryption>>,
-    pub(crate) plain_clients: PlainClients,
+    pub(crate) callers: Callers,
 }
 
 impl NodeSecurity {
@@ -47,8 +47,8 @@ impl NodeSecurity {
     ) -> Result<Arc<Self>, TlsError> {
         let folder = TlsFolder::of(data);
         let known = Mutex::new(Known { own: folder.own()?, ..Known::default() });
-        let plain_clients = PlainClients::default();
-        let open = Self { known, folder, is_required_here, answers_near_only, client_port, raft_port, plain_clients };
+        let callers = Callers::default();
+        let open = Self { known, folder, is_required_here, answers_near_only, client_port, raft_port, callers };
         open.change(|_| ())?;
         Ok(Arc::new(open))
     }
@@ -114,12 +114,24 @@ impl NodeSecurity {
         })
     }
 
-    /// When the node's certificate ends, in milliseconds since 1970. `None`: it has none of the newest authority.
+    /// When the node's certificate ends, in milliseconds since 1970. `None`: it has none of the newest authority in the map.
     #[must_use]
-    pub fn certificate_ends_ms(&self) -> Option<u64> {
+    pub fn certificate_ends_ms(&self, map: &ClusterMap) -> Option<u64> {
         let known = self.known.lock();
-        let newest = known.security.node_authorities.first()?;
+        let newest = map.security.node_authorities.first()?;
         known.own.as_ref().filter(|own| own.is_signed_by(newest)).map(|own| own.certificate().ends_ms)
+    }
+
+    /// What still lets strangers in, in words. Empty: nothing does.
+    pub(crate) fn lacks(&self, requires_login: bool) -> Vec<&'static str> {
+        let known = self.known.lock();
+        let encryption = match known.security.level {
+            SecurityLevel::Open if known.given.is_some() => Some("no encryption between nodes"),
+            SecurityLevel::Open => Some("no encryption"),
+            SecurityLevel::Tls => Some("nodes need no certificate"),
+            SecurityLevel::Peers | SecurityLevel::Login | SecurityLevel::Clients => None,
+        };
+        (!requires_login).then_some("no authentication").into_iter().chain(encryption).collect()
     }
 
     /// When the certificates of this node end.
@@ -143,7 +155,8 @@ impl NodeSecurity {
         let Known { given, own, security, removed, has_users } = &*known;
         let nodes = authorities_from_text(&security.node_authorities)?;
         let users = authorities_from_text(&security.user_authorities)?;
-        let shown = given.as_ref().or(own.as_ref());
+        let chained = own.as_ref().map(|own| own.with_chain(&security.chain)).transpose()?;
+        let shown = given.as_ref().or(chained.as_ref());
         let is_required = self.is_required_here || security.level >= SecurityLevel::Clients;
         self.client_port.send_replace(Encryption {
             acceptor: shown.map(|shown| Acceptor::new(shown, &users)).transpose()?,

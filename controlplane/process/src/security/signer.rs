@@ -139,6 +139,11 @@ impl Signer {
         made.map_err(|error| fault(&error))
     }
 
+    /// Asks another authority to sign the one for nodes.
+    pub(crate) fn signing_request(&self, (cluster, security): (&ClusterId, &Security)) -> Result<String, PublicError> {
+        self.known(security)?.nodes.signing_request(cluster, Signs::Nodes).map_err(|error| fault(&error))
+    }
+
     /// The authorities as another controller gets them.
     pub(crate) fn share(&self, security: &Security) -> Result<Vec<u8>, PublicError> {
         serde_json::to_vec(&Written::from(&*self.known(security)?)).map_err(|error| fault(&error))
@@ -171,6 +176,7 @@ mod tests {
             level: SecurityLevel::Tls,
             node_authorities: vec![node.to_owned()],
             user_authorities: vec![user.clone()],
+            chain: String::new(),
         };
         let security = trusts(&node);
         assert!(one.is_ready(&security) && !other.is_ready(&security) && !one.is_ready(&trusts("other")));

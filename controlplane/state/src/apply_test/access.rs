@@ -89,3 +89,41 @@ fn an_unchanged_cluster_has_a_map_without_users() {
     let version = with_admin().version;
     assert!(version > formed().version, "every node has to hear of a user");
 }
+
+/// What the backup of another cluster has: an admin, and a clerk with a key.
+pub(super) fn backup() -> phoenixmldb_types::Access {
+    let changes = [
+        add_user("zoe", &["admin"]),
+        set_role("typist", &["put:orders"]),
+        add_user("tom", &["typist"]),
+        add_key("k7", "tom"),
+        change(AccessChange::RequireLogin { required: true }),
+    ];
+    let mut state = formed();
+    changes.iter().for_each(|command| assert_eq!(apply(&mut state, command), Outcome::Done));
+    (*state.access).clone()
+}
+
+#[test]
+fn users_of_a_backup_are_added_and_replace_nobody() {
+    let import = change(AccessChange::Import { access: backup() });
+    let mut state = formed();
+    for _ in 0..2 {
+        assert_eq!((apply(&mut state, &import), &*state.access), (Outcome::Done, &backup()));
+    }
+
+    let mut state = formed();
+    apply(&mut state, &add_user("tom", &["admin"]));
+    let tom = state.access.users["tom"].clone();
+    assert_eq!(crate::access::left_out(&state.access, &backup()), ["tom"]);
+    assert_eq!(apply(&mut state, &import), Outcome::Done);
+    assert_eq!((&state.access.users["tom"], state.access.users.len()), (&tom, 2));
+    assert!(state.access.keys.is_empty(), "the key of a typist must not become that of an admin");
+    assert!(state.access.requires_login);
+
+    let mut state = formed();
+    apply(&mut state, &set_role("typist", &["delete"]));
+    let before = state.clone();
+    let refusal = Refusal::Access(AccessRefusal::RoleDiffers("typist".into()));
+    assert_eq!((apply(&mut state, &import), &state), (Outcome::Refused(refusal), &before));
+}

@@ -18,7 +18,7 @@ use crate::query::request::Summary;
 use crate::query::results::cut_off;
 use crate::query::trees::tree;
 use crate::query::uris::{is_absolute, path_of};
-use crate::shards::transport::{Read, ReadConsistency, Stored};
+use crate::shards::transport::{FragmentSummary, Read, ReadConsistency, Stored};
 use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
 use futures::{StreamExt, TryStreamExt};
@@ -81,6 +81,8 @@ struct AskedShards {
     documents: BTreeSet<ShardId>,
     /// Shards that were out of reach.
     missing: BTreeSet<ShardId>,
+    /// What each shard has sent of a whole container.
+    scans: Vec<(ShardId, FragmentSummary)>,
 }
 
 /// Resolves the URIs in a query to documents of the cluster. Its methods block the query's thread, which is not a
@@ -129,6 +131,7 @@ impl ClusterResolver {
         let asked = self.asked.lock();
         summary.shards_queried = asked.collections.union(&asked.documents).count() as u32;
         summary.missing = asked.missing.iter().copied().collect();
+        summary.shards.clone_from(&asked.scans);
         if summary.restricted_by.is_empty() && asked.collections.is_empty() && !asked.documents.is_empty() {
             summary.restricted_by = "document";
         }
@@ -289,18 +292,25 @@ impl ClusterResolver {
     ) -> Fetched<Vec<(Stored, EncodedDocument)>> {
         let ReadScope { read, deadline, .. } = self.scope;
         let transport = self.coordinator.transport();
+        let (begun, found_by) = (Instant::now(), "all documents, sent to the node that was asked".to_owned());
         let stream = self.coordinator.ask_reader(shard, deadline, read, |node, left| async move {
-            transport.scan(&node, shard, container, read, left).await
+            transport.scan(&node, shard, container, read, left).await.map(|stream| (node.name.to_string(), stream))
         });
-        let mut stream = stream.await?;
+        let (node, mut stream) = stream.await?;
+        let mut summary = FragmentSummary { node, found_by, ..FragmentSummary::default() };
         let mut found = Vec::new();
         loop {
             match stream.try_next().await.map_err(|error| error.for_query(shard, "", None))? {
                 Some(Some((stored, content))) => {
                     self.count_text(content.text_bytes, &format!("collection({name:?})"))?;
+                    (summary.documents, summary.bytes) = (summary.documents + 1, summary.bytes + content.text_bytes);
                     found.push((stored, content));
                 }
-                Some(None) => return Ok(found),
+                Some(None) => {
+                    summary.elapsed_us = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
+                    self.asked.lock().scans.push((shard, summary));
+                    return Ok(found);
+                }
                 // The stream ended without its end mark, so documents may be missing.
                 None => return Err(cut_off(shard)),
             }

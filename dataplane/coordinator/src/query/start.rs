@@ -17,6 +17,7 @@ use crate::query::results::ResultSender;
 use crate::query::run::QueryRun;
 use crate::running_queries::{Beginning, RunningQuery};
 use crate::shards::transport::ReadConsistency;
+use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
@@ -202,8 +203,14 @@ impl Coordinator {
                     Ok(Err(CoordinatorError::QueryKilled { documents_changed: output.summary.documents_changed }))
                 }
                 // The reader has gone. Dropping the work stops it on all shards.
-                () = sender.closed() => return,
+                () = sender.closed() => return this.log_if_slow(&request, started, &output.summary, "its caller has left"),
             };
+            let end = match &ended {
+                Ok(Ok(())) => "answered",
+                Ok(Err(error)) => error.code().name(),
+                Err(_) => "its time has run out",
+            };
+            this.log_if_slow(&request, started, &output.summary, end);
             let last = match ended {
                 Ok(Ok(())) => {
                     output.summary.elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -223,6 +230,29 @@ impl Coordinator {
             drop(sender.send(last).await);
         });
         Ok(receiver)
+    }
+
+    /// `end` says how the query has ended.
+    fn log_if_slow(&self, request: &QueryRequest, started: Instant, summary: &Summary, end: &str) {
+        let Some(Slow { shape, times, longest }) =
+            self.slow_queries().ended(&request.text, started.elapsed(), Instant::now())
+        else {
+            return;
+        };
+        let documents: u64 = summary.shards.iter().map(|(_, shard)| shard.documents).sum();
+        let (longest_ms, user, from) = (longest.as_millis(), self.user().unwrap_or_default(), &request.peer_address);
+        tracing::warn!(
+            times,
+            longest_ms,
+            ?shape,
+            runs = summary.kind,
+            documents,
+            items = summary.items,
+            end,
+            user,
+            from,
+            "slow query"
+        );
     }
 
     /// Adapts the plan to the query's transaction, if there is one. Returns the lock on the transaction if the query

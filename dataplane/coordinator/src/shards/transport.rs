@@ -182,6 +182,12 @@ pub struct FragmentSummary {
     pub elapsed_us: u64,
     /// The node that ran the fragment.
     pub node: String,
+    /// Size of the documents that were looked at, as they were put.
+    pub bytes: u64,
+    /// How the shard found them, in words.
+    pub found_by: String,
+    /// How many documents an index or known values have named before any was read.
+    pub expected_documents: Option<u64>,
 }
 
 /// The beginning of a tuple: a group of items that is sorted among the other tuples by its keys.

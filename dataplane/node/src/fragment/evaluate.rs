@@ -5,7 +5,7 @@ use super::compiled::{CompiledFragment, query_error};
 use super::concurrency::CpuPermit;
 use super::documents::{Documents, Found};
 use super::projection_plan::Left;
-use super::selection::Selection;
+use super::selection::{KEPT_PARTS, Selection};
 use crate::error::failed;
 use crate::limits::{AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FRAGMENT_PART_BYTES, QUERY_ITEMS_PER_MESSAGE};
 use phoenixmldb_coordinator::items::serialize;
@@ -36,8 +36,17 @@ pub(super) fn evaluate(
     let mut evaluation = Evaluation::new(documents, request, move || Instant::now() >= deadline || reader.is_closed())?;
     let mut summary = FragmentSummary { node, ..FragmentSummary::default() };
     let values = match evaluation.over_projection(&mut summary, sender)? {
-        Left::Nothing(values) => values,
+        Left::Nothing(values) => {
+            KEPT_PARTS.clone_into(&mut summary.found_by);
+            values
+        }
         Left::Documents(selection) => {
+            summary.expected_documents = selection.names.as_ref().map(|names| names.len() as u64);
+            summary.found_by = match evaluation.compiled.needs {
+                _ if selection.names.is_some() => selection.found_by.clone(),
+                Needs::Content => "all documents".to_owned(),
+                Needs::Number(_) | Needs::Uri => "names alone".to_owned(),
+            };
             evaluation.selection = selection;
             evaluation.over_documents(&mut summary, sender)?
         }
@@ -114,6 +123,14 @@ impl<'a> Evaluation<'a> {
             }
         };
         Ok(Node::root_of(&tree))
+    }
+
+    /// Counts a document that the fragment comes to, and its bytes if it looks into it.
+    pub(super) fn count(&self, found: &Found<'_>, summary: &mut FragmentSummary) {
+        summary.documents += 1;
+        if !matches!(self.compiled.needs, Needs::Uri) {
+            summary.bytes += found.info.text_bytes;
+        }
     }
 
     /// False once the deadline has passed or the reader is gone. Ask after every wait for a CPU permit.
@@ -194,7 +211,7 @@ impl<'a> Evaluation<'a> {
             if !self.should_continue() {
                 return Ok(false);
             }
-            summary.documents += 1;
+            self.count(&found, summary);
             bytes += found.info.text_bytes;
             roots.push(self.root(&found, roots.last())?);
             if roots.len() < AGGREGATED_DOCUMENTS_MAX && bytes < AGGREGATED_BYTES_MAX {
@@ -219,7 +236,7 @@ impl<'a> Evaluation<'a> {
             if !self.should_continue() {
                 return Ok(false);
             }
-            summary.documents += 1;
+            self.count(&document, summary);
             let root = self.root(&document, None)?;
             let found = self.evaluate_over(vec![root.clone()])?;
             if found.is_empty() { Ok(true) } else { visit(root, found, permit) }

@@ -115,8 +115,9 @@ impl Evaluation<'_> {
                     let updated = projection.updated(parts, &changed, |name| {
                         let info = read::info(&*view, place.0, place.1, name, documents.read_ts);
                         let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(None) };
-                        summary.documents += 1;
-                        documents.found(&*view, name.clone(), info).tree(&self.request.container_name, None).map(Some)
+                        let found = documents.found(&*view, name.clone(), info);
+                        self.count(&found, summary);
+                        found.tree(&self.request.container_name, None).map(Some)
                     })?;
                     return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
                 }
@@ -132,7 +133,7 @@ impl Evaluation<'_> {
             if !self.should_continue() {
                 return Ok(false);
             }
-            summary.documents += 1;
+            self.count(&found, summary);
             let tree = found.tree(&self.request.container_name, None)?;
             selection.note(&found.name, &tree, documents.host.values.learned_bytes_max());
             building.add(&found.name, &tree).map_err(|error| failed(&error))?;

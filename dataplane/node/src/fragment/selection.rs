@@ -25,13 +25,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+/// What a summary says of a fragment that has run over a projection.
+pub(super) const KEPT_PARTS: &str = "the parts that the shard keeps";
+
 /// The documents that a fragment looks at, and what it notes there for later queries.
 #[derive(Default)]
 pub(super) struct Selection {
     /// In the order of their names. `None`: all of the container.
     pub(super) names: Option<Vec<DocumentName>>,
+    /// What has chosen these names, in words.
+    pub(super) found_by: String,
     noted: Vec<Noted>,
 }
+
+/// Documents that may match, and what has named them, in words.
+type Candidates = (BTreeSet<DocumentName>, String);
 
 /// The nodes of a name in one container of a shard.
 type NodesOfContainer = OfContainer<NamedNodes>;
@@ -68,7 +76,7 @@ struct Noted {
 
 impl Selection {
     pub(super) fn of(names: Vec<DocumentName>) -> Self {
-        Self { names: Some(names), noted: Vec::new() }
+        Self { names: Some(names), found_by: KEPT_PARTS.to_owned(), noted: Vec::new() }
     }
 
     fn notes(&self, nodes: &NodesOfContainer) -> bool {
@@ -107,9 +115,10 @@ impl Documents {
         // At the end of time, nobody knows which commits are still missing.
         if self.read_ts != Timestamp::MAX {
             let found = self.by_known_values(&*view, conditions, &mut selection).map_err(|error| failed(&error))?;
-            best = best.into_iter().chain(found).min_by_key(BTreeSet::len);
+            best = best.into_iter().chain(found).min_by_key(|(names, _)| names.len());
         }
-        if let Some(names) = best {
+        if let Some((names, found_by)) = best {
+            selection.found_by = found_by;
             let is_seen = |noted: &Noted| noted.known.as_ref().is_some_and(|(_, changed)| changed.is_subset(&names));
             selection.noted.retain(is_seen);
             selection.names = Some(names.into_iter().collect());
@@ -122,9 +131,9 @@ impl Documents {
         &self,
         view: &dyn Snapshot,
         conditions: &[Condition],
-    ) -> Result<Option<BTreeSet<DocumentName>>, KvError> {
+    ) -> Result<Option<Candidates>, KvError> {
         let container = keyspace::container(self.shard, self.container);
-        let mut best: Option<BTreeSet<DocumentName>> = None;
+        let mut best: Option<Candidates> = None;
         let state = index_state::get(view, self.shard, self.container)?;
         for (index, values) in indexed_conditions(&self.indexes, conditions) {
             if !index_state::is_usable(state.as_ref(), index.key, index.since, self.read_ts) {
@@ -132,11 +141,11 @@ impl Documents {
             }
             let ranges = posting::ranges(&values, &container, index.key).into_iter();
             let mut postings = ranges.flat_map(|range| view.scan(Cf::Index, range));
-            let most = best.as_ref().map_or(POSTINGS_READ_MAX, BTreeSet::len);
+            let most = best.as_ref().map_or(POSTINGS_READ_MAX, |(names, _)| names.len());
             let read = postings.by_ref().take(most);
             let names = read.map(|pair| posting::document_of(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
             if postings.next().is_none() {
-                best = Some(names);
+                best = Some((names, format!("the index {}", index.definition.name())));
             }
         }
         Ok(best)
@@ -149,9 +158,9 @@ impl Documents {
         view: &dyn Snapshot,
         conditions: &[Condition],
         selection: &mut Selection,
-    ) -> Result<Option<BTreeSet<DocumentName>>, KvError> {
+    ) -> Result<Option<Candidates>, KvError> {
         let last_commit = meta::timestamp(view, self.shard, MetaTag::LastCommit)?;
-        let mut best: Option<BTreeSet<DocumentName>> = None;
+        let mut best: Option<Candidates> = None;
         let untyped = conditions.iter().filter(|condition| condition.is_untyped_node());
         for Condition { name, is_attribute, values, .. } in untyped {
             let nodes = NamedNodes { name: name.clone(), is_attribute: *is_attribute };
@@ -167,8 +176,8 @@ impl Documents {
             let most = SELECTED_DOCUMENTS_MIN.max(known.what.documents / SELECTED_PART_MAX);
             if let Some(mut found) = known.what.index.find(values, most) {
                 found.extend(changed.iter().cloned());
-                if found.len() <= most && best.as_ref().is_none_or(|best| found.len() < best.len()) {
-                    best = Some(found);
+                if found.len() <= most && best.as_ref().is_none_or(|(best, _)| found.len() < best.len()) {
+                    best = Some((found, format!("the known values of {}{name}", if *is_attribute { "@" } else { "" })));
                 }
             }
             if !changed.is_empty() {

@@ -84,6 +84,9 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
         items: summary.items,
         elapsed_us: summary.elapsed_us,
         node: summary.node,
+        bytes: summary.bytes,
+        found_by: summary.found_by,
+        expected_documents: summary.expected_documents,
     };
     let key = |values: &Vec<Atomic>| SortKey { values: values_to_wire(values) };
     let tuple = |tuple: &Tuple| SortedTuple {
@@ -117,6 +120,9 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         items: summary.items,
         elapsed_us: summary.elapsed_us,
         node: summary.node,
+        bytes: summary.bytes,
+        found_by: summary.found_by,
+        expected_documents: summary.expected_documents,
     };
     let tuple = |tuple: &SortedTuple| {
         let keys = tuple.keys.iter().map(|key| values_from_wire(&key.values)).collect::<Result<_, _>>()?;

@@ -3,7 +3,7 @@
 use super::page_token;
 use super::wire::{
     consistency_from_wire, document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire,
-    read_info, session_stamp,
+    note_document, read_info, session_stamp,
 };
 use crate::error::{public_error, status};
 use crate::metrics::counters::{Method, NodeCounters, increment};
@@ -48,6 +48,7 @@ impl DocumentRpc {
 /// The calls. The methods of the trait below count them.
 impl DocumentRpc {
     async fn put(&self, request: Request<PutDocumentRequest>) -> Result<Response<PutDocumentResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let _reservation = self.counters.reserve_put(request.content.len())?;
@@ -65,6 +66,9 @@ impl DocumentRpc {
     }
 
     async fn put_all(&self, request: Request<PutDocumentsRequest>) -> Result<Response<PutDocumentsResponse>, Status> {
+        for at in 0..request.get_ref().documents.len() {
+            note_document(&request, |asked| (&asked.container, &asked.documents[at].name));
+        }
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let _reservation =
@@ -87,6 +91,7 @@ impl DocumentRpc {
     }
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let how = consistency_from_wire(request.consistency);
@@ -125,6 +130,7 @@ impl DocumentRpc {
         &self,
         request: Request<DocumentExistsRequest>,
     ) -> Result<Response<DocumentExistsResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let how = consistency_from_wire(request.consistency);
@@ -146,6 +152,7 @@ impl DocumentRpc {
         &self,
         request: Request<DeleteDocumentRequest>,
     ) -> Result<Response<DeleteDocumentResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let stamp = session_stamp(request.write_id)?;

@@ -1,7 +1,7 @@
 //! `QueryService`. Results arrive as a stream, with the summary in the last message. Operators list and end the running
 //! queries of all nodes.
 
-use super::wire::{consistency_from_wire, for_caller, peer_address, read_info};
+use super::wire::{consistency_from_wire, for_caller, note_query, peer_address, read_info};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
@@ -43,6 +43,7 @@ impl QueryRpc {
     async fn start(&self, request: Request<ExecuteRequest>) -> Result<<Self as QueryService>::ExecuteStream, Status> {
         let begun = tokio::time::Instant::now();
         let (limit, peer_address) = (limit(&request), peer_address(&request));
+        note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let request = request.into_inner();
         let query = self.request(request.query, request.variables, request.options)?;
@@ -140,7 +141,9 @@ fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
                 node: done.node,
                 documents: done.documents,
                 items: done.items,
-                bytes: 0,
+                bytes: done.bytes,
+                found_by: done.found_by,
+                expected_documents: done.expected_documents,
                 elapsed_us: done.elapsed_us,
             })
             .collect(),

@@ -6,8 +6,8 @@
 use super::query::{query_from_wire, result_to_wire};
 use super::transaction_id::{TransactionId, id_for};
 use super::wire::{
-    document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, peer_address,
-    read_info, session_stamp,
+    document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, note_document,
+    note_query, peer_address, read_info, session_stamp,
 };
 use crate::error::{public_error, status};
 use crate::metrics::counters::{Method, NodeCounters};
@@ -135,6 +135,7 @@ impl TransactionRpc {
     }
 
     async fn get(&self, request: Request<TransactionGetRequest>) -> Result<Response<TransactionGetResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
@@ -154,6 +155,7 @@ impl TransactionRpc {
     }
 
     async fn put(&self, request: Request<TransactionPutRequest>) -> Result<Response<TransactionPutResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
@@ -175,6 +177,7 @@ impl TransactionRpc {
         &self,
         request: Request<TransactionSetMetadataRequest>,
     ) -> Result<Response<TransactionSetMetadataResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
@@ -195,6 +198,7 @@ impl TransactionRpc {
         &self,
         request: Request<TransactionDeleteRequest>,
     ) -> Result<Response<TransactionDeleteResponse>, Status> {
+        note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
@@ -208,6 +212,7 @@ impl TransactionRpc {
         request: Request<TransactionExecuteRequest>,
     ) -> Result<<Self as TransactionService>::TransactionExecuteStream, Status> {
         let (limit, peer_address) = (limit(&request), peer_address(&request));
+        note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;

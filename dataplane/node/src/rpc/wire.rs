@@ -30,6 +30,21 @@ pub(super) fn for_caller<T>(coordinator: &Coordinator, request: &Request<T>) -> 
     })
 }
 
+/// Tells the audit log which document a request is about.
+pub(super) fn note_document<T>(request: &Request<T>, name: impl FnOnce(&T) -> (&str, &str)) {
+    if let Some(call) = request.extensions().get::<Call>() {
+        let (container, name) = name(request.get_ref());
+        call.note_document(container, name);
+    }
+}
+
+/// Tells the audit log which query a request has.
+pub(super) fn note_query<T>(request: &Request<T>, text: &str) {
+    if let Some(call) = request.extensions().get::<Call>() {
+        call.note_query(text);
+    }
+}
+
 /// The address from which a request came, as `host:port`; empty if it is not known.
 pub(super) fn peer_address<T>(request: &Request<T>) -> String {
     // A port that takes IPv6 and IPv4 sees addresses of the latter as ::ffff:10.0.0.9.

@@ -1,11 +1,11 @@
 //! The control leader moves votes of its group away from nodes that are lost or being removed.
 //!
-//! The steps are those of `control_votes.rs` in the control plane. Instead of heartbeats, the leader knows which processes
+//! The steps are chosen as in the control plane, by `phoenixmldb_placement`. Instead of heartbeats, the leader knows which processes
 //! run.
 
 use super::World;
 use bytes::Bytes;
-use phoenixmldb_placement::{ControlNode, Future, VoteChanges, change_votes};
+use phoenixmldb_placement::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 use phoenixmldb_raft::{GroupStatus, Peer, RaftGroup};
 use phoenixmldb_state::{ClusterState, Command, NodeRecord};
 use phoenixmldb_types::planted::{self, Bug};
@@ -49,18 +49,13 @@ pub(super) async fn change_controllers(world: &World, group: &RaftGroup, limit: 
     if !added.is_empty() {
         return propose(added, Vec::new()).await;
     }
-    let goes = |id: u64| state.by_raft_id(RaftId(id)).is_some_and(|node| removed.contains(&node.name));
-    let members = state.nodes.values().map(|record| &record.node).filter(|node| node.controller);
-    let new: Vec<&MapNode> =
-        members.filter(|node| !voters.contains_key(&node.raft_id.0) && !goes(node.raft_id.0)).collect();
-    let staying: Vec<&Peer> = voters.values().filter(|peer| !goes(peer.raft_id)).collect();
-    let answering = staying.iter().filter(|peer| world.runs(RaftId(peer.raft_id))).count() + new.len();
-    let is_safe = new.iter().all(|node| world.runs(node.raft_id)) && answering * 2 > staying.len() + new.len();
-    if (new.is_empty() && removed.is_empty()) || !is_safe {
+    let nodes: Vec<&MapNode> = state.nodes.values().map(|record| &record.node).collect();
+    let voters: Vec<RaftId> = voters.into_keys().map(RaftId).collect();
+    let Some(NextVoters { voters, removed }) = next_voters(&nodes, &voters, removed, &|node| world.runs(node.raft_id))
+    else {
         return;
-    }
-    let newcomers = new.iter().map(|node| world.nodes[node.raft_id.0 as usize - 1].peer());
-    let wanted: Vec<Peer> = staying.into_iter().cloned().chain(newcomers).collect();
+    };
+    let wanted: Vec<Peer> = voters.iter().map(|id| world.nodes[id.0 as usize - 1].peer()).collect();
     let changed = timeout(limit, group.change_members(&wanted)).await;
     if matches!(changed, Ok(Ok(true))) && !removed.is_empty() {
         propose(Vec::new(), removed).await;

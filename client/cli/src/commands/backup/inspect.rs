@@ -52,6 +52,7 @@ fn summary(file: &Path, manifest: &Manifest) -> Value {
         "containers": manifest.containers.len(),
         "documents": manifest.documents(),
         "bytes": manifest.bytes(),
+        "hasSecrets": manifest.secrets.is_some(),
     })
 }
 

@@ -5,6 +5,7 @@
 //! | `take` | chooses the moment and the containers, and writes the archive |
 //! | `round` | adds to an archive what it lacks to show a container at one timestamp |
 //! | `new_file` | a file that appears when it is whole, and not before |
+//! | `secrets` | users, roles and keys; also for `restore` |
 //! | `inspect` | `backup ls` and `backup verify` |
 //! | `containers` | which containers there are; also for `restore` |
 //! | `calls` | calls side by side, within a bound of memory; also for `restore` |
@@ -18,6 +19,7 @@ pub(crate) mod interruption;
 mod new_file;
 pub(crate) mod progress;
 mod round;
+pub(crate) mod secrets;
 mod take;
 
 use crate::command::Command;
@@ -36,9 +38,9 @@ use std::time::Duration;
     subcommand_negates_reqs = true,
     after_help = "\
 Examples:
-  phoenixmldb-cluster backup --to backup.tar
-  phoenixmldb-cluster backup --to orders.tar --container orders --overwrite
-  phoenixmldb-cluster backup --to before.tar --at 2026-01-31T12:00:00Z
+  phoenixmldb-cluster backup --to backup.tar --overwrite
+  phoenixmldb-cluster backup --to orders.tar --container orders --at 2026-01-31T12:00:00Z
+  phoenixmldb-cluster backup --to all.tar --with-secrets --passphrase-file password.txt
   phoenixmldb-cluster backup verify backup.tar"
 )]
 pub(crate) struct Backup {
@@ -69,6 +71,8 @@ struct What {
     /// Replace the file if it exists, once the new backup is whole
     #[arg(long)]
     overwrite: bool,
+    #[command(flatten)]
+    secrets: secrets::SecretFlags,
     /// For how long documents are read at one timestamp; the cluster keeps old versions for 20 minutes
     #[arg(long, hide = true, default_value = "15m", value_parser = duration)]
     round: Duration,

@@ -23,7 +23,7 @@ use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_backup::limits::LAYERS_MAX;
 use phoenixmldb_backup::manifest::{Node, Shard};
-use phoenixmldb_backup::{Archive, Container, Earlier, Manifest, Since, Source, Writer};
+use phoenixmldb_backup::{Archive, Container, Earlier, Manifest, Secrets, Since, Source, Writer};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView, LastBackup, NodeView, ShardView};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ContainerInfo;
@@ -36,8 +36,9 @@ use tokio::time::Instant;
 pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, CliError> {
     let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
     let base = what.since.as_deref().map(open).transpose()?;
+    let secrets = what.secrets.take(global, &client).await?;
     let new = NewFile::create(to, what.overwrite)?;
-    let written = unless_interrupted(Box::pin(write(&out, &client, &new, base, &what))).await;
+    let written = unless_interrupted(Box::pin(write(&out, &client, &new, base, secrets, &what))).await;
     let manifest = written.map_err(|error| match error.exit {
         Exit::Interrupted => error.next("nothing is left of the backup: run it again"),
         Exit::Unhealthy | Exit::Timeout if !what.stale => {
@@ -78,6 +79,7 @@ async fn write(
     client: &Client,
     new: &NewFile,
     base: Option<Archive<fs_err::File>>,
+    secrets: Option<Secrets>,
     what: &What,
 ) -> Result<Manifest, CliError> {
     let client = &patient(client).await?;
@@ -87,6 +89,9 @@ async fn write(
     let since = base.as_ref().map(|base| check_base(base, at)).transpose()?;
     let base_cluster = base.as_ref().map(|base| base.manifest().source.incarnation.clone());
     let mut writer = Writer::new(new.file(), Timestamp(at).ms() / 1_000);
+    if let Some(secrets) = secrets {
+        writer.keep(secrets);
+    }
     let mut earlier = Earlier::new(new.reader()?, base);
     let mut progress = Progress::new(out, "read", 0);
     for _ in 0..LAYERS_MAX {

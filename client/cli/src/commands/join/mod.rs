@@ -143,6 +143,11 @@ fn with_token(
     (folder, file): (&Path, &Path),
     server: &str,
 ) -> Result<Exit, CliError> {
+    if file.to_string_lossy().contains("-----BEGIN") {
+        let why = "--token-file takes the name of a file: others on this machine can read a token among the arguments";
+        return Err(CliError::usage(why)
+            .next("make another token, and give it as a file, or on standard input: --token-file -"));
+    }
     let token = read_text(file, "--token-file")?;
     if !token.contains("-----BEGIN CERTIFICATE-----") {
         let why = format!("--token-file: there is no join token in {}", file.display());

@@ -46,6 +46,9 @@ pub(crate) struct Query {
     /// Print times on stderr, and what each shard did
     #[arg(long)]
     pub(super) timing: bool,
+    /// Run it, and print on stderr how it was split and how each shard found its documents
+    #[arg(long, conflicts_with_all = ["explain", "timing", "input", "local"])]
+    pub(super) profile: bool,
     /// The output method, as -o
     #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive"])]
     method: Option<String>,

@@ -4,6 +4,7 @@
 mod flags;
 mod local;
 mod printer;
+mod profile;
 mod variables;
 
 use crate::command::Command;
@@ -61,6 +62,12 @@ impl Command for Query {
                 Err(error) => refused(error, &source),
             };
         }
+        if self.profile {
+            match client.explain(&source.text, variables.clone(), options.clone()).await {
+                Ok(plan) => report(plan.trim_end()),
+                Err(error) => return refused(error, &source),
+            }
+        }
         match client.query_stream(&source.text, variables.clone(), options.clone()).await {
             Ok(stream) => self.print(&out, stream, &source).await,
             Err(error) if is_update(&error) => {
@@ -74,9 +81,7 @@ impl Command for Query {
                         bytes.extend(printer.end());
                         write(&bytes)?;
                         tell_changed(&out, result.summary.documents_changed);
-                        if self.timing {
-                            report(&timing(&result.summary));
-                        }
+                        self.tell_cost(&result.summary);
                         Ok(Exit::Ok)
                     }
                     Err(error) => refused(error, &source),
@@ -88,6 +93,14 @@ impl Command for Query {
 }
 
 impl Query {
+    fn tell_cost(&self, summary: &QuerySummary) {
+        if self.profile {
+            report(&profile::profile(summary));
+        } else if self.timing {
+            report(&profile::timing(summary));
+        }
+    }
+
     async fn print(&self, out: &Out, mut stream: QueryStream, source: &Source) -> Result<Exit, CliError> {
         let mut printer: Option<Printer> = None;
         loop {
@@ -110,9 +123,7 @@ impl Query {
         }
         let Some(summary) = stream.summary() else { return Ok(Exit::Ok) };
         tell_age(out, &summary.read.clone().unwrap_or_default());
-        if self.timing {
-            report(&timing(summary));
-        }
+        self.tell_cost(summary);
         if summary.missing_shards.is_empty() {
             return Ok(Exit::Ok);
         }
@@ -138,29 +149,4 @@ fn refused(error: ClientError, source: &Source) -> Result<Exit, CliError> {
     }
     report(problem.render(Look::of_stderr()).trim_end());
     Ok(CliError::from(error).exit)
-}
-
-/// A line for the whole query, and one for each shard.
-fn timing(summary: &QuerySummary) -> String {
-    let ms = |us: u64| format!("{:.1} ms", us as f64 / 1000.0);
-    let mut text = format!(
-        "{} items{} in {}, shards {} of {}{}",
-        summary.items,
-        if summary.truncated { " (truncated)" } else { "" },
-        ms(summary.elapsed_us),
-        summary.shards_queried,
-        summary.shards_total,
-        if summary.restricted_by.is_empty() { String::new() } else { format!(", by {}", summary.restricted_by) }
-    );
-    for shard in &summary.shards {
-        text.push_str(&format!(
-            "\n  shard {} on {}: {} documents, {} items, {}",
-            shard.shard,
-            shard.node,
-            shard.documents,
-            shard.items,
-            ms(shard.elapsed_us)
-        ));
-    }
-    text
 }

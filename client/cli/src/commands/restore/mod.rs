@@ -16,6 +16,7 @@ mod targets;
 use crate::command::Command;
 use crate::commands::backup::interruption::unless_interrupted;
 use crate::commands::backup::progress::Progress;
+use crate::commands::backup::secrets::SecretFlags;
 use crate::commands::backup::{open_on, refused};
 use crate::commands::import::patient;
 use crate::error::CliError;
@@ -24,6 +25,7 @@ use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_backup::Manifest;
+use phoenixmldb_client::Client;
 use phoenixmldb_types::ContainerName;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -53,6 +55,8 @@ pub(crate) struct Restore {
     /// Check the backup and the cluster, and write nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    secrets: SecretFlags,
 }
 
 impl Command for Restore {
@@ -69,7 +73,13 @@ impl Command for Restore {
         archive.complete().map_err(refused)?;
         let manifest = archive.manifest().clone();
         let mut targets = targets::choose(&manifest, self.container.as_ref(), self.new_name.as_ref())?;
+        let users = self.secrets.open(&global, &manifest)?;
         let client = &patient(&client).await?;
+        if let Some(users) = &users {
+            client.import_access(users, true).await?;
+        } else if manifest.secrets.is_some() && self.container.is_none() {
+            out.note("the backup has users, roles and keys too: --with-secrets restores them");
+        }
         targets::find(client, &manifest, &mut targets, self.container.is_none(), &self.from).await?;
         let documents = targets.iter().map(|target| manifest.containers[target.place].documents).sum();
         let mut progress = Progress::new(&out, "checked", documents);
@@ -88,8 +98,32 @@ impl Command for Restore {
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
             CliError { exit, ..error }.next("run it again: it goes on where it was, and replaces nothing")
         })?;
-        done.tell(&out, begun.elapsed())
+        // Last of all: from then on the cluster may want a login that this command does not have.
+        let told = match &users {
+            Some(users) => restore_users(&out, client, users).await?,
+            None => Exit::Ok,
+        };
+        done.tell(&out, begun.elapsed()).map(|exit| if exit == Exit::Ok { told } else { exit })
     }
+}
+
+async fn restore_users(out: &Out, client: &Client, users: &[u8]) -> Result<Exit, CliError> {
+    let done = client.import_access(users, false).await.map_err(|error| {
+        let error = CliError::from(error);
+        CliError {
+            exit: Exit::Partial,
+            why: format!("the documents are restored, and the users are not: {}", error.why),
+            ..error
+        }
+    })?;
+    out.note(&format!("{} users restored, with their roles and keys", done.users));
+    if !done.left_out.is_empty() {
+        out.note(&format!(
+            "left out, because the cluster has other users of these names: {}",
+            done.left_out.join(", ")
+        ));
+    }
+    Ok(out.missing(&done.missing_nodes))
 }
 
 /// What a restore would do.

@@ -1,0 +1,56 @@
+//! `--with-secrets`: users, roles and keys go into a backup, and come back from it, encrypted with a passphrase.
+
+use super::refused;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::global::Global;
+use crate::secrets::read;
+use phoenixmldb_access::password::PASSWORD_BYTES_MIN;
+use phoenixmldb_backup::{Manifest, Secrets};
+use phoenixmldb_client::Client;
+use std::path::PathBuf;
+
+const FLAG: &str = "--passphrase-file";
+
+#[derive(clap::Args)]
+pub(crate) struct SecretFlags {
+    /// Also users, roles and keys, which the backup has encrypted with a passphrase; only admins may
+    #[arg(long)]
+    with_secrets: bool,
+    /// File with that passphrase; - is standard input [default: it is asked for]
+    #[arg(long, value_name = "FILE", requires = "with_secrets")]
+    passphrase_file: Option<PathBuf>,
+}
+
+impl SecretFlags {
+    /// The users of the cluster, encrypted. `None`: they are not wanted.
+    pub(super) async fn take(&self, global: &Global, client: &Client) -> Result<Option<Secrets>, CliError> {
+        if !self.with_secrets {
+            return Ok(None);
+        }
+        let passphrase = global.new_secret("passphrase", FLAG, self.passphrase_file.as_deref())?;
+        if passphrase.len() < PASSWORD_BYTES_MIN {
+            let why = format!("the passphrase has {} bytes; it needs {PASSWORD_BYTES_MIN} or more", passphrase.len());
+            return Err(CliError::usage(why).next("three or four words that do not belong together"));
+        }
+        let exported = client.export_access().await?;
+        Secrets::encrypt(&exported, &passphrase, uuid::Uuid::new_v4().into_bytes()).map(Some).map_err(refused)
+    }
+
+    /// The users of a backup, as the cluster takes them. `None`: they are not wanted. Errors: the backup has none, or the
+    /// passphrase is wrong.
+    pub(crate) fn open(&self, global: &Global, manifest: &Manifest) -> Result<Option<Vec<u8>>, CliError> {
+        if !self.with_secrets {
+            return Ok(None);
+        }
+        let Some(secrets) = &manifest.secrets else {
+            let why = "the backup was taken without --with-secrets, and has no users";
+            return Err(CliError::new(Exit::Failed, why).next("leave out --with-secrets"));
+        };
+        let passphrase = match &self.passphrase_file {
+            Some(file) => read(FLAG, file)?,
+            None => global.ask_for(FLAG, "Passphrase of the backup: ")?,
+        };
+        secrets.decrypt(&passphrase).map(Some).map_err(refused)
+    }
+}

@@ -1,0 +1,50 @@
+//! What a query has cost, as `--timing` and `--profile` print it.
+
+use crate::table::table;
+use phoenixmldb_client::v1::{QuerySummary, ShardStats};
+
+fn ms(us: u64) -> String {
+    format!("{:.1} ms", us as f64 / 1000.0)
+}
+
+fn whole(summary: &QuerySummary) -> String {
+    format!(
+        "{} items{} in {}, shards {} of {}{}",
+        summary.items,
+        if summary.truncated { " (truncated)" } else { "" },
+        ms(summary.elapsed_us),
+        summary.shards_queried,
+        summary.shards_total,
+        if summary.restricted_by.is_empty() { String::new() } else { format!(", by {}", summary.restricted_by) }
+    )
+}
+
+/// A line for the whole query, and one for each shard.
+pub(super) fn timing(summary: &QuerySummary) -> String {
+    let line = |ShardStats { shard, node, documents, items, elapsed_us, .. }: &ShardStats| {
+        format!("\n  shard {shard} on {node}: {documents} documents, {items} items, {}", ms(*elapsed_us))
+    };
+    whole(summary) + &summary.shards.iter().map(line).collect::<String>()
+}
+
+/// A row for each shard, the slowest first, and a line for the whole query.
+pub(super) fn profile(summary: &QuerySummary) -> String {
+    let head =
+        ["SHARD", "NODE", "EXPECTED", "LOOKED AT", "BYTES", "ITEMS", "TIME", "FOUND BY"].map(str::to_owned).to_vec();
+    let row = |shard: &ShardStats| {
+        vec![
+            shard.shard.to_string(),
+            shard.node.clone(),
+            shard.expected_documents.map_or_else(|| "-".to_owned(), |expected| expected.to_string()),
+            shard.documents.to_string(),
+            shard.bytes.to_string(),
+            shard.items.to_string(),
+            ms(shard.elapsed_us),
+            if shard.found_by.is_empty() { "-".to_owned() } else { shard.found_by.clone() },
+        ]
+    };
+    let mut shards: Vec<&ShardStats> = summary.shards.iter().collect();
+    shards.sort_by_key(|shard| std::cmp::Reverse(shard.elapsed_us));
+    let rows: Vec<Vec<String>> = std::iter::once(head).chain(shards.into_iter().map(row)).collect();
+    if summary.shards.is_empty() { whole(summary) } else { table(&rows) + &whole(summary) }
+}

@@ -1,0 +1,176 @@
+//! `secure`: how closed the cluster is, and the steps to close it.
+//!
+//! | file | what |
+//! |---|---|
+//! | `steps` | waits until a step holds, and takes all steps at once |
+//! | `text` | what is printed |
+
+pub(crate) mod steps;
+mod text;
+
+use crate::command::Command;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::files::{extended, read_text, replace};
+use crate::global::Global;
+use crate::output::{Out, quoted};
+use phoenixmldb_client::admin_v1::SecurityView;
+use phoenixmldb_types::SecurityLevel;
+use std::path::{Path, PathBuf};
+use steps::{close_all, settled};
+
+/// Show how closed the cluster is, or close it, one step at a time
+#[derive(clap::Parser)]
+#[command(after_help = "\
+Examples:
+  phoenixmldb-cluster secure tls
+  phoenixmldb-cluster secure login
+  phoenixmldb-cluster secure --ca ca.crt
+  phoenixmldb-cluster secure --all --user admin --secret-file password.txt --ca ca.crt --yes")]
+pub(crate) struct Secure {
+    /// tls: nodes get certificates, and encrypt what they send each other; clients may encrypt. peers: only nodes with a
+    /// certificate of the cluster are taken for nodes. clients: clients have to encrypt, too. login: callers without a login
+    /// are refused, whatever is encrypted
+    #[arg(value_parser = closed)]
+    level: Option<SecurityLevel>,
+    /// Go back to the level before this one
+    #[arg(long, requires = "level")]
+    undo: bool,
+    /// Make new authorities for certificates. Nodes and clients go on; twice, and the present ones count no more
+    #[arg(long, conflicts_with = "level")]
+    new_authority: bool,
+    /// Write the certificates by which clients verify nodes to this file, for --tls-ca
+    #[arg(long, value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// Take all steps at once, with --user as the first admin. Clients that do not encrypt or sign in are shut out
+    #[arg(long, requires = "ca", conflicts_with_all = ["level", "new_authority", "chain", "no_chain"])]
+    all: bool,
+    /// Write a request to this file, with which another authority can sign that of the cluster
+    #[arg(long, value_name = "FILE")]
+    request: Option<PathBuf>,
+    /// What that authority has made of the request. Clients that trust it accept the nodes from now on
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["level", "new_authority"])]
+    chain: Option<PathBuf>,
+    /// Show the certificates of that authority no more
+    #[arg(long, conflicts_with_all = ["level", "new_authority", "chain"])]
+    no_chain: bool,
+}
+
+/// Reads a level that closes something.
+fn closed(text: &str) -> Result<SecurityLevel, String> {
+    match text.parse()? {
+        SecurityLevel::Open => Err("to open the cluster again: secure tls --undo".to_owned()),
+        level => Ok(level),
+    }
+}
+
+/// The level before this one. Logins do not depend on what is encrypted.
+fn before(level: SecurityLevel) -> SecurityLevel {
+    let is_before = |other: &SecurityLevel| *other < level && *other != SecurityLevel::Login;
+    SecurityLevel::ALL.into_iter().rev().find(is_before).unwrap_or_default()
+}
+
+/// Writes something of the cluster's authority to a file, and says what to do with it.
+fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, next: &str) -> Result<(), CliError> {
+    if view.authorities.is_empty() {
+        let why = "the cluster has no authority for certificates yet";
+        return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster secure tls"));
+    }
+    if text.is_empty() {
+        let why = "the control leader does not have the key of the authority yet, or runs an older release";
+        return Err(CliError::new(Exit::Unhealthy, why).next("try again in a moment"));
+    }
+    replace(file, &extended(file, ".partial"), text.as_bytes(), false).map_err(|error| CliError::io(&error))?;
+    out.note(&format!("written; {next}"));
+    Ok(())
+}
+
+/// The certificates in a file. A key in it stays on this machine.
+fn read_chain(file: &Path) -> Result<String, CliError> {
+    const ENDS: &str = "-----END CERTIFICATE-----";
+    let text = read_text(file, "--chain").unwrap_or_default();
+    let blocks = text.split_inclusive(ENDS).filter(|block| block.ends_with(ENDS));
+    let chain: String = blocks
+        .filter_map(|block| Some(format!("{}\n", &block[block.rfind("-----BEGIN CERTIFICATE-----")?..])))
+        .collect();
+    if chain.is_empty() {
+        fs_err::metadata(file).map_err(|error| CliError::io(&error))?;
+        let why = format!("--chain: {} holds no certificate in PEM form", file.display());
+        return Err(CliError::usage(why).next("a binary one is converted by: openssl x509 -inform der -in FILE"));
+    }
+    Ok(chain)
+}
+
+impl Command for Secure {
+    fn aim(&self) -> String {
+        match self.level {
+            Some(level) if self.undo => format!("go back from level {level}"),
+            Some(level) => format!("close the cluster to level {level}"),
+            None if self.new_authority => "replace the authorities for certificates".to_owned(),
+            None if self.all => "close the cluster".to_owned(),
+            None if self.chain.is_some() || self.no_chain => "change the chain of certificates".to_owned(),
+            None => "show how closed the cluster is".to_owned(),
+        }
+    }
+
+    async fn run(self, global: Global) -> Result<Exit, CliError> {
+        let out = global.out()?;
+        let client = match self.ca.as_deref().filter(|_| self.all) {
+            Some(ca) => {
+                let options = global.options()?;
+                let admin = global.given_user().unwrap_or_else(|| "admin".to_owned());
+                global.confirm("admin", &admin, "shuts out every client that does not encrypt and sign in")?;
+                Box::pin(close_all(options, ca, global.timeout)).await?
+            }
+            None => global.client()?,
+        };
+        // Who is let in does not depend on what is encrypted.
+        if self.level == Some(SecurityLevel::Login) {
+            let missing = client.require_login(!self.undo).await?;
+            return Ok(out.missing(&missing));
+        }
+        let view = match self.level {
+            None if self.new_authority => {
+                let view = client.replace_authorities().await?;
+                settled(&client, view, global.timeout).await?
+            }
+            None if self.no_chain => client.set_chain("").await?,
+            None => match &self.chain {
+                Some(file) => client.set_chain(&read_chain(file)?).await?,
+                None => client.get_security().await?,
+            },
+            Some(level) if self.undo => client.set_security_level(before(level).name()).await?,
+            Some(SecurityLevel::Clients) if global.yes => client.shut_out_plain_clients().await?,
+            Some(level) => {
+                let view = client.set_security_level(level.name()).await?;
+                settled(&client, view, global.timeout).await?
+            }
+        };
+        if let Some(file) = &self.ca {
+            let next = format!("use it with: --tls-ca {}", quoted(&file.display().to_string()));
+            write(&out, &view, &view.authorities, file, &next)?;
+        }
+        if let Some(file) = &self.request {
+            let next = "have it signed, then: phoenixmldb-cluster secure --chain FILE";
+            write(&out, &view, &view.signing_request, file, next)?;
+        }
+        if out.json() {
+            out.value("Security", &view)?;
+        } else {
+            out.text(&text::shown(&view))?;
+        }
+        Ok(Exit::Ok)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn undoing_a_level_leads_to_the_one_before() {
+        assert_eq!(before(SecurityLevel::Tls), SecurityLevel::Open);
+        assert_eq!(before(SecurityLevel::Clients), SecurityLevel::Peers);
+        assert!(closed("open").unwrap_err().contains("secure tls --undo"));
+    }
+}

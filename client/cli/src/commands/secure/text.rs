@@ -1,0 +1,99 @@
+//! How closed the cluster is, as `secure` prints it.
+
+use crate::table::{day, table};
+use phoenixmldb_client::admin_v1::SecurityView;
+use phoenixmldb_types::SecurityLevel;
+use std::collections::BTreeSet;
+
+/// What the level means, and the next step.
+fn explained(level: &str) -> (&'static str, &'static str) {
+    match level.parse() {
+        Ok(SecurityLevel::Open) => ("nothing has to be encrypted", "phoenixmldb-cluster secure tls"),
+        Ok(SecurityLevel::Tls) => {
+            ("nodes encrypt what they send each other, clients may", "phoenixmldb-cluster secure peers")
+        }
+        Ok(SecurityLevel::Peers) => {
+            let meaning = "only nodes with a certificate are taken for nodes, clients may encrypt";
+            (meaning, "phoenixmldb-cluster secure clients")
+        }
+        Ok(SecurityLevel::Clients) => {
+            ("only nodes with a certificate are taken for nodes, clients have to encrypt", "")
+        }
+        Ok(SecurityLevel::Login) | Err(_) => ("", ""),
+    }
+}
+
+fn date(ms: u64) -> String {
+    Some(ms).filter(|ms| *ms > 0).and_then(day).unwrap_or_else(|| "-".to_owned())
+}
+
+pub(super) fn shown(view: &SecurityView) -> String {
+    let (meaning, next) = explained(&view.level);
+    let mut text = format!("Level: {} ({meaning})\n", view.level);
+    if view.authority_ends_ms > 0 {
+        let signed = if view.signed_by.is_empty() { String::new() } else { format!(", signed by {}", view.signed_by) };
+        text += &format!("Authority: until {}{signed}\n", date(view.authority_ends_ms));
+        if !view.fingerprint.is_empty() {
+            text += &format!("Fingerprint: {}\n", view.fingerprint);
+        }
+        let head = ["NODE", "CERTIFICATE", "PROBLEM"].map(str::to_owned).to_vec();
+        let row = |node: &phoenixmldb_client::admin_v1::NodeCertificate| {
+            let until = if node.ends_ms > 0 { format!("until {}", date(node.ends_ms)) } else { "-".to_owned() };
+            let problem = if node.obstacle.is_empty() { "-" } else { &node.obstacle };
+            vec![node.node.clone(), until, problem.to_owned()]
+        };
+        text += &table(&std::iter::once(head).chain(view.nodes.iter().map(row)).collect::<Vec<_>>());
+    }
+    let plain: BTreeSet<&str> = view.nodes.iter().flat_map(|node| &node.plain_clients).map(String::as_str).collect();
+    let anonymous = view.nodes.iter().flat_map(|node| &node.anonymous_clients).map(String::as_str).collect();
+    for (lacks, clients) in [("encryption", plain), ("a login", anonymous)] {
+        if !clients.is_empty() {
+            text += &format!("Clients without {lacks} in the last hour: {}\n", Vec::from_iter(clients).join(", "));
+        }
+    }
+    if !next.is_empty() {
+        text += &format!("Next: {next}\n");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_client::admin_v1::NodeCertificate;
+
+    #[test]
+    fn an_open_cluster_is_told_the_next_step() {
+        let view = SecurityView { level: "open".into(), ..SecurityView::default() };
+        let text = "Level: open (nothing has to be encrypted)\nNext: phoenixmldb-cluster secure tls\n";
+        assert_eq!(shown(&view), text);
+        let node = |node: &str, ends_ms, obstacle: &str| NodeCertificate {
+            node: node.into(),
+            ends_ms,
+            obstacle: obstacle.into(),
+            plain_clients: if ends_ms == 0 { vec!["10.0.0.7".into()] } else { Vec::new() },
+            anonymous_clients: vec!["10.0.0.8".into()],
+        };
+        let nodes = vec![node("node1", 1_798_761_600_000, ""), node("node2", 0, "it has no certificate yet")];
+        let view = SecurityView {
+            level: "tls".into(),
+            nodes,
+            authority_ends_ms: 2_082_758_400_000,
+            signed_by: "CN=Company".into(),
+            fingerprint: "0f".into(),
+            ..SecurityView::default()
+        };
+        assert_eq!(
+            shown(&view),
+            "Level: tls (nodes encrypt what they send each other, clients may)\n\
+             Authority: until 2036-01-01, signed by CN=Company\n\
+             Fingerprint: 0f\n\
+             NODE   CERTIFICATE       PROBLEM\n\
+             node1  until 2027-01-01  -\n\
+             node2  -                 it has no certificate yet\n\
+             Clients without encryption in the last hour: 10.0.0.7\n\
+             Clients without a login in the last hour: 10.0.0.8\n\
+             Next: phoenixmldb-cluster secure peers\n"
+        );
+    }
+}

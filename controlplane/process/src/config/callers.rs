@@ -1,0 +1,87 @@
+//! What a node asks of the callers of its client port, beyond what the cluster asks, and what it writes down about them.
+
+use super::error::{ConfigError, wrong};
+use super::section::Section;
+use clap::builder::BoolishValueParser;
+use serde_json::Value;
+
+/// The rules of one node. Flags and the file have the same ones; what either switches on is on.
+#[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
+pub struct CallerRules {
+    /// Refuse callers without a login, whatever the cluster says; until there is a user, all but those on this machine
+    #[arg(long, env = "PHOENIXMLDB_REQUIRE_AUTH", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub require_auth: bool,
+    /// Refuse callers on other machines who show no certificate of a user
+    #[arg(long, env = "PHOENIXMLDB_REQUIRE_CLIENT_CERT", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub require_client_cert: bool,
+    /// Take passwords and keys from private networks without encryption
+    #[arg(long, env = "PHOENIXMLDB_ALLOW_PLAIN_PASSWORDS", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub allow_plain_passwords: bool,
+    /// Show /metrics and /cluster/metrics without a login
+    #[arg(long, env = "PHOENIXMLDB_OPEN_METRICS", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub open_metrics: bool,
+    /// Write reads and queries into the audit log too
+    #[arg(long, env = "PHOENIXMLDB_AUDIT_READS", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub audit_reads: bool,
+    /// Write puts, commits and queries into the audit log too
+    #[arg(long, env = "PHOENIXMLDB_AUDIT_WRITES", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    pub audit_writes: bool,
+    /// Most connections of clients at a time [default and most: a third of the file descriptors]
+    #[arg(long, env = "PHOENIXMLDB_MAX_CONNECTIONS", hide_env_values = true, value_parser = clap::value_parser!(u64).range(1..))]
+    pub max_connections: Option<u64>,
+}
+
+pub(super) fn switch(section: &mut Section<'_>, key: &'static str) -> Result<bool, ConfigError> {
+    Ok(section.get(key, "true or false", Value::as_bool)?.unwrap_or(false))
+}
+
+impl CallerRules {
+    /// Reads its keys of the section `server`.
+    pub(super) fn read_server(&mut self, server: &mut Section<'_>) -> Result<(), ConfigError> {
+        self.require_auth = switch(server, "requireAuth")?;
+        self.allow_plain_passwords = switch(server, "allowPlainPasswords")?;
+        self.open_metrics = switch(server, "openMetrics")?;
+        self.max_connections = server.number("maxConnections")?;
+        match self.max_connections {
+            Some(0) => Err(wrong("server.maxConnections", "no client could connect: it has to be 1 or more")),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn read_audit(&mut self, audit: &mut Section<'_>) -> Result<(), ConfigError> {
+        (self.audit_reads, self.audit_writes) = (switch(audit, "reads")?, switch(audit, "writes")?);
+        Ok(())
+    }
+
+    /// These rules of the flags, together with those of the file.
+    #[must_use]
+    pub fn over(&self, file: &Self) -> Self {
+        Self {
+            require_auth: self.require_auth || file.require_auth,
+            require_client_cert: self.require_client_cert || file.require_client_cert,
+            allow_plain_passwords: self.allow_plain_passwords || file.allow_plain_passwords,
+            open_metrics: self.open_metrics || file.open_metrics,
+            audit_reads: self.audit_reads || file.audit_reads,
+            audit_writes: self.audit_writes || file.audit_writes,
+            max_connections: self.max_connections.or(file.max_connections),
+        }
+    }
+
+    /// Each rule with its key, its flag and its value, for `config show`.
+    #[must_use]
+    pub fn shown(&self) -> [(&'static str, &'static str, String); 7] {
+        [
+            ("server.tls.clientCertificates", "require_client_cert", self.require_client_cert.to_string()),
+            ("server.requireAuth", "require_auth", self.require_auth.to_string()),
+            ("server.allowPlainPasswords", "allow_plain_passwords", self.allow_plain_passwords.to_string()),
+            ("server.openMetrics", "open_metrics", self.open_metrics.to_string()),
+            (
+                "server.maxConnections",
+                "max_connections",
+                self.max_connections.map(|most| most.to_string()).unwrap_or_default(),
+            ),
+            ("audit.reads", "audit_reads", self.audit_reads.to_string()),
+            ("audit.writes", "audit_writes", self.audit_writes.to_string()),
+        ]
+    }
+}

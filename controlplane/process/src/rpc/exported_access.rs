@@ -1,0 +1,78 @@
+//! Users, roles and keys as a backup has them: JSON, in the form that they have in the cluster map.
+
+use crate::gate::passwords::is_hash;
+use crate::limits::EXPORTED_ACCESS_BYTES_MAX;
+use phoenixmldb_access::names;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_types::Code;
+use phoenixmldb_types::access::{Access, Hidden};
+
+/// Longest id of a key, in bytes: ours have 12.
+const KEY_ID_BYTES_MAX: usize = 64;
+
+/// Leaves out the key of transactions, which belongs to this cluster. Error: no cluster could take so much.
+pub(super) fn write(access: &Access) -> Result<Vec<u8>, PublicError> {
+    let text = serde_json::to_vec(&Access { transaction_key: Hidden::default(), ..access.clone() });
+    let text = text.map_err(|error| PublicError::new(Code::Internal, format!("writing the users: {error}")))?;
+    if text.len() > EXPORTED_ACCESS_BYTES_MAX {
+        let message =
+            format!("users, roles and keys have {} bytes; a backup takes {EXPORTED_ACCESS_BYTES_MAX}", text.len());
+        return Err(
+            PublicError::new(Code::Refused, message).help("remove keys that have ended: phoenixmldb-cluster key ls")
+        );
+    }
+    Ok(text)
+}
+
+/// Error: it has something that no call of `AccessService` makes.
+pub(super) fn read(text: &[u8]) -> Result<Access, PublicError> {
+    let wrong = |why: String| {
+        PublicError::new(Code::InvalidArgument, format!("the users of the backup: {why}")).help("take another backup")
+    };
+    // The message of the library could repeat a hash.
+    let access: Access =
+        serde_json::from_slice(text).map_err(|error| wrong(format!("column {} cannot be read", error.column())))?;
+    let mut all = access.users.keys().chain(access.roles.keys());
+    if let Some(name) = all.find(|name| names::name(name).ok().as_ref() != Some(name)) {
+        return Err(wrong(format!("{name:?} is no name of a user or a role")));
+    }
+    if let Some((name, _)) =
+        access.users.iter().find(|(_, user)| user.password.as_ref().is_some_and(|hash| !is_hash(&hash.0)))
+    {
+        return Err(wrong(format!("the password of {name} is no hash")));
+    }
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_key =
+        |id: &str, hash: &str| id.len() <= KEY_ID_BYTES_MAX && hash.len() == 64 && is_digits(id) && is_digits(hash);
+    match access.keys.iter().find(|(id, key)| !is_key(id, &key.hash.0)) {
+        Some((_, key)) => Err(wrong(format!("a key of {:?} is damaged", key.user))),
+        None => Ok(access),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_a_cluster_has_written_is_read() {
+        let hash = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+        let good = format!(
+            r#"{{"users":{{"anna":{{"password":"{hash}","roles":["admin"]}}}},"transaction_key":"ours",
+                "keys":{{"0a":{{"user":"anna","hash":"{}","since_ms":1}}}}}}"#,
+            "f".repeat(64)
+        );
+        let written = String::from_utf8(write(&read(good.as_bytes()).unwrap()).unwrap()).unwrap();
+        assert!(written.contains(hash) && !written.contains("ours"), "{written}");
+        for (from, to, why) in [
+            (r#"{"anna""#, r#"{"an\nna""#, "is no name of a user or a role"),
+            (r#"{"anna""#, r#"{"Anna""#, "is no name of a user or a role"),
+            ("$2b$05", "$2b$31", "the password of anna is no hash"),
+            ("0a", "no id", "a key of \"anna\" is damaged"),
+            ("[\"admin\"]", "7", "cannot be read"),
+        ] {
+            let refused = read(good.replace(from, to).as_bytes()).unwrap_err().message;
+            assert!(refused.contains(why), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! What another authority, such as that of a company, says of the cluster's one. Nodes show it behind their own certificates, so
+//! that clients which trust that authority accept them. Nodes trust nobody because of it.
+
+use crate::error::TlsError;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::ParsedExtension;
+
+/// Most certificates of a chain, in certificates: clients follow no more than six between a node and a root.
+const CERTIFICATES_MAX: usize = 5;
+
+/// Longest chain, in bytes: every handshake has it, and the cluster map.
+const CHAIN_BYTES_MAX: usize = 32 << 10;
+
+const BEGINS: &str = "-----BEGIN CERTIFICATE-----";
+const ENDS: &str = "-----END CERTIFICATE-----";
+
+/// The certificates in a text, each in PEM form, without blanks around their lines.
+pub(crate) fn certificates(text: &str) -> Vec<String> {
+    let blocks = text.split(BEGINS).skip(1).filter_map(|rest| rest.split_once(ENDS));
+    let lines = |block: &str| block.split_whitespace().flat_map(|line| [line, "\n"]).collect::<String>();
+    blocks.map(|(block, _)| format!("{BEGINS}\n{}{ENDS}\n", lines(block))).collect()
+}
+
+/// Certificates that lead from an authority of the cluster towards a root.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Chain {
+    /// In PEM form, that of the cluster's authority first, and nothing else: the file may have had a key too.
+    pub text: String,
+    /// The name of the authority that has signed that of the cluster.
+    pub signed_by: String,
+}
+
+fn wrong(why: impl Into<String>) -> TlsError {
+    TlsError::Malformed(why.into())
+}
+
+fn binary(text: &str) -> Result<CertificateDer<'static>, TlsError> {
+    CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| wrong(format!("a certificate is damaged: {error}")))
+}
+
+fn parse<'a>(binary: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, TlsError> {
+    let parsed = x509_parser::parse_x509_certificate(binary);
+    parsed.map(|(_, certificate)| certificate).map_err(|error| wrong(format!("a certificate is damaged: {error}")))
+}
+
+fn key_identifier<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
+    certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(identifier) => Some(identifier.0),
+        _ => None,
+    })
+}
+
+/// Error: clients would not take `signed` for a certificate of the authority `own`.
+fn check(signed: &X509Certificate<'_>, own: &X509Certificate<'_>, now_ms: u64) -> Result<(), TlsError> {
+    if signed.subject().as_raw() != own.subject().as_raw() {
+        return Err(wrong(format!(
+            "it is for {:?}, and has to be for {:?}",
+            signed.subject().to_string(),
+            own.subject().to_string()
+        )));
+    }
+    if signed.issuer().as_raw() == signed.subject().as_raw() {
+        return Err(wrong("it is the cluster's own certificate, which no other authority has signed"));
+    }
+    if !signed.is_ca() {
+        return Err(wrong("it is no certificate of an authority: it lacks CA:TRUE"));
+    }
+    if key_identifier(signed).is_some_and(|identifier| Some(identifier) != key_identifier(own)) {
+        return Err(wrong(
+            "it has another key identifier than the cluster's authority, which has the SHA-1 of its key if it is new",
+        ));
+    }
+    if signed.validity().not_after.timestamp() <= i64::try_from(now_ms / 1_000).unwrap_or(i64::MAX) {
+        return Err(wrong("it has ended"));
+    }
+    Ok(())
+}
+
+impl Chain {
+    /// Reads the certificates in a text, in any order. `authority` is the certificate of the cluster's authority, in PEM form.
+    ///
+    /// Error: none of them is one that another authority has made for that one.
+    pub fn read(text: &str, authority: &str, now_ms: u64) -> Result<Self, TlsError> {
+        let mut all = certificates(text);
+        if all.is_empty() {
+            return Err(wrong("it holds no certificate in PEM form"));
+        }
+        if all.len() > CERTIFICATES_MAX || all.concat().len() > CHAIN_BYTES_MAX {
+            return Err(wrong(format!("it has more than {CERTIFICATES_MAX} certificates, or {CHAIN_BYTES_MAX} bytes")));
+        }
+        let (own, binaries) = (binary(authority)?, all.iter().map(|text| binary(text)).collect::<Result<Vec<_>, _>>()?);
+        let (own, parsed) = (parse(&own)?, binaries.iter().map(parse).collect::<Result<Vec<_>, _>>()?);
+        let first = parsed.iter().position(|certificate| certificate.public_key().raw == own.public_key().raw);
+        let first = first.ok_or_else(|| wrong("no certificate in it has the key of the cluster's newest authority"))?;
+        check(&parsed[first], &own, now_ms)?;
+        all[..=first].rotate_right(1);
+        Ok(Self { text: all.concat(), signed_by: parsed[first].issuer().to_string() })
+    }
+}

@@ -1,0 +1,89 @@
+//! The authority of a cluster: a company signs it, and it outlives the certificates of all nodes.
+
+use phoenixmldb_cli::demo::local::LocalCluster;
+use phoenixmldb_cluster_tests::secrets::write_private;
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, single, skipped, until};
+use phoenixmldb_tls::{Authority, Certificate, new_key};
+use phoenixmldb_types::clock::{Clock, SystemClock};
+use std::path::Path;
+use std::process::{Command, Output};
+
+/// The authority that signs nodes, from the folder of a controller.
+fn authority(folder: &Path) -> Authority {
+    let written = std::fs::read(folder.join("tls/authorities.json")).unwrap();
+    let written: serde_json::Value = serde_json::from_slice(&written).unwrap();
+    let text = |key: &str| written[key].as_str().unwrap();
+    Authority::from_text(text("node_certificate"), text("node_link"), text("node_key")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    drop(formed(&mut cluster).await);
+    let at = cluster.endpoints();
+    for level in ["tls", "peers"] {
+        drop(ok(&tokio::task::block_in_place(|| cli(&at, &["secure", level, "--timeout", "60s"]))));
+    }
+    let folders = ["node1", "node2", "node3"].map(|name| folder.path().join(name));
+    until("all controllers have the keys", || async {
+        folders.iter().all(|node| node.join("tls/authorities.json").exists())
+    })
+    .await;
+    cluster.stop().unwrap();
+
+    let two_years_ago = SystemClock.wall_ms() - 2 * 365 * 24 * 60 * 60 * 1_000;
+    for node in &folders {
+        let own = node.join("tls/node.pem");
+        let subject = Certificate::from_text(&std::fs::read_to_string(&own).unwrap()).unwrap().subject.unwrap();
+        let (key, public) = new_key().unwrap();
+        write_private(&own, &(authority(node).sign(&subject, &[], &public, two_years_ago).unwrap() + &key));
+    }
+    let security = formed(&mut cluster).await.get_security().await.unwrap();
+    assert!(
+        security.level == "peers" && security.nodes.iter().all(|node| node.ends_ms > SystemClock.wall_ms()),
+        "{security:?}"
+    );
+}
+
+/// The commands of `docs/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let programs = phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap();
+    let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let (node, _) = single(folder.path()).await;
+    let shell = |line: &str| -> Output {
+        let mut command = Command::new("sh");
+        command.args(["-ec", line]).current_dir(folder.path()).env("PATH", &path).env("HOME", folder.path());
+        tokio::task::block_in_place(|| command.env("PHOENIXMLDB_ENDPOINTS", &node.client).output().unwrap())
+    };
+    if !shell("command -v curl; openssl x509 -help 2>&1 | grep -q copy_extensions").status.success() {
+        return skipped("curl or OpenSSL 3 is missing");
+    }
+    let company = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=Company -keyout company.key -out company.crt";
+    drop(ok(&shell(&format!("{company}; phoenixmldb-cluster secure tls --ca first.crt"))));
+    let accepts = |ca: &str| {
+        shell(&format!("curl --noproxy '*' -sS --cacert {ca} https://{}/ready", node.client)).status.success()
+    };
+    assert!(accepts("first.crt") && !accepts("company.crt"));
+    for (file, why) in
+        [("company.key", "holds no certificate in PEM form"), ("company.crt", "no certificate in it has the key")]
+    {
+        let (code, error) = refused(&shell(&format!("phoenixmldb-cluster secure --chain {file}")));
+        assert!(code == 2 && error.contains(why), "{code} {error}");
+    }
+
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/tls.md")).unwrap();
+    let documented =
+        page.split("```sh\n").find(|block| block.starts_with("phoenixmldb-cluster secure --request")).unwrap();
+    let shown = ok(&shell(documented.split("```").next().unwrap()));
+    assert!(shown.contains("signed by CN=Company"), "{shown}");
+    until("the node shows the chain", || async { accepts("company.crt") }).await;
+    drop(ok(&shell("phoenixmldb-cluster secure --new-authority")));
+    assert!(accepts("company.crt") && accepts("first.crt"), "the old authority vouches for the new one");
+    drop(ok(&shell("phoenixmldb-cluster secure --no-chain")));
+    until("the node shows it no more", || async { !accepts("company.crt") }).await;
+}

@@ -1,0 +1,56 @@
+//! What a query tells of how it ran: to who asks, and to the log when it is slow.
+
+use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_cluster_tests::{alone, cli, ok, refused, single_with};
+use std::collections::BTreeSet;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_shard_says_how_it_found_its_documents() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, client) = single_with(folder.path(), &["--slow-query", "1ms"]).await;
+    let options = ContainerOptions { indexes: vec!["total".into()], ..ContainerOptions::default() };
+    client.create_container("orders", options, false).await.unwrap();
+    let order = |n: u64| format!("<o id='c{n:02}'><total>{}</total></o>", 100 + n);
+    for n in 0..40 {
+        client.put_document("orders", &format!("o{n}.xml"), order(n)).await.unwrap();
+    }
+    let (one, all) = (order(0).len() as u64, 40 * order(0).len() as u64);
+    let by_id = "collection('orders')/o[@id = 'c07']";
+    let joined = "count(for $a in collection('orders')/o, $b in collection('orders')/o where $a is $b return 1)";
+    for (query, found_by, expected, looked_at, bytes) in [
+        ("collection('orders')/o[total = 107]", "the index total", Some(1), 1, one),
+        (by_id, "all documents", None, 40, all),
+        (by_id, "the known values of @id", Some(1), 1, one),
+        ("sum(collection('orders')/o/total)", "the parts that the shard keeps", None, 40, all),
+        ("max(collection('orders')/o/total)", "the parts that the shard keeps", None, 0, 0),
+        ("count(collection('orders'))", "names alone", None, 40, 0),
+        (joined, "all documents, sent to the node that was asked", None, 40, all),
+    ] {
+        let shards = client.query(query).await.unwrap().summary.shards;
+        let ways: BTreeSet<&str> = shards.iter().map(|shard| shard.found_by.as_str()).collect();
+        let sum = |of: fn(&phoenixmldb_client::v1::ShardStats) -> u64| shards.iter().map(of).sum::<u64>();
+        let named: Option<u64> = shards.iter().map(|shard| shard.expected_documents).sum();
+        let told = (ways, named, sum(|shard| shard.documents), sum(|shard| shard.bytes));
+        assert_eq!(told, ([found_by].into(), expected, looked_at, bytes), "{query}");
+    }
+
+    let run = |args: &[&str]| tokio::task::block_in_place(|| cli(std::slice::from_ref(&node.client), args));
+    let profiled = run(&["query", "--profile", "collection('orders')/o[total = 107]/@id/string()"]);
+    let profile = String::from_utf8_lossy(&profiled.stderr);
+    assert_eq!(ok(&profiled), "c07\n");
+    assert!(
+        ["total: by the index total", "FOUND BY", "the index total\n", "1 items in "]
+            .iter()
+            .all(|part| profile.contains(part)),
+        "{profile}"
+    );
+    assert_eq!(refused(&run(&["query", "--profile", "--local", "1"])).0, 2);
+
+    // Each takes far longer than the threshold. The line is written before the answer.
+    for secret in ["4111", "4222"] {
+        client.query(&format!("count((1 to 1000000)[string(.) = '{secret}'])")).await.unwrap();
+    }
+    let log = std::fs::read_to_string(folder.path().join("local.log")).unwrap();
+    assert_eq!(log.matches(r#"shape="count((? to ?)[string(.) = ?])""#).count(), 1, "{log}");
+}

@@ -1,0 +1,147 @@
+//! Whom the raft port of a closed cluster answers. The test calls its own nodes with the certificates from their folders.
+
+use hyper_util::rt::TokioIo;
+use phoenixmldb_cli::demo::local::LocalCluster;
+use phoenixmldb_client::{Code, PublicError};
+use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user, write_private};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, until};
+use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
+use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
+use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
+use phoenixmldb_proto::internal::{
+    ChangeMembersRequest, Frame, FrameBatch, GetSnapshotRequest, HeartbeatRequest, NodeDescription, RegisterRequest,
+};
+use phoenixmldb_tls::{Authority, Connector, Pair, Signs, Subject, Trust, new_key};
+use phoenixmldb_types::clock::{Clock, SystemClock};
+use phoenixmldb_types::{ClusterId, RaftId};
+use tonic::transport::{Channel, Endpoint};
+
+/// A connection that shows this certificate, or none.
+fn connect(address: &str, shown: Option<&Pair>) -> Channel {
+    let (connector, to) = (Connector::new(Trust::Anybody, shown).unwrap(), address.to_owned());
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
+        let (connector, to) = (connector.clone(), to.clone());
+        async move {
+            let stream = tokio::net::TcpStream::connect(to).await?;
+            Ok::<_, tower::BoxError>(TokioIo::new(connector.connect("localhost", stream).await?.0))
+        }
+    }))
+}
+
+fn disk(pair: &Pair) -> RaftId {
+    pair.certificate().subject.as_ref().unwrap().identity.disk().unwrap()
+}
+
+fn told<T: std::fmt::Debug>(answer: Result<T, tonic::Status>) -> (Code, String) {
+    let error = PublicError::from(&answer.unwrap_err());
+    (error.code, error.message)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_raft_port_answers_members_and_each_only_for_itself() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let open = formed(&mut cluster).await;
+    let (at, cluster_id) = (cluster.endpoints(), open.get_cluster().await.unwrap().cluster_id);
+    let password = write_private(&folder.path().join("password"), PASSWORD);
+    let run = |args: &[&str]| {
+        let login = ["--user", "anna", "--secret-file", &password, "--timeout", "60s"];
+        ok(&tokio::task::block_in_place(|| cli(&at, &[args, &login].concat())))
+    };
+    run(&["secure", "tls"]);
+    run(&["secure", "peers"]);
+    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
+    let anna = user(&at, "anna");
+    anna.add_user("bob", None, vec!["reader".into()]).await.unwrap();
+    let pair = |node: &str| {
+        let file = folder.path().join(node).join("tls/node.pem");
+        Pair::read(&file, &file).unwrap()
+    };
+    let [controller, data] = ["control1", "node1"].map(|name| cluster.node(name).unwrap().peer.clone());
+    let ask = async |channel: Channel| {
+        let request = GetSnapshotRequest { cluster_id: cluster_id.clone(), incarnation: String::new() };
+        ControlServiceClient::new(channel).get_snapshot(request).await.map(drop)
+    };
+    let (node2, node3, node4) = (pair("node2"), pair("node3"), pair("node4"));
+    ask(connect(&controller, Some(&node2))).await.unwrap();
+
+    // Who is no node.
+    let plain = Endpoint::from_shared(format!("http://{controller}")).unwrap().connect_lazy();
+    let wants_certificate = (Code::TlsRequired, "this cluster takes nodes with a certificate only".to_owned());
+    until("the level holds", || async { ask(plain.clone()).await.is_err() }).await;
+    assert_eq!(told(ask(plain).await), wants_certificate);
+    assert_eq!(
+        told(ask(connect(&controller, None)).await),
+        (Code::TlsRequired, "this call needs the certificate of a node".into())
+    );
+    let other = ClusterId::parse("other").unwrap();
+    let subject = Subject { cluster: other.clone(), ..node2.certificate().subject.clone().unwrap() };
+    let ((key, public), now_ms) = (new_key().unwrap(), SystemClock.wall_ms());
+    let foreign =
+        Authority::new(&other, Signs::Nodes, now_ms).unwrap().sign(&subject, &[], &public, now_ms).unwrap() + &key;
+    for text in [foreign, anna.create_certificate("bob").await.unwrap(), anna.create_certificate("anna").await.unwrap()]
+    {
+        let answer = ask(connect(&controller, Some(&Pair::from_text(&text, &text).unwrap()))).await;
+        assert!(answer.unwrap_err().details().is_empty(), "the handshake fails, so that no service answers");
+    }
+    let data_folder = folder.path().join("node9").display().to_string();
+    let join = ["join", "--node-id", "node9", "--bootstrap-peer", &controller, "--data", &data_folder];
+    let token = run(&["token", "--for", "node9"]);
+    for (more, why) in [
+        (&[][..], "nodes with a certificate only"),
+        (&["--token-file", &token], "--token-file takes the name of a file"),
+    ] {
+        let (_, error) = refused(&tokio::task::block_in_place(|| cli(&at, &[&join, more].concat())));
+        assert!(error.contains(why) && !error.contains("PRIVATE") && !folder.path().join("node9").exists(), "{error}");
+    }
+
+    // A node that speaks for another one, or as a controller.
+    let mismatch =
+        format!("the certificate of the caller belongs to {}, and the message to {}", disk(&node2), disk(&node3));
+    let mut control = ControlServiceClient::new(connect(&controller, Some(&node2)));
+    let node = Some(NodeDescription { name: "node3".into(), raft_id: disk(&node3).0, ..NodeDescription::default() });
+    let registered = control.register(RegisterRequest { node, ..RegisterRequest::default() }).await;
+    let heard = control.heartbeat(HeartbeatRequest { raft_id: disk(&node3).0, ..HeartbeatRequest::default() }).await;
+    assert_eq!([told(registered), told(heard)], [0; 2].map(|_| (Code::IdentityMismatch, mismatch.clone())));
+    for (from, is_answered) in [(&node2, true), (&node3, false)] {
+        let batch = FrameBatch { from: disk(from).0, frames: vec![Frame::default()], ..FrameBatch::default() };
+        let answers = RaftServiceClient::new(connect(&data, Some(&node2))).exchange(tokio_stream::once(batch)).await;
+        assert_eq!(answers.unwrap().into_inner().message().await.unwrap().is_some(), is_answered);
+    }
+    let moved =
+        ShardServiceClient::new(connect(&data, Some(&node2))).change_members(ChangeMembersRequest::default()).await;
+    assert_eq!(
+        told(moved),
+        (Code::PermissionDenied, format!("only controllers move copies, and {} is none", disk(&node2)))
+    );
+
+    // A removed node, also on a connection from before.
+    let before = connect(&controller, Some(&node4));
+    ask(before.clone()).await.unwrap();
+    run(&["remove-node", "node4"]);
+    let removed = (Code::IdentityMismatch, "node4 was removed from the cluster with this disk".to_owned());
+    until("node4 is refused", || async { ask(before.clone()).await.is_err() }).await;
+    assert_eq!(told(ask(connect(&controller, Some(&node4))).await), removed);
+
+    // The copy of an old key counts until the second change of the authorities.
+    run(&["secure", "--new-authority"]);
+    ask(connect(&controller, Some(&node2))).await.unwrap();
+    run(&["secure", "--new-authority"]);
+    assert!(ask(connect(&controller, Some(&node2))).await.is_err());
+    ask(connect(&controller, Some(&pair("node2")))).await.unwrap();
+
+    // A node that is away for two changes could not come back.
+    cluster.node("node3").unwrap().kill().unwrap();
+    let anna = user(&[cluster.node("node1").unwrap().client.clone()], "anna");
+    until("node3 is missed", || async {
+        anna.get_security().await.is_ok_and(|seen| seen.nodes.iter().any(|node| !node.obstacle.is_empty()))
+    })
+    .await;
+    let again = refusal(anna.replace_authorities().await);
+    assert!(
+        again.message.starts_with("these nodes would be shut out: ") && again.message.contains("node3: "),
+        "{again:?}"
+    );
+}

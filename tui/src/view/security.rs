@@ -1,0 +1,103 @@
+//! The screen about security: how closed the cluster is, the certificates of its nodes, the callers that the next levels would shut
+//! out, and the calls that were refused last.
+
+use super::panel::Panel;
+use crate::format::{cell, span, time, width};
+use crate::limits::CERTIFICATE_WARN_MS;
+use crate::model::Model;
+use crate::theme::{Ink, style};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeCertificate, RefusedCall, SecurityView};
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::text::Line;
+
+/// The lines of a panel that its border takes.
+const BORDER: usize = 2;
+
+fn or_none(model: &Model, lines: Vec<Line<'static>>) -> Vec<Line<'static>> {
+    if lines.is_empty() { vec![Line::styled("none", style(model.palette, Ink::Dim))] } else { lines }
+}
+
+fn level(model: &Model, cluster: &ClusterSnapshot) -> Vec<Line<'static>> {
+    match cluster.security.as_str() {
+        "" => vec![Line::raw("not known without a control leader")],
+        "open" => vec![
+            Line::styled(
+                "~ open: whoever reaches a port can read and change everything",
+                style(model.palette, Ink::Warn),
+            ),
+            Line::raw(format!("  {} secure tls", model.program)),
+        ],
+        closed => vec![Line::raw(closed.to_owned())],
+    }
+}
+
+fn certificates(model: &Model, view: &SecurityView, now_ms: u64) -> Vec<Line<'static>> {
+    let columns = view.nodes.iter().map(|node| width(&node.node)).max().unwrap_or(0);
+    let row = |node: &NodeCertificate| {
+        let left_ms = node.ends_ms.saturating_sub(now_ms);
+        let (mark, ink, text) = match left_ms {
+            _ if !node.obstacle.is_empty() => ('~', Ink::Warn, node.obstacle.clone()),
+            0 => ('!', Ink::Bad, "has ended".to_owned()),
+            1..CERTIFICATE_WARN_MS => ('~', Ink::Warn, format!("ends in {}", span(left_ms))),
+            _ => (' ', Ink::Good, format!("ends in {}", span(left_ms))),
+        };
+        let line =
+            Line::styled(format!("{mark} {}  {text}", cell(&node.node, columns, false)), style(model.palette, ink));
+        (!model.faults_only || mark != ' ').then_some(line)
+    };
+    let nodes = view.nodes.iter().filter(|node| view.level != "open" && model.filter.shows(&[&node.node]));
+    or_none(model, nodes.filter_map(row).collect())
+}
+
+fn callers(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
+    let of = |node: &NodeCertificate| {
+        let ways = [("encryption", &node.plain_clients), ("a login", &node.anonymous_clients)];
+        let all = ways.into_iter().flat_map(|(lacks, clients)| clients.iter().map(move |client| (lacks, client)));
+        let shown = all.filter(|(_, client)| model.filter.shows(&[&node.node, client]));
+        shown
+            .map(|(lacks, client)| Line::raw(format!("~ {client} calls {} without {lacks}", node.node)))
+            .collect::<Vec<_>>()
+    };
+    or_none(model, view.nodes.iter().flat_map(of).collect())
+}
+
+fn refusals(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
+    let row = |RefusedCall { time_ms, node, user, address, call, code }: &RefusedCall| {
+        let who = if user.is_empty() { "no login" } else { user };
+        let line = Line::raw(format!("{} {code} {call}: {who} from {address} at {node}", time(*time_ms)));
+        model.filter.shows(&[node, user, address, call, code]).then_some(line)
+    };
+    or_none(model, view.refusals.iter().filter_map(row).collect())
+}
+
+/// The titles of the panels, each with its lines.
+fn panels(model: &Model, cluster: &ClusterSnapshot) -> Vec<(&'static str, Vec<Line<'static>>)> {
+    let mut panels = vec![("Level", level(model, cluster))];
+    if let Some(view) = &cluster.security_details {
+        panels.push(("Certificates", certificates(model, view, cluster.taken_ms)));
+        panels.push(("Callers to change", callers(model, view)));
+        panels.push(("Last refusals", refusals(model, view)));
+    }
+    panels
+}
+
+#[must_use]
+pub fn lines_wanted(model: &Model, cluster: &ClusterSnapshot) -> u16 {
+    let lines: usize = panels(model, cluster).iter().map(|(_, lines)| lines.len() + BORDER).sum();
+    u16::try_from(lines).unwrap_or(u16::MAX - 2)
+}
+
+pub fn draw(model: &Model, cluster: &ClusterSnapshot, mut area: Rect, buffer: &mut Buffer) {
+    let panels = panels(model, cluster);
+    let mut later: Vec<usize> = panels.iter().map(|(_, lines)| lines.len() + BORDER).collect();
+    for (title, lines) in panels {
+        // Each panel leaves the later ones what they need, or their equal shares.
+        let (wanted, room) = (later.remove(0), usize::from(area.height));
+        let share = room / (later.len() + 1);
+        let kept: usize = later.iter().map(|wanted| share.min(*wanted)).sum();
+        let height = u16::try_from(wanted.min(room - kept)).unwrap_or(area.height);
+        Panel::new(title).lines(lines).draw(model, Rect { height, ..area }, buffer);
+        (area.y, area.height) = (area.y + height, area.height - height);
+    }
+}
