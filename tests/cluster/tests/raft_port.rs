@@ -2,7 +2,8 @@
 
 use hyper_util::rt::TokioIo;
 use phoenixmldb_cli::demo::local::LocalCluster;
-use phoenixmldb_client::{Code, PublicError};
+use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user, write_private};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, until};
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
@@ -124,6 +125,15 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     let removed = (Code::IdentityMismatch, "node4 was removed from the cluster with this disk".to_owned());
     until("node4 is refused", || async { ask(before.clone()).await.is_err() }).await;
     assert_eq!(told(ask(connect(&controller, Some(&node4))).await), removed);
+    // Clients that still have its address go to a member.
+    let nodes = ["node4", "node1"].map(|name| cluster.node(name).unwrap().client.clone()).to_vec();
+    let credentials = Some(Credentials::Password { user: "anna".into(), password: PASSWORD.into() });
+    let unaware = Client::new(ClusterClientOptions { nodes, credentials, ..ClusterClientOptions::default() }).unwrap();
+    for round in 0..4 {
+        unaware.create_container(&format!("c{round}"), ContainerOptions::default(), false).await.unwrap();
+        unaware.put_document("c0", &format!("{round}.xml"), "<o/>").await.unwrap();
+        unaware.get_security().await.unwrap();
+    }
 
     // The copy of an old key counts until the second change of the authorities.
     run(&["secure", "--new-authority"]);

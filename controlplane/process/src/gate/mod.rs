@@ -79,9 +79,9 @@ struct Refused {
 }
 
 /// The refusal in the headers of an answer, or in its trailers.
-fn refusal(headers: &HeaderMap) -> Option<Code> {
+fn refusal(headers: &HeaderMap) -> Option<PublicError> {
     let status = headers.get("grpc-status")?;
-    (status != "0").then(|| tonic::Status::from_header_map(headers))?.map(|status| PublicError::from(&status).code)
+    (status != "0").then(|| tonic::Status::from_header_map(headers))?.map(|status| PublicError::from(&status))
 }
 
 /// The refusal of a caller who lacks a permission.
@@ -218,6 +218,22 @@ impl Gate {
     }
 }
 
+/// Turns the answer of a node that the others no longer talk to into one that sends its caller to a member. Clients may have the
+/// address of a removed node for a long time.
+fn elsewhere_if_removed(gate: &Gate, answer: Response) -> Response {
+    let Some(error) = refusal(answer.headers()).filter(|error| error.code == Code::IdentityMismatch) else {
+        return answer;
+    };
+    let map = gate.map.borrow();
+    let member = map.iter().flat_map(|map| &map.nodes).find(|node| node.name != gate.node && node.data);
+    let Some(member) = member else { return answer };
+    let help = format!("ask a member: --endpoint {}", member.client_address);
+    refuse(
+        PublicError::new(Code::NotLeader, error.message).help(help).with("leader_address", &member.client_address),
+        true,
+    )
+}
+
 /// Answers a request that needs no login.
 async fn serve_anybody(gate: &Gate, request: Request, next: Next) -> Response {
     if request.uri().path() != "/ready" {
@@ -251,7 +267,7 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
         }
         let needed = if let Need::Container(needed) = needed { needed } else { Permissions::NONE };
         request.extensions_mut().insert(Call { needed, ..Call::unrestricted() });
-        return next.run(request).await;
+        return elsewhere_if_removed(&gate, next.run(request).await);
     }
     let login = request.headers().get(header::AUTHORIZATION).cloned();
     let connection = request.extensions().get::<Connection>().cloned();
@@ -282,14 +298,14 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     call.about.clone_from(&about);
     entry.user = caller.user.clone().unwrap_or_default();
     request.extensions_mut().insert(call);
-    let answer = next.run(request).await;
+    let answer = elsewhere_if_removed(&gate, next.run(request).await);
     let is_logged = move |refusal| {
         audited != Audited::No || matches!(refusal, Some(Code::PermissionDenied | Code::Unauthenticated))
     };
-    let refused = refusal(answer.headers());
+    let refused = refusal(answer.headers()).map(|error| error.code);
     if is_query && refused.is_none() {
         return streams::at_end(answer, move |trailers| {
-            let refused = trailers.map_or(Some(Code::Cancelled), refusal);
+            let refused = trailers.map_or(Some(Code::Cancelled), |trailers| refusal(trailers).map(|error| error.code));
             if is_logged(refused) {
                 gate.log.add(gate.ended(entry, about, refused));
             }
