@@ -246,6 +246,26 @@ async fn with_leader_balancing_reads_go_to_the_leader() {
     assert_eq!((not_asked.asked().len(), leader.asked().len()), (0, 3));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_remembered_leader_that_has_gone_costs_no_wait() {
+    let (gone, other) = ("127.0.0.1:1", "127.0.0.1:2");
+    let waited = async |leader, max_retries| {
+        let options = client(&[gone, other], LoadBalancing::RoundRobin).options().clone();
+        let retry_policy = RetryPolicy { max_retries, ..options.retry_policy };
+        let of = Client::new(ClusterClientOptions { retry_policy, ..options }).unwrap();
+        let (begun, attempts) = (tokio::time::Instant::now(), Mutex::new(Vec::new()));
+        let attempt = |_| {
+            attempts.lock().push(begun.elapsed() > Duration::ZERO);
+            std::future::ready(Err::<(), _>(broken()))
+        };
+        of.run_write(leader, attempt).await.unwrap_err();
+        attempts.into_inner()
+    };
+    assert_eq!(waited(Some(gone), 1).await, [false, false, true]);
+    assert_eq!(waited(None, 1).await, [false, true], "other failures follow the policy");
+    assert_eq!(waited(Some(gone), 0).await, [false], "a call is one attempt");
+}
+
 #[tokio::test]
 async fn a_named_leader_is_called_without_using_up_a_retry() {
     let (data, asked) = Node::start([]).await;

@@ -183,6 +183,10 @@ impl Client {
             let passes = !unreachable && !status.details().is_empty() && retry::passes(&error);
             if again && preferred == Some(node.address.as_str()) {
                 self.inner.leaders.forget(&node.address);
+                // A node that stops has handed over what it led before it closes its port, so another one can answer now.
+                if unreachable && is_first && self.inner.options.retry_policy.max_retries > 0 {
+                    continue;
+                }
             }
             let wait = match (again, passes) {
                 (true, true) => backoff.wait_out().filter(|wait| Instant::now() + *wait < deadline),

@@ -37,7 +37,8 @@ impl std::str::FromStr for LoadBalancing {
 /// How often a failed attempt is repeated, and after how long. By default: three times, after 100, 200 and 400 ms.
 ///
 /// An election, or a cluster that is busy, is no failure. Unless [`RetryPolicy::max_retries`] is 0, the client waits
-/// until it is over, or until [`ClusterClientOptions::request_timeout`].
+/// until it is over, or until [`ClusterClientOptions::request_timeout`]. Nor is it counted when the node that the client
+/// remembers as a shard's leader has gone: the next attempt follows at once.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RetryPolicy {
     /// Attempts after the first one. 0: a call is one attempt.
