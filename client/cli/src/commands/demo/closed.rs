@@ -1,5 +1,6 @@
 //! `demo --secure`: closes the cluster of the demo as an operator would, step by step.
 
+use super::home::{AUTHORITY, PASSWORD};
 use crate::commands::secure::steps::close_all;
 use crate::contexts::{Context, ContextTls, write};
 use crate::error::CliError;
@@ -16,7 +17,7 @@ const CERTIFICATES: Duration = Duration::from_secs(60);
 /// Closes a cluster that has just formed: nodes need certificates, clients have to encrypt and to sign in. Returns a client
 /// that may do everything, and the context for the next command. The password is made up, and lies in `folder`.
 pub(super) async fn close(client: &Client, folder: &Path) -> Result<(Client, Context), CliError> {
-    let (ca, secret_file) = (folder.join("ca.crt"), folder.join("admin.password"));
+    let (ca, secret_file) = (folder.join(AUTHORITY), folder.join(PASSWORD));
     // Two of them have 244 random bits.
     let password = [uuid::Uuid::new_v4(), uuid::Uuid::new_v4()].map(|id| id.simple().to_string()).concat();
     write(&secret_file, password.as_bytes()).map_err(|error| CliError::io(&error))?;

@@ -22,6 +22,10 @@ const MARKER_TEXT: &str =
 /// Ids of the processes that a demo left running, one a line.
 const PIDS: &str = "pids";
 
+/// What the clients of `demo --secure` need: the cluster's authority, and the password of its admin.
+pub(super) const AUTHORITY: &str = "ca.crt";
+pub(super) const PASSWORD: &str = "admin.password";
+
 /// In the default folder: the path of the folder that was given to the last demo.
 const ELSEWHERE: &str = "elsewhere";
 
@@ -53,7 +57,7 @@ fn owner(_: &std::fs::Metadata) -> Option<u32> {
 fn is_of_a_demo(name: &str) -> bool {
     let node = name.strip_suffix(".log").unwrap_or(name);
     let number = ["control", "node", GUESTS].into_iter().find_map(|start| node.strip_prefix(start));
-    [MARKER, PIDS, ELSEWHERE].contains(&name)
+    [AUTHORITY, PASSWORD, MARKER, PIDS, ELSEWHERE].contains(&name)
         || number.is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
 }
 
@@ -229,7 +233,9 @@ mod tests {
         for made in ["control1", "node4/datadb"] {
             std::fs::create_dir_all(home.path().join(made)).unwrap();
         }
-        std::fs::write(home.path().join("node4.log"), "").unwrap();
+        for made in ["node4.log", "ca.crt", "admin.password"] {
+            std::fs::write(home.path().join(made), "").unwrap();
+        }
         home.clear().await.unwrap();
         assert_eq!(names(&home), [MARKER]);
 
