@@ -95,6 +95,7 @@ impl Process {
                     self.dir.write("membership.json", &membership)?;
                     self.publish_membership(&membership);
                     tracing::info!(
+                        cluster = %membership.cluster_id,
                         "member of cluster {}, incarnation {}",
                         membership.cluster_id,
                         membership.incarnation

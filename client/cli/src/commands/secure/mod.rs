@@ -94,7 +94,8 @@ fn read_chain(file: &Path) -> Result<String, CliError> {
         .filter_map(|block| Some(format!("{}\n", &block[block.rfind("-----BEGIN CERTIFICATE-----")?..])))
         .collect();
     if chain.is_empty() {
-        fs_err::metadata(file).map_err(|error| CliError::io(&error))?;
+        // A file that cannot be read has another cause than one that is no text.
+        fs_err::read(file).map_err(|error| CliError::io(&error))?;
         let why = format!("--chain: {} holds no certificate in PEM form", file.display());
         return Err(CliError::usage(why).next("a binary one is converted by: openssl x509 -inform der -in FILE"));
     }
