@@ -72,6 +72,22 @@ fn unused<T>() -> Result<Response<T>, Status> {
 
 #[tonic::async_trait]
 impl DocumentService for Node {
+    type GetDocumentStreamStream = tokio_stream::Empty<Result<crate::v1::GetDocumentPiece, Status>>;
+
+    async fn put_document_stream(
+        &self,
+        _: Request<tonic::Streaming<crate::v1::PutDocumentPiece>>,
+    ) -> Result<Response<PutDocumentResponse>, Status> {
+        Err(Status::unimplemented("this node has no large documents"))
+    }
+
+    async fn get_document_stream(
+        &self,
+        _: Request<GetDocumentRequest>,
+    ) -> Result<Response<Self::GetDocumentStreamStream>, Status> {
+        Err(Status::unimplemented("this node has no large documents"))
+    }
+
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Result<Response<PutDocumentResponse>, Status> {
         self.hear(Asked::Put(put.into_inner()))
     }

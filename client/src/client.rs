@@ -13,8 +13,10 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Topology;
 use phoenixmldb_proto::call_outcome::{leaves_open, may_have_happened};
 use phoenixmldb_types::Code;
+use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Request;
 
@@ -47,6 +49,8 @@ enum Effect {
     /// The same for a call that creates or deletes a container. Here `CONTAINER_NOT_FOUND` is an answer of the cluster,
     /// and not of a single node that has not heard of the container yet.
     OnceToContainer,
+    /// The same for a write that comes as a stream. It may take minutes, and keeps its node too busy to be asked how it is.
+    OnceAsStream,
     /// The cluster could not tell a repetition from a new call. It is not repeated.
     Unknown,
 }
@@ -108,6 +112,20 @@ impl Client {
         Ok(self.attempt(preferred, Effect::Once, call).await?.0)
     }
 
+    /// As [`Client::run_write`], for a stream.
+    pub(crate) async fn run_upload<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
+    where
+        F: Fn(Channel) -> Fut,
+        Fut: Future<Output = Result<T, tonic::Status>>,
+    {
+        Ok(self.attempt(preferred, Effect::OnceAsStream, call).await?.0)
+    }
+
+    /// The time for the whole stream of a document: the most that nodes allow.
+    pub(crate) const fn stream_timeout() -> Duration {
+        Duration::from_millis(REQUEST_DEADLINE_MS_MAX)
+    }
+
     /// As [`Client::run_write`], for a call that creates or deletes a container.
     pub(crate) async fn run_on_container<T, F, Fut>(&self, call: F) -> Result<T, ClientError>
     where
@@ -139,16 +157,18 @@ impl Client {
     {
         let pool = &self.inner.pool;
         let begun = Instant::now();
-        let deadline = begun + self.inner.options.request_timeout;
+        let timeout =
+            if effect == Effect::OnceAsStream { Self::stream_timeout() } else { self.inner.options.request_timeout };
+        let (deadline, asks_others) = (begun + timeout, !matches!(effect, Effect::Unknown | Effect::OnceAsStream));
         let mut backoff = Backoff::new(&self.inner.options.retry_policy);
         let mut tried: Vec<(String, String)> = Vec::new();
         let mut hint = preferred.map(str::to_owned);
         let (mut open, mut mute) = (false, false);
         loop {
             let node = pool.pick(hint.take().as_deref(), &tried);
-            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, effect != Effect::Unknown, &call)).await;
+            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, asks_others, &call)).await;
             let Ok(Answer { node, result, is_mute }) = attempt else {
-                return Err(ClientError::Timeout { after: self.inner.options.request_timeout, tried });
+                return Err(ClientError::Timeout { after: timeout, tried });
             };
             let status = match result {
                 Ok(value) => {
@@ -176,7 +196,9 @@ impl Client {
                 continue;
             }
             let again = match effect {
-                Effect::None | Effect::Once | Effect::OnceToContainer => unreachable || retry::is_retryable(&error),
+                Effect::None | Effect::Once | Effect::OnceAsStream | Effect::OnceToContainer => {
+                    unreachable || retry::is_retryable(&error)
+                }
                 Effect::Unknown => error.code == Code::NotLeader,
             };
             // A status without details is not from a node, but from a proxy, or from a broken connection.
@@ -203,7 +225,7 @@ impl Client {
                 let settles = retry::settles(error.code) || leaves_open(error.code);
                 let is_told = match effect {
                     Effect::None | Effect::Unknown => true,
-                    Effect::Once => settles,
+                    Effect::Once | Effect::OnceAsStream => settles,
                     Effect::OnceToContainer => settles || error.code == Code::ContainerNotFound,
                 };
                 let error = if open && !is_told { error::unknown(&tried) } else { error };
@@ -211,7 +233,7 @@ impl Client {
             };
             let wait = wait.max(retry::server_wait(&error).min(wait * 4));
             if Instant::now() + wait >= deadline {
-                return Err(ClientError::Timeout { after: self.inner.options.request_timeout, tried });
+                return Err(ClientError::Timeout { after: timeout, tried });
             }
             tokio::time::sleep(wait).await;
         }

@@ -11,12 +11,12 @@ use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::{
     self, Consistency, ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse,
     DeleteContainerRequest, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest,
-    DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest, GetDocumentRequest, GetDocumentResponse,
+    DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest, GetDocumentResponse,
     ListContainersRequest, ListDocumentsRequest, ListDocumentsResponse, Metadata, PutDocumentRequest,
     PutDocumentResponse, PutDocumentsRequest, PutResult,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -29,6 +29,20 @@ pub struct PutOptions {
     pub if_version: Option<u64>,
     /// Metadata by key, which replaces all that the document has. `None` leaves it as it is.
     pub metadata: Option<BTreeMap<String, String>>,
+}
+
+impl PutOptions {
+    /// The request for a put, without its content and its number.
+    pub(crate) fn request(self, container: &str, name: &str) -> PutDocumentRequest {
+        PutDocumentRequest {
+            container: container.to_owned(),
+            name: name.to_owned(),
+            overwrite: Some(!self.no_overwrite),
+            if_version: self.if_version,
+            metadata: self.metadata.map(|values| Metadata { values }),
+            ..PutDocumentRequest::default()
+        }
+    }
 }
 
 /// A document for [`Client::put_documents`].
@@ -86,17 +100,17 @@ pub struct ListOptions {
 }
 
 /// Refuses a document that is longer than any node accepts, before it is sent.
-pub(crate) fn within_bound(content: impl Into<Bytes>) -> Result<Bytes, ClientError> {
+pub(crate) fn within_bound(content: impl Into<Bytes>, bytes_max: usize) -> Result<Bytes, ClientError> {
     let content = content.into();
-    if content.len() <= DOCUMENT_BYTES_MAX {
+    if content.len() <= bytes_max {
         return Ok(content);
     }
-    let message = format!("the document has {} bytes; {DOCUMENT_BYTES_MAX} is the bound", content.len());
+    let message = format!("the document has {} bytes; {bytes_max} is the bound", content.len());
     let error = Box::new(PublicError::new(Code::TooLarge, message).help("divide it"));
     Err(ClientError::Refused { error, node: String::new(), attempts: 0 })
 }
 
-fn documents_client(channel: Channel) -> DocumentServiceClient<Channel> {
+pub(crate) fn documents_client(channel: Channel) -> DocumentServiceClient<Channel> {
     DocumentServiceClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -164,7 +178,7 @@ impl Client {
     }
 
     /// The leader of the document's shard, if the options send reads to leaders.
-    fn reader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
+    pub(crate) fn reader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
         match self.options().load_balancing {
             LoadBalancing::Leader => self.leader_of(container, name),
             LoadBalancing::RoundRobin | LoadBalancing::Random | LoadBalancing::Nearest => None,
@@ -172,7 +186,7 @@ impl Client {
     }
 
     /// The leader of the document's shard, if it is known and has answered this client before.
-    fn leader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
+    pub(crate) fn leader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
         if self.inner.leaders.is_due() {
             let client = self.clone();
             tokio::spawn(async move {
@@ -201,8 +215,8 @@ impl Client {
     /// The write is applied at most once, however many attempts it takes. After an error [`ClientError::leaves_open`]
     /// says whether it may have been applied.
     ///
-    /// Refusals: `CONTAINER_NOT_FOUND`, `MALFORMED_DOCUMENT` with line and column, `TOO_LARGE` above 64 MiB, and those
-    /// of the condition.
+    /// Refusals: `CONTAINER_NOT_FOUND`, `MALFORMED_DOCUMENT` with line and column, `TOO_LARGE` above 1 GiB, and those
+    /// of the condition. A document of more than 64 MiB is sent as in [`Client::put_document_from`].
     pub async fn put_document_with(
         &self,
         container: &str,
@@ -210,16 +224,13 @@ impl Client {
         content: impl Into<Bytes>,
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
+        let content = within_bound(content, STREAMED_DOCUMENT_BYTES_MAX)?;
+        if content.len() > DOCUMENT_BYTES_MAX {
+            let open = || Ok(std::io::Cursor::new(content.clone()));
+            return Box::pin(self.put_document_from(container, name, open, options)).await;
+        }
         let ticket = self.inner.session.begin();
-        let message = PutDocumentRequest {
-            container: container.to_owned(),
-            name: name.to_owned(),
-            content: within_bound(content)?,
-            overwrite: Some(!options.no_overwrite),
-            if_version: options.if_version,
-            write_id: None,
-            metadata: options.metadata.map(|values| Metadata { values }),
-        };
+        let message = PutDocumentRequest { content, ..options.request(container, name) };
         let leader = self.leader_of(container, name);
         self.run_write(leader.as_deref(), |channel| {
             let write_id = Some(ticket.write_id());
@@ -304,27 +315,15 @@ impl Client {
         self.get_document_with(container, name, options).await
     }
 
-    /// Reads a document. Refusal: `DOCUMENT_NOT_FOUND`, also for one whose shard key is not the one given.
+    /// Reads a document into memory; [`Client::read_document`] gives a large one piece by piece. Refusal:
+    /// `DOCUMENT_NOT_FOUND`, also for one whose shard key is not the one given.
     pub async fn get_document_with(
         &self,
         container: &str,
         name: &str,
         options: ReadOptions,
     ) -> Result<GetDocumentResponse, ClientError> {
-        let message = GetDocumentRequest {
-            container: container.to_owned(),
-            name: name.to_owned(),
-            consistency: options.consistency.into(),
-            at_timestamp: options.at_timestamp,
-            shard_key: options.shard_key,
-            format: options.format.into(),
-        };
-        let leader = self.reader_of(container, name);
-        self.run(leader.as_deref(), |channel| {
-            let request = self.request(message.clone());
-            async move { Ok(documents_client(channel).get_document(request).await?.into_inner()) }
-        })
-        .await
+        self.read_document(container, name, options).await?.whole().await
     }
 
     /// Whether a document exists. A container that does not exist is refused with `CONTAINER_NOT_FOUND`.
@@ -439,8 +438,8 @@ mod tests {
         // Nobody listens on this port: an attempt would end with another error.
         let options = ClusterClientOptions { nodes: vec!["127.0.0.1:1".into()], ..ClusterClientOptions::default() };
         let client = Client::new(options).unwrap();
-        let error = client.put_document("c", "d", vec![b' '; DOCUMENT_BYTES_MAX + 1]).await.unwrap_err();
+        let error = client.put_document("c", "d", vec![0; STREAMED_DOCUMENT_BYTES_MAX + 1]).await.unwrap_err();
         assert_eq!(error.code(), Some(Code::TooLarge));
-        assert!(error.to_string().contains("67108864 is the bound"), "{error}");
+        assert!(error.to_string().contains("1073741824 is the bound"), "{error}");
     }
 }

@@ -24,6 +24,7 @@
 //! |---|---|
 //! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | the calls |
 //! | [`transaction`] | several documents, all or nothing |
+//! | [`streams`] | documents of up to 1 GiB, in little memory |
 //! | [`options`], `connection_string` | what a caller can choose, also as one text |
 //! | [`error`] | why a call has failed |
 //! | `client` | the client, and how a call becomes attempts |
@@ -58,6 +59,7 @@ pub mod query;
 pub mod retry;
 mod session;
 mod sign_in;
+pub mod streams;
 pub mod transaction;
 
 #[cfg(test)]

@@ -6,8 +6,8 @@
 pub const PART_BYTES: u64 = 32 << 20;
 
 /// Largest file of documents, compressed or not, in bytes: [`PART_BYTES`], and one more line of the largest size. That
-/// is a document of 72 MiB, the most that a node sends, in which JSON escapes every character, with its metadata.
-pub const PART_BYTES_MAX: u64 = PART_BYTES + (160 << 20);
+/// is a document of 1 GiB and a quarter for how it is written, in which JSON escapes every character, with its metadata.
+pub const PART_BYTES_MAX: u64 = PART_BYTES + (2_576 << 20);
 
 /// Largest manifest, in bytes: it has about 200 bytes for each [`PART_BYTES`], so this one belongs to 40 TiB.
 pub const MANIFEST_BYTES_MAX: u64 = 256 << 20;

@@ -9,6 +9,7 @@ use phoenixmldb_proto::v1::{
     DocumentInfo, Metadata, QueryOptions, TransactionDeleteRequest, TransactionExecuteRequest, TransactionGetRequest,
     TransactionGetResponse, TransactionPutRequest, TransactionSetMetadataRequest, Variable,
 };
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use std::collections::BTreeMap;
 
 impl Transaction {
@@ -51,7 +52,7 @@ impl Transaction {
             transaction_id: self.info.transaction_id.clone(),
             container: container.to_owned(),
             name: name.to_owned(),
-            content: within_bound(content)?,
+            content: within_bound(content, DOCUMENT_BYTES_MAX)?,
             overwrite: Some(!options.no_overwrite),
             if_version: options.if_version,
             write_id: None,

@@ -44,6 +44,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("PutDocument", container(&[Put])),
             ("PutDocuments", container(&[Put])),
             ("GetDocument", container(&[Get])),
+            ("PutDocumentStream", container(&[Put])),
+            ("GetDocumentStream", container(&[Get])),
             ("DocumentExists", container(&[Get])),
             ("DeleteDocument", container(&[Delete])),
             ("ListDocuments", container(&[Get])),

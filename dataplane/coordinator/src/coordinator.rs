@@ -6,8 +6,9 @@
 use crate::change::{DocumentKey, Write};
 use crate::documents::nodes_asked::NodesAsked;
 use crate::error::CoordinatorError;
+use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
-use crate::memory_pool::QueryAdmission;
+use crate::memory_pool::{MemoryReservation, QueryAdmission};
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, Standing, ask_any, ask_leader};
 use crate::shards::router::Router;
@@ -35,6 +36,8 @@ pub struct Coordinator {
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
     nodes_asked: Arc<NodesAsked>,
+    nodes_asked_for_blocks: Arc<NodesAsked>,
+    kept_trees: Option<Arc<dyn KeptTrees>>,
     /// A strong read that finds no leader is repeated as a stale read.
     has_stale_fallback: bool,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
@@ -54,6 +57,8 @@ impl Coordinator {
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
             nodes_asked: Arc::default(),
+            nodes_asked_for_blocks: Arc::default(),
+            kept_trees: None,
             has_stale_fallback: false,
             call: Call::unrestricted(),
         }
@@ -75,6 +80,27 @@ impl Coordinator {
     #[must_use]
     pub fn with_slow_queries_from(self, threshold: Option<Duration>) -> Self {
         Self { slow_queries: Arc::new(SlowQueries::new(threshold)), ..self }
+    }
+
+    /// Lets queries that run on this node share the trees of large documents.
+    #[must_use]
+    pub fn with_kept_trees(self, trees: Arc<dyn KeptTrees>) -> Self {
+        Self { kept_trees: Some(trees), ..self }
+    }
+
+    pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {
+        self.kept_trees.as_deref()
+    }
+
+    /// An empty share of the memory of all queries of this node.
+    #[must_use]
+    pub fn query_memory(&self) -> MemoryReservation {
+        self.queries.reservation()
+    }
+
+    /// Whether the other nodes know uploads, and documents that refer to blocks.
+    pub(crate) fn nodes_asked_for_blocks(&self) -> &NodesAsked {
+        &self.nodes_asked_for_blocks
     }
 
     pub(crate) fn slow_queries(&self) -> &SlowQueries {

@@ -17,6 +17,7 @@
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
+//! | `kept_trees.rs` | what the node offers for keeping decoded documents |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
 //!
@@ -37,6 +38,7 @@ mod coordinator;
 pub mod crash_point;
 pub mod documents;
 mod error;
+mod kept_trees;
 pub mod limits;
 pub mod memory_pool;
 mod query;
@@ -48,10 +50,12 @@ mod transactions;
 
 pub use blocking::{catch_panic, catch_panic_async, run_at_process_priority, run_blocking};
 pub use coordinator::Coordinator;
-pub use documents::index_values::{indexed_conditions, postings};
+pub use documents::index_values::{ValueCollector, indexed_conditions, postings};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
+pub use kept_trees::KeptTrees;
+pub use query::joins::JoinedDocuments;
 pub use query::request::{QueryRequest, ResultPart, Summary};
 pub use query::trees;
 pub use running_queries::{QueryId, QueryInfo};

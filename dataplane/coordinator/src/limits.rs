@@ -156,3 +156,22 @@ pub const SLOW_SHAPES_MAX: usize = 100;
 
 /// Longest shape of a query in the log, in bytes: enough to recognise it.
 pub const SHAPE_BYTES_MAX: usize = 1_000;
+
+/// Blocks of an upload in one entry of the log, in bytes: other writes of the shard wait behind each.
+pub const UPLOAD_ENTRY_BYTES: usize = 2 << 20;
+
+/// Blocks that are asked for at a time, in blocks: about two megabytes.
+pub const BLOCKS_PER_REQUEST_MAX: usize = 128;
+
+/// How long a replica is waited for when it is asked for blocks, in milliseconds: the others have the same ones.
+pub const BLOCKS_WAIT_MS_MAX: u64 = 10_000;
+
+/// Time for telling a shard that an upload has ended, in milliseconds. A shard that does not hear of it finds out by itself.
+pub const UPLOAD_CANCEL_MS_MAX: u64 = 5_000;
+
+/// Text of the containers that each node fetches for a join, in bytes. Every shard builds its own table of them.
+pub const JOINED_BYTES_MAX: u64 = 128 << 20;
+
+/// Text of a document from which on its tree is kept for later queries on this node, in bytes: a smaller one is decoded in less time
+/// than it takes to ask for its version.
+pub const KEPT_TREE_BYTES_MIN: u64 = 64 << 10;

@@ -7,8 +7,8 @@ use futures::StreamExt;
 use phoenixmldb_coordinator::items::ResultItem;
 use phoenixmldb_coordinator::limits::{FETCHED_BYTES_MAX, QUERIES_MAX};
 use phoenixmldb_coordinator::transport::{
-    DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, PageRequest, ReadRequest, Served,
-    ShardPage, Stored, Tuple, Unfinished,
+    BlocksRequest, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, PageRequest,
+    ReadRequest, Served, ShardPage, Stored, Tuple, Unfinished,
 };
 use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryInfo, QueryRequest, Read, ReadConsistency,
@@ -65,6 +65,16 @@ impl ShardTransport for Shards {
         _: ReadRequest<'_>,
         _: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
+        gone()
+    }
+
+    async fn blocks(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: &BlocksRequest,
+        _: Duration,
+    ) -> Result<Vec<Vec<u8>>, TransportError> {
         gone()
     }
 

@@ -101,6 +101,7 @@ impl DataNode {
         let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
             .with_transaction_bytes_max(transaction_bytes_max)
             .with_slow_queries_from(config.slow_query)
+            .with_kept_trees(replicas.kept_trees())
             .with_queries_bytes_max(queries_bytes_max());
         replicas.set_coordinator(coordinator.clone());
         let replicas_task = tokio::spawn({

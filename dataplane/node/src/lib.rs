@@ -18,6 +18,7 @@
 //! | [`fragment`] | evaluates a part of a query over the documents of a replica |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot`, `recent_commits` | sends the state of a shard to another node, and installs one; what was committed lately |
+//! | `repair` | replaces a damaged block by that of another copy |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
@@ -38,6 +39,7 @@ mod maintenance;
 mod memory;
 pub mod metrics;
 mod recent_commits;
+mod repair;
 pub mod replicas;
 pub mod rpc;
 mod snapshot;

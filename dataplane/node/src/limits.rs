@@ -248,3 +248,26 @@ pub const GC_VERSIONS_READ_MAX: usize = 20_000;
 pub const GC_STEPS_MAX: usize = 8;
 
 pub use phoenixmldb_coordinator::limits::SLOW_QUERY_MS_DEFAULT;
+
+/// Blocks in one answer to another node, in bytes; the last one may go beyond it.
+pub const BLOCKS_ANSWER_BYTES: usize = 4 << 20;
+
+/// Documents that clients are putting as streams through a node at the same time, in streams: each has a thread, and some ten
+/// megabytes.
+pub const UPLOADS_MAX: usize = 8;
+
+/// Longest wait for the next piece of such a stream, in milliseconds: a client that stands still must not keep its place.
+pub const UPLOAD_SILENCE_MS_MAX: u64 = 60_000;
+
+/// Memory that a query reserves for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
+pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
+
+/// Different paths in the summary of a container on one shard, in paths. Where keys of objects are data there are more, and a summary
+/// would be as large as the documents.
+pub const SUMMARY_PATHS_MAX: usize = 16_384;
+
+/// Longest value of which a path summary notes whether it is a number, in bytes: longer ones are taken for none.
+pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
+
+/// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
+pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;

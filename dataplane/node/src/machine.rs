@@ -66,6 +66,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::RetainContainers { .. }
         | ShardCommand::DefineIndexes(_)
         | ShardCommand::IndexDocuments(_)
+        | ShardCommand::Upload(_)
         | ShardCommand::ForgetSessions { .. } => true,
         ShardCommand::Write { .. }
         | ShardCommand::AdvanceResolved { .. }

@@ -12,6 +12,7 @@ use crate::outcome::{Outcome, Refusal, Written};
 use crate::safe_point;
 use crate::session;
 use crate::txn::{lock, participant};
+use crate::uploads;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
@@ -62,6 +63,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             indexes::add(overlay, shard, page)?;
             Ok(Outcome::Done)
         }
+        ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
         ShardCommand::GiveUp { container, name, at, session, outcome } => {
             if let Some(answer) = session::earlier_answer(overlay, shard, session)? {
                 return Ok(answer);
@@ -143,6 +145,11 @@ fn check(
         }
         if let Some(refusal) = check_precondition(op, newest.as_ref().map(|info| info.commit_ts)) {
             return Ok(Err(refusal));
+        }
+        if let Change::Put(content) = &op.change
+            && !mvcc::has_referred_blocks(overlay, &document, content, newest.as_ref())?
+        {
+            return Ok(Err(Refusal::Expired));
         }
         versions.push(newest);
     }

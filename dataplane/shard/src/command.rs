@@ -8,6 +8,7 @@ use crate::encoding::{ENCODING, read_document, read_list, write_document, write_
 use crate::indexes::{IndexList, IndexPage};
 use crate::outcome::Outcome;
 use crate::txn::command::TxnCommand;
+use crate::uploads::UploadCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, SessionId, Timestamp};
@@ -58,6 +59,8 @@ pub enum ShardCommand {
     DefineIndexes(IndexList),
     /// Adds index entries of documents that are older than an index.
     IndexDocuments(IndexPage),
+    /// One step of storing a document that is too large for one entry.
+    Upload(UploadCommand),
 }
 
 impl ShardCommand {
@@ -91,6 +94,7 @@ impl ShardCommand {
             }
             Self::DefineIndexes(list) => list.write(writer.u8(9)).finish(),
             Self::IndexDocuments(page) => page.write(writer.u8(10)).finish(),
+            Self::Upload(step) => step.write(writer.u8(11)).finish(),
         }
     }
 
@@ -137,6 +141,7 @@ impl ShardCommand {
             }
             9 => Self::DefineIndexes(IndexList::read(&mut reader)?),
             10 => Self::IndexDocuments(IndexPage::read(&mut reader)?),
+            11 => Self::Upload(UploadCommand::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("kind {kind} is not known"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "something follows its end")) }

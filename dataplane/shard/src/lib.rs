@@ -13,6 +13,7 @@
 //! | [`txn`] | transactions over several shards: two-phase commit |
 //! | [`session`] | a repeated write is applied once |
 //! | [`read`] | documents at a timestamp |
+//! | [`uploads`] | the blocks of a large document arrive in many entries |
 //! | [`safe_point`] | the oldest timestamp that can be read |
 //! | [`containers`] | a deleted container stays deleted |
 //! | [`clock`] | the clock group, which gives out timestamps |
@@ -41,6 +42,7 @@ pub mod safe_point;
 pub mod session;
 pub mod snapshot;
 pub mod txn;
+pub mod uploads;
 
 pub use apply::apply;
 pub use change::{Change, Precondition, SessionStamp, WriteOp};

@@ -52,3 +52,10 @@ pub const COLLECTED_DOCUMENTS_MAX: usize = 256;
 
 /// Most versions that one command removes, in versions; for the same reason.
 pub const COLLECTED_VERSIONS_MAX: usize = 1_024;
+
+/// How long the blocks of an upload wait for the write that refers to them, in milliseconds: twice the longest deadline of a
+/// request.
+pub const UPLOAD_LIFETIME_MS: u64 = 1_200_000;
+
+/// Most uploads that one command forgets, in uploads: applying the command must not hold up the writes behind it.
+pub const UPLOADS_FORGOTTEN_MAX: usize = 1_024;

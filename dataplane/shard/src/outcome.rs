@@ -50,7 +50,7 @@ pub enum Refusal {
     Moved(DocumentName),
     /// The transaction has ended on this shard: the step came late, or twice.
     Ended,
-    /// The transaction ran out of time, or it began below the safe point.
+    /// The transaction ran out of time, or it began below the safe point; or blocks that a write refers to are gone.
     Expired,
     /// The coordinator has given the write up, because others were first until its time ran out.
     GivenUp {

@@ -7,8 +7,10 @@
 
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
+use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
 use phoenixmldb_store::posting::{Posting, Postings};
+use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, IndexKey, SessionId, ShardId, Timestamp, TxnId};
 use std::fmt::Write;
@@ -116,6 +118,23 @@ fn commands_keep_their_bytes() {
         &ShardCommand::GiveUp { container, name, at, session: STAMP, outcome },
         &format!("01 08 {DOCUMENT} 0000000000000002 {STAMP_BYTES} 02 01 02"),
     );
+}
+
+#[test]
+fn uploads_and_references_to_blocks_keep_their_bytes() {
+    let (begun, at) = (Timestamp(2), "0000000000000002");
+    let add = UploadCommand::Add { begun, container: ContainerId(7), name: name(), first: 4, blocks: vec![vec![0xB1]] };
+    check(&ShardCommand::Upload(add), &format!("01 0B 01 {at} {DOCUMENT} 00000004 01 01 B1"));
+    check(&ShardCommand::Upload(UploadCommand::Cancel { begun }), &format!("01 0B 02 {at}"));
+    check(&ShardCommand::Upload(UploadCommand::Forget { below: begun }), &format!("01 0B 03 {at}"));
+    for (source, kind) in [(BlockSource::Version(begun), "01"), (BlockSource::Upload(begun), "02")] {
+        let references = Some(BlockReferences { source, places: vec![None, Some(5)] });
+        let entry = EncodedDocument::directory_entry(Placement { hash: 9, created_ts: Timestamp::ZERO });
+        let content = EncodedDocument { blocks: vec![vec![0xB1], Vec::new()], references, placement: None, ..entry };
+        let expected = format!("04 {kind} {at} 02 00 06 01 00 00 0000000000000009 02 01 B1 00");
+        assert_eq!(hex(&content.to_bytes()), expected.replace(' ', ""));
+        assert_eq!(EncodedDocument::from_bytes(&content.to_bytes()).unwrap(), content);
+    }
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(crate) fn payloads(doctype: &Doctype) -> Vec<Vec<u8>> {
 }
 
 /// Whether a block has a piece of a declaration. Blocks with content have events behind their names.
-fn has_piece(block: &[u8]) -> bool {
+pub(crate) fn has_piece(block: &[u8]) -> bool {
     let Some(behind) = block::payload(block).and_then(|payload| payload.strip_prefix(BEGINNING)) else { return false };
     let mut reader = Reader::new("block", behind);
     reader.bytes().is_ok() && reader.is_empty()

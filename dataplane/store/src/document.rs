@@ -9,9 +9,11 @@ use crate::keyspace::FORMAT;
 use crate::kv::KvError;
 use crate::metadata;
 use crate::posting::{self, Posting, Postings};
+use crate::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::{Metadata, Timestamp};
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
 use phoenixmldb_xdm::parse::{ParseError, ParseOptions, parse_into};
+use phoenixmldb_xdm::pieces::PieceParser;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::{EventSink, Node, SinkError, Str, Tree, TreeBuilder};
 use std::sync::Arc;
@@ -34,7 +36,10 @@ pub struct EncodedDocument {
     pub nodes: u64,
     /// Equal for equal content.
     pub content_hash: u64,
+    /// A block that `references` has a place for may be empty.
     pub blocks: Vec<Vec<u8>>,
+    /// Which of the blocks the shard has already.
+    pub references: Option<BlockReferences>,
     /// `None` in a container without a shard key path: there, the document's name decides the shard.
     pub placement: Option<Placement>,
     /// `None` in a write: the metadata of the version before stays.
@@ -47,12 +52,14 @@ pub struct EncodedDocument {
 const WITH_METADATA: u8 = 2;
 /// Marks a block with index entries that stands before the document.
 const WITH_POSTINGS: u8 = 3;
+/// Marks references to blocks, which stand before the document.
+const WITH_REFERENCES: u8 = 4;
 
 impl EncodedDocument {
     fn new(content: EncodedContent, text_bytes: u64) -> Self {
         let EncodedContent { nodes, content_hash, blocks } = content;
         let postings = Postings::default();
-        Self { text_bytes, nodes, content_hash, blocks, placement: None, metadata: None, postings }
+        Self { text_bytes, nodes, content_hash, blocks, references: None, placement: None, metadata: None, postings }
     }
 
     /// Parses and encodes a document in one pass. Text that begins with an object or an array is JSON, all other is
@@ -64,6 +71,14 @@ impl EncodedDocument {
         let mut encoder = Encoder::new(true);
         parse_json_into(text, &mut encoder)?;
         Ok(Self::new(encoder.finish(), text.len() as u64))
+    }
+
+    /// As [`Self::from_text`], for text that comes in pieces. `take` gets each block as soon as it is complete, and the result has
+    /// none.
+    pub fn from_pieces(parser: PieceParser<'_>, take: &mut dyn FnMut(Vec<u8>)) -> Result<Self, ParseError> {
+        let mut encoder = Encoder::new(parser.is_json()).with_receiver(take);
+        let text_bytes = parser.parse_into(&mut encoder)?;
+        Ok(Self::new(encoder.finish(), text_bytes as u64))
     }
 
     /// As [`Self::from_text`], for text that has to be XML.
@@ -95,7 +110,40 @@ impl EncodedDocument {
         Self { placement: Some(placement), ..Self::new(content, 0) }
     }
 
+    /// Whether all blocks are here, and none has to be fetched from the shard.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.references.is_none() || self.blocks.iter().all(|block| !block.is_empty())
+    }
+
+    /// The place of a block in the source of the references; `None` if only this document has the block.
+    #[must_use]
+    pub fn referred_place(&self, block: usize) -> Option<u32> {
+        *self.references.as_ref()?.places.get(block)?
+    }
+
+    /// The content of a stored version, which says of each block where the shard has it.
+    #[must_use]
+    pub fn referring_to(self, version: Timestamp) -> Self {
+        let places = (0u32..).take(self.blocks.len()).map(|place| Some(place).filter(|place| *place > 0)).collect();
+        Self { references: Some(BlockReferences { source: BlockSource::Version(version), places }), ..self }
+    }
+
+    /// Drops the blocks that the shard has.
+    #[must_use]
+    pub fn without_referred_blocks(mut self) -> Self {
+        for place in 0..self.blocks.len() {
+            if self.referred_place(place).is_some() {
+                self.blocks[place] = Vec::new();
+            }
+        }
+        self
+    }
+
     pub fn replay(&self, sink: &mut dyn EventSink) -> Result<(), DecodeError> {
+        if !self.is_whole() {
+            return Err(SinkError::Other("the document is too large to be read in one piece".to_owned()).into());
+        }
         let (content, doctype) = doctype::split(&self.blocks);
         if let Some(doctype) = doctype::decode(doctype)? {
             sink.doctype(&doctype)?;
@@ -157,14 +205,17 @@ impl EncodedDocument {
         if !self.postings.is_empty() {
             writer = writer.u8(WITH_POSTINGS).bytes(&posting::encode(&self.postings));
         }
+        if let Some(references) = &self.references {
+            writer = references.write(writer.u8(WITH_REFERENCES));
+        }
         let mut writer = writer
             .u8(FORMAT)
             .varint(self.text_bytes)
             .varint(self.nodes)
             .u64(self.content_hash)
             .varint(self.blocks.len() as u64);
-        for block in &self.blocks {
-            writer = writer.bytes(block);
+        for (place, block) in self.blocks.iter().enumerate() {
+            writer = writer.bytes(if self.referred_place(place).is_some() { &[] } else { block });
         }
         if let Some(Placement { hash, created_ts }) = self.placement {
             writer = writer.u64(hash).u64(created_ts.0);
@@ -175,12 +226,13 @@ impl EncodedDocument {
     /// Reads what [`Self::to_bytes`] wrote. The checksums of blocks are checked later, when somebody decodes them.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KvError> {
         let mut reader = Reader::new("encoded document", bytes);
-        let (mut metadata, mut postings) = (None, Postings::default());
+        let (mut metadata, mut postings, mut references) = (None, Postings::default(), None);
         loop {
             match reader.u8()? {
                 FORMAT => break,
                 WITH_METADATA => metadata = Some(metadata::decode(reader.bytes()?)?),
                 WITH_POSTINGS => postings = posting::decode(reader.bytes()?)?,
+                WITH_REFERENCES => references = Some(BlockReferences::read(&mut reader)?),
                 other => return Err(KvError::damaged("encoded document", format!("format {other} is not known"))),
             }
         }
@@ -197,7 +249,10 @@ impl EncodedDocument {
         if !reader.is_empty() {
             return Err(KvError::damaged("encoded document", "something follows its placement"));
         }
-        Ok(Self { text_bytes, nodes, content_hash, blocks, placement, metadata, postings })
+        if references.as_ref().is_some_and(|references| references.places.len() != blocks.len()) {
+            return Err(KvError::damaged("encoded document", "its references are those of other blocks"));
+        }
+        Ok(Self { text_bytes, nodes, content_hash, blocks, references, placement, metadata, postings })
     }
 }
 

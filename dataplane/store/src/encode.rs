@@ -13,7 +13,7 @@
 //! such names. The first releases, which do not know this, read the same attribute without that property.
 
 use crate::block::{self, DecodeError};
-use crate::codec::Writer;
+use crate::codec::{Reader, Writer};
 use crate::doctype;
 use crate::kv::KvError;
 use crate::limits::{BLOCK_BYTES, DOCTYPE_BYTES_MAX};
@@ -30,7 +30,7 @@ const REFERS: char = '\0';
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-enum Tag {
+pub(crate) enum Tag {
     StartDocument = 1,
     EndDocument = 2,
     StartElement = 3,
@@ -46,7 +46,7 @@ enum Tag {
 }
 
 impl Tag {
-    fn from_byte(byte: u8) -> Option<Self> {
+    pub(crate) fn from_byte(byte: u8) -> Option<Self> {
         use Tag::*;
         let all = [
             StartDocument,
@@ -76,10 +76,12 @@ pub struct EncodedContent {
 }
 
 /// Encodes the events of one document.
-pub struct Encoder {
+pub struct Encoder<'a> {
     names: NameTable,
     events: Writer,
     blocks: Vec<Vec<u8>>,
+    /// Gets the blocks in place of `blocks`.
+    receiver: Option<&'a mut dyn FnMut(Vec<u8>)>,
     nodes: u64,
     hash: Xxh3,
     in_text: bool,
@@ -89,12 +91,13 @@ pub struct Encoder {
     doctype: Option<Doctype>,
 }
 
-impl Default for Encoder {
+impl Default for Encoder<'_> {
     fn default() -> Self {
         Self {
             names: NameTable::default(),
             events: Writer::new(),
             blocks: Vec::new(),
+            receiver: None,
             nodes: 0,
             hash: Xxh3::default(),
             in_text: false,
@@ -105,10 +108,16 @@ impl Default for Encoder {
     }
 }
 
-impl Encoder {
+impl<'a> Encoder<'a> {
     #[must_use]
     pub fn new(is_json: bool) -> Self {
         Self { is_json, ..Self::default() }
+    }
+
+    /// Hands each block on as soon as it is complete, and keeps none.
+    #[must_use]
+    pub fn with_receiver(self, receiver: &'a mut dyn FnMut(Vec<u8>)) -> Self {
+        Self { receiver: Some(receiver), ..self }
     }
 
     /// Leaves the document type declaration out, for a document that was only read with one.
@@ -124,6 +133,21 @@ impl Encoder {
             doctype::payloads(&doctype).iter().for_each(|payload| self.push_block(payload));
         }
         EncodedContent { nodes: self.nodes, content_hash: self.hash.digest(), blocks: self.blocks }
+    }
+
+    /// Adds an event as another block has it. `name` is from [`read_names`], `values` is all that follows its number.
+    pub(crate) fn copy_event(&mut self, tag: Tag, name: Option<&(QName, bool)>, values: &[u8]) {
+        self.event(tag, |writer, names| match name {
+            Some((name, false)) => writer.varint(u64::from(names.intern(name).0)).raw(values),
+            Some((name, true)) => writer.varint(u64::from(names.intern(&referring(name)).0)).raw(values),
+            None => writer.raw(values),
+        });
+    }
+
+    /// Ends the present block, and returns all since the last call.
+    pub(crate) fn take_blocks(&mut self) -> Vec<Vec<u8>> {
+        self.end_block();
+        std::mem::take(&mut self.blocks)
     }
 
     fn event(&mut self, tag: Tag, fill: impl FnOnce(Writer, &mut NameTable) -> Writer) {
@@ -155,11 +179,19 @@ impl Encoder {
 
     fn push_block(&mut self, payload: &[u8]) {
         self.hash.update(payload);
-        self.blocks.push(block::encode(payload));
+        match &mut self.receiver {
+            Some(receiver) => receiver(block::encode(payload)),
+            None => self.blocks.push(block::encode(payload)),
+        }
     }
 }
 
-impl EventSink for Encoder {
+/// The entry in the table for an attribute that holds IDs of elements.
+fn referring(name: &QName) -> QName {
+    QName { prefix: format!("{}{REFERS}", name.prefix).into(), ..name.clone() }
+}
+
+impl EventSink for Encoder<'_> {
     fn start_document(&mut self) -> Result<(), SinkError> {
         self.nodes += 1;
         self.event(if self.is_json { Tag::StartJson } else { Tag::StartDocument }, |writer, _| writer);
@@ -210,7 +242,7 @@ impl EventSink for Encoder {
         let (at, value_at, name) = self.last_attribute;
         let Some(name) = self.names.get(name).cloned() else { return Ok(()) };
         // The attribute is the last event. It is written again, under a name of its own.
-        let name = self.names.intern(&QName { prefix: format!("{}{REFERS}", name.prefix).into(), ..name });
+        let name = self.names.intern(&referring(&name));
         let value = self.events.split_off(value_at);
         drop(self.events.split_off(at));
         let events = std::mem::take(&mut self.events).u8(Tag::Attribute as u8);
@@ -257,18 +289,31 @@ pub(crate) fn begins_json(first_block: &[u8]) -> Result<bool, KvError> {
     Ok(Tag::from_byte(reader.u8()?) == Some(Tag::StartJson))
 }
 
-/// Sends the events of one block to a sink.
-pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), DecodeError> {
-    let mut reader = block::decode(encoded)?;
+/// Reads the table of names that a block begins with. Beside each name: whether it is that of an attribute which holds IDs of
+/// elements.
+pub(crate) fn read_names(reader: &mut Reader<'_>) -> Result<Vec<(QName, bool)>, KvError> {
     let count = reader.length()?;
     let mut names = Vec::with_capacity(count.min(1024));
     for _ in 0..count {
-        names.push(QName::new(reader.text()?, reader.text()?, reader.text()?));
+        names.push((QName::new(reader.text()?, reader.text()?, reader.text()?), false));
     }
-    let is_list = |name: &QName| name.uri == IDREFS_NAMESPACE && name.local.starts_with(|c: char| c.is_ascii_digit());
-    let list = if names.last().is_some_and(is_list) { names.pop() } else { None };
-    let referring: Vec<u64> =
-        list.iter().flat_map(|list| list.local.split(' ')).filter_map(|number| number.parse().ok()).collect();
+    let is_list = |(name, _): &mut (QName, bool)| {
+        name.uri == IDREFS_NAMESPACE && name.local.starts_with(|c: char| c.is_ascii_digit())
+    };
+    if let Some((list, _)) = names.pop_if(is_list) {
+        for number in list.local.split(' ').filter_map(|number| number.parse::<usize>().ok()) {
+            if let Some((_, refers)) = names.get_mut(number) {
+                *refers = true;
+            }
+        }
+    }
+    Ok(names)
+}
+
+/// Sends the events of one block to a sink.
+pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), DecodeError> {
+    let mut reader = block::decode(encoded)?;
+    let names = read_names(&mut reader)?;
     let name = |index: u64| {
         let found = usize::try_from(index).ok().and_then(|index| names.get(index));
         found.ok_or_else(|| KvError::damaged("block", "a name is not in its table"))
@@ -278,16 +323,16 @@ pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), Deco
         match Tag::from_byte(tag).ok_or_else(|| KvError::damaged("block", format!("event {tag} is not known")))? {
             Tag::StartDocument | Tag::StartJson => sink.start_document()?,
             Tag::EndDocument => sink.end_document()?,
-            Tag::StartElement => sink.start_element(name(reader.varint()?)?)?,
+            Tag::StartElement => sink.start_element(&name(reader.varint()?)?.0)?,
             Tag::Namespace => sink.namespace(reader.text()?, reader.text()?)?,
             Tag::Attribute => {
-                let number = reader.varint()?;
-                sink.attribute(name(number)?, reader.text()?, false)?;
-                if referring.contains(&number) {
+                let (name, refers) = name(reader.varint()?)?;
+                sink.attribute(name, reader.text()?, false)?;
+                if *refers {
                     sink.refers_to_ids()?;
                 }
             }
-            Tag::IdAttribute => sink.attribute(name(reader.varint()?)?, reader.text()?, true)?,
+            Tag::IdAttribute => sink.attribute(&name(reader.varint()?)?.0, reader.text()?, true)?,
             Tag::EndElement => sink.end_element()?,
             Tag::Text => sink.text(reader.text()?)?,
             Tag::Comment => sink.comment(reader.text()?)?,

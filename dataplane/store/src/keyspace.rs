@@ -47,6 +47,10 @@ pub enum MetaTag {
     Containers = 7,
     /// What the shard knows of the indexes of a container; the container's number follows. See [`crate::index_state`].
     Indexes = 8,
+    /// A document whose blocks are still arriving; the timestamp of its beginning follows. See [`crate::upload`].
+    Upload = 9,
+    /// No upload that began below this timestamp can add blocks any more.
+    UploadWatermark = 10,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.
@@ -188,6 +192,12 @@ pub fn indexes(id: ShardId, container: ContainerId) -> Vec<u8> {
 #[must_use]
 pub fn all_indexes(id: ShardId) -> Range<Vec<u8>> {
     meta(id, MetaTag::Indexes)..shard(id).u8(MetaTag::Indexes as u8 + 1).finish()
+}
+
+/// What the shard knows of the upload that began at this timestamp.
+#[must_use]
+pub fn upload(id: ShardId, begun: Timestamp) -> Vec<u8> {
+    shard(id).u8(MetaTag::Upload as u8).u64(begun.0).finish()
 }
 
 /// The container of a key in any family of [`BY_CONTAINER`].

@@ -13,6 +13,11 @@
 //! | [`version_gc`] | removes versions that nobody can read any more |
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
 //! | [`encode`] | parsed XML and JSON to blocks, and back |
+//! | [`content`] | reads the blocks of a version, and checks each |
+//! | [`references`] | blocks of a write that the shard has already |
+//! | [`unchanged`] | finds the blocks that an update leaves as they are |
+//! | [`upload`] | blocks of a large document that is still on its way |
+//! | [`text`] | writes a document as text, block by block |
 //! | `doctype` | the blocks with a document type declaration |
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
@@ -27,6 +32,7 @@
 
 mod block;
 pub mod codec;
+pub mod content;
 mod doctype;
 pub mod document;
 pub mod encode;
@@ -38,6 +44,10 @@ pub mod memory;
 mod metadata;
 pub mod mvcc;
 pub mod posting;
+pub mod references;
+pub mod text;
+pub mod unchanged;
+pub mod upload;
 mod version;
 pub mod version_gc;
 

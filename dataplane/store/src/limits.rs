@@ -17,3 +17,6 @@ pub const POSTED_TEXT_BYTES_MAX: usize = 64;
 
 /// Longest page of a listing, in entries: one page has to fit into one message.
 pub const LIST_ENTRIES_MAX: usize = 10_000;
+
+/// Fewest blocks of a document for an update to look for unchanged ones, in blocks: writing fewer costs less than comparing them.
+pub const UNCHANGED_BLOCKS_MIN: usize = 4;

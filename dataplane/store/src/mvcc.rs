@@ -14,17 +14,20 @@
 //! nobody reads at the timestamps that see it.
 //!
 //! A version is one [`Record`] and the blocks that it lists. It may list blocks of the version before, as it does with
-//! metadata that did not change. A transaction writes its blocks before it knows its commit timestamp ([`stage`]);
+//! metadata and content that did not change. A transaction writes its blocks before it knows its commit timestamp ([`stage`]);
 //! without a record nobody sees them. Committing then writes the record ([`publish`]), and rolling back removes the
 //! blocks ([`discard`]).
 
-use crate::document::{EncodedDocument, Placement};
+use crate::content;
+use crate::document::EncodedDocument;
 use crate::index_state;
 use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
 use crate::posting::{self, Postings};
+use crate::references::BlockSource;
+use crate::upload::{self, Upload};
 use bytes::Bytes;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -39,21 +42,15 @@ pub fn record_at(snapshot: &dyn Snapshot, document: &[u8], at: Timestamp) -> Res
     Record::decode(&value, commit_ts).map(Some)
 }
 
-/// Reads the content of a version. Error: a block is missing or damaged.
+/// The version with exactly this commit timestamp; `None` if there is none, or it is a deletion.
+pub fn version(snapshot: &dyn Snapshot, document: &[u8], commit_ts: Timestamp) -> Result<Option<VersionInfo>, KvError> {
+    let record = snapshot.get(Cf::Write, &keyspace::version(document, commit_ts))?;
+    Ok(record.map(|record| Record::decode(&record, commit_ts)).transpose()?.and_then(Record::into_put))
+}
+
+/// Reads the whole content of a version. Error: a block is missing or damaged.
 pub fn load(snapshot: &dyn Snapshot, document: &[u8], info: &VersionInfo) -> Result<EncodedDocument, KvError> {
-    let (mut blocks, mut metadata) = (Vec::with_capacity(info.blocks.len()), None);
-    for (label, version) in &info.blocks {
-        let block = snapshot.get(Cf::Block, &keyspace::block(document, *version, *label))?;
-        let block = block.ok_or_else(|| KvError::damaged("document", "a block is missing"))?;
-        match *label {
-            metadata::LABEL => metadata = Some(metadata::decode(&block)?),
-            posting::LABEL => {}
-            _ => blocks.push(block.to_vec()),
-        }
-    }
-    let VersionInfo { text_bytes, nodes, content_hash, created_ts, placed_by, .. } = *info;
-    let placement = placed_by.map(|hash| Placement { hash, created_ts });
-    Ok(EncodedDocument { text_bytes, nodes, content_hash, blocks, placement, metadata, postings: Postings::default() })
+    content::load(snapshot, document, info, usize::MAX).map_err(|damaged| damaged.error)
 }
 
 /// The documents of a container that a reader at `at` sees, in the order of their names.
@@ -170,17 +167,55 @@ pub fn put_after(
     before: Option<&VersionInfo>,
     commit_ts: Timestamp,
 ) -> Result<VersionInfo, KvError> {
-    let staged = stage(overlay, document, content, commit_ts);
+    let staged = stage(overlay, document, content, commit_ts)?;
     publish_after(overlay, document, staged, before, commit_ts)
 }
 
+/// Whether the shard has all blocks that a write refers to, and may give them to it. `newest` is the document's newest version.
+pub fn has_referred_blocks(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    content: &EncodedDocument,
+    newest: Option<&VersionInfo>,
+) -> Result<bool, KvError> {
+    let Some(references) = &content.references else { return Ok(true) };
+    let blocks = match references.source {
+        // Garbage collection looks for shared blocks only in the versions next to the removed ones.
+        BlockSource::Version(version) => {
+            newest.filter(|info| info.commit_ts == version).map(VersionInfo::content_blocks)
+        }
+        BlockSource::Upload(begun) => upload::open_blocks(snapshot, document, begun)?.map(|blocks| blocks as usize),
+    };
+    Ok(blocks.is_some_and(|blocks| references.fit(blocks)))
+}
+
 /// Writes the blocks of a version that nobody sees yet, under the version number `version`. The result is for
-/// [`publish`] or [`discard`]; its commit timestamp is zero.
-pub fn stage(overlay: &mut Overlay<'_>, document: &[u8], content: &EncodedDocument, version: Timestamp) -> VersionInfo {
+/// [`publish`] or [`discard`]; its commit timestamp is zero. The caller has asked [`has_referred_blocks`].
+pub fn stage(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    content: &EncodedDocument,
+    version: Timestamp,
+) -> Result<VersionInfo, KvError> {
+    let source = content.references.as_ref().map(|references| references.source);
+    let of_source = match source {
+        Some(BlockSource::Version(at)) => {
+            self::version(overlay, document, at)?.map(|info| info.blocks).unwrap_or_default()
+        }
+        Some(BlockSource::Upload(_)) | None => Vec::new(),
+    };
     let mut blocks = Vec::with_capacity(content.blocks.len());
     for (label, block) in (0u32..).zip(&content.blocks) {
-        overlay.put(Cf::Block, keyspace::block(document, version, label), block.clone());
-        blocks.push((label, version));
+        blocks.push(match (content.referred_place(label as usize), source) {
+            (Some(place), Some(BlockSource::Upload(begun))) => (place, begun),
+            (Some(place), _) => {
+                *of_source.get(place as usize).ok_or_else(|| KvError::damaged("document", "a shared block is gone"))?
+            }
+            (None, _) => {
+                overlay.put(Cf::Block, keyspace::block(document, version, label), block.clone());
+                (label, version)
+            }
+        });
     }
     if let Some(metadata) = &content.metadata {
         overlay.put(Cf::Block, keyspace::block(document, version, metadata::LABEL), metadata::encode(metadata));
@@ -193,7 +228,7 @@ pub fn stage(overlay: &mut Overlay<'_>, document: &[u8], content: &EncodedDocume
     let EncodedDocument { text_bytes, nodes, content_hash, placement, .. } = *content;
     let (placed_by, created_ts) = placement.map(|placement| (placement.hash, placement.created_ts)).unzip();
     let (commit_ts, created_ts) = (Timestamp::ZERO, created_ts.unwrap_or_default());
-    VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by }
+    Ok(VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by })
 }
 
 /// Makes a staged version visible from `commit_ts` on, and returns its record. A version without metadata of its own
@@ -221,6 +256,12 @@ fn publish_after(
     let created_elsewhere = (staged.created_ts != Timestamp::ZERO).then_some(staged.created_ts);
     let created_ts = before.map(|before| before.created_ts).or(created_elsewhere).unwrap_or(commit_ts);
     let mut info = VersionInfo { commit_ts, created_ts, ..staged };
+    // From now on the blocks of an upload are this version's.
+    if let Some((_, begun)) = info.blocks.iter().find(|(_, version)| Some(*version) != info.own_version())
+        && upload::open_blocks(overlay, document, *begun)?.is_some()
+    {
+        upload::put(overlay, keyspace::place_of(document)?.0, *begun, &Upload::Closed);
+    }
     let metadata = |info: &VersionInfo| info.blocks.iter().find(|(label, _)| *label == metadata::LABEL).copied();
     let takes_metadata = metadata(&info).is_none();
     if takes_metadata {
@@ -264,9 +305,9 @@ pub(crate) fn postings(snapshot: &dyn Snapshot, document: &[u8], info: &VersionI
     posting::decode(&block.ok_or_else(|| KvError::damaged("document", "its postings are missing"))?)
 }
 
-/// Removes the blocks of a staged version whose transaction was rolled back.
+/// Removes the blocks of a staged version whose transaction was rolled back. Those that it refers to stay.
 pub fn discard(overlay: &mut Overlay<'_>, document: &[u8], staged: &VersionInfo) {
-    for (label, version) in &staged.blocks {
+    for (label, version) in staged.blocks.iter().filter(|(_, version)| Some(*version) == staged.own_version()) {
         overlay.delete(Cf::Block, keyspace::block(document, *version, *label));
     }
 }
@@ -280,6 +321,7 @@ pub fn delete(overlay: &mut Overlay<'_>, document: &[u8], writer: Timestamp, com
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::document::Placement;
     use crate::kv::Kv;
     use crate::memory::MemoryKv;
     use phoenixmldb_types::Metadata;

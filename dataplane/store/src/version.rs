@@ -6,6 +6,7 @@
 use crate::codec::{Reader, Writer};
 use crate::keyspace::FORMAT;
 use crate::kv::KvError;
+use crate::posting;
 use phoenixmldb_types::Timestamp;
 
 /// A version that has content.
@@ -26,6 +27,20 @@ pub struct VersionInfo {
     /// The hash that decides the shard. `None` in a container without a shard key path: there, the document's name
     /// decides.
     pub placed_by: Option<u64>,
+}
+
+impl VersionInfo {
+    /// The version number of the blocks that were written with this record, as opposed to those that it shares.
+    #[must_use]
+    pub fn own_version(&self) -> Option<Timestamp> {
+        self.blocks.first().map(|(_, version)| *version)
+    }
+
+    /// How many of its blocks have content. They come before those with metadata and index entries.
+    #[must_use]
+    pub fn content_blocks(&self) -> usize {
+        self.blocks.partition_point(|(label, _)| *label < posting::LABEL)
+    }
 }
 
 /// What the family `write` holds for one commit of one document.

@@ -20,8 +20,46 @@ pub fn is_json(bytes: &[u8]) -> bool {
     matches!(bytes.iter().find(|byte| !skipped(byte)), Some(b'{' | b'['))
 }
 
+/// The encoding of a document, as its first bytes tell it.
+pub(crate) struct Detected {
+    pub(crate) charset: Charset,
+    /// Length of the byte order mark.
+    pub(crate) skip: usize,
+    /// What an error about an invalid byte ends with.
+    hint: String,
+}
+
+impl Detected {
+    fn new(charset: Charset, skip: usize, hint: impl Into<String>) -> Self {
+        Self { charset, skip, hint: hint.into() }
+    }
+
+    /// Says that the byte at an offset of the document is invalid.
+    pub(crate) fn invalid(&self, byte: u8, offset: usize) -> String {
+        let name = match self.charset {
+            Charset::Ascii => "US-ASCII",
+            Charset::Iso(encoding) | Charset::Other(encoding) => encoding.name(),
+        };
+        format!("byte {byte:02X} at offset {offset} is not {name}{}", self.hint)
+    }
+
+    /// Decodes a whole text. Error: the first invalid byte, with its place.
+    fn decode<'b>(&self, bytes: &'b [u8]) -> Result<Cow<'b, str>, ParseError> {
+        let rest = &bytes[self.skip..];
+        self.charset.decode(rest).map_err(|right| {
+            let before = self.charset.decode(&rest[..right]).unwrap_or_default();
+            error_behind(&before, self.invalid(rest.get(right).copied().unwrap_or_default(), self.skip + right))
+        })
+    }
+}
+
 /// Decodes a document. Errors: an invalid byte, with its place; an encoding declaration that the bytes contradict.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    detect(bytes)?.decode(bytes)
+}
+
+/// Finds the encoding of a document that begins with these bytes. Error: they contradict its declaration.
+pub(crate) fn detect(bytes: &[u8]) -> Result<Detected, ParseError> {
     let wrong = |message: String| Err(error_behind("", message));
     let (charset, skip, marked) = match bytes {
         [0xEF, 0xBB, 0xBF, ..] => (Charset::Other(UTF_8), 3, "begins with the byte order mark of UTF-8"),
@@ -36,19 +74,21 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
             let message = "the document is in UTF-16 without a byte order mark: save it with one, or in UTF-8";
             return wrong(message.to_owned());
         }
-        _ => return decode_declared(bytes),
+        _ => return detect_declared(bytes),
     };
-    let text = decode_as(charset, bytes, skip, "")?;
+    // UTF-16 takes two bytes for each character of a declaration.
+    let head = &bytes[skip..bytes.len().min(skip + 2 * (DECLARATION_BYTES_MAX + "<?xml".len()))];
+    let text = charset.decode(head).or_else(|right| charset.decode(&head[..right])).unwrap_or_default();
     match declared(text.as_bytes()) {
         Some(label) if !agrees(charset, &label) => {
             wrong(format!("the document {marked}, but declares {label}: declare what it is in, or save it in {label}"))
         }
-        _ => Ok(text),
+        _ => Ok(Detected::new(charset, skip, "")),
     }
 }
 
-/// Decodes a document that begins with ASCII bytes: as it declares, or as UTF-8.
-fn decode_declared(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+/// The encoding of a document that begins with ASCII bytes: the one that it declares, or UTF-8.
+fn detect_declared(bytes: &[u8]) -> Result<Detected, ParseError> {
     let Some(label) = declared(bytes) else {
         let hint = if is_json(bytes) {
             ": save the document in UTF-8"
@@ -56,7 +96,7 @@ fn decode_declared(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
             ", which a document is in that declares no other encoding: save it in UTF-8, or begin it with the encoding that \
              it is in, as <?xml version=\"1.0\" encoding=\"windows-1252\"?>"
         };
-        return decode_as(Charset::Other(UTF_8), bytes, 0, hint);
+        return Ok(Detected::new(Charset::Other(UTF_8), 0, hint));
     };
     let charset = Charset::named(&label);
     let charset = charset.ok_or_else(|| error_behind("", format!("encoding {} is not known", quoted(&label))))?;
@@ -65,21 +105,7 @@ fn decode_declared(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
         let message = format!("the document declares {label}, but is not in it: declare UTF-8, or save it in {label}");
         return Err(error_behind("", message));
     }
-    decode_as(charset, bytes, 0, &format!(", which the document declares to be in {label}"))
-}
-
-/// Decodes everything behind the first `skip` bytes. Error: the first invalid byte, with its place and the hint.
-fn decode_as<'b>(charset: Charset, bytes: &'b [u8], skip: usize, hint: &str) -> Result<Cow<'b, str>, ParseError> {
-    let rest = &bytes[skip..];
-    charset.decode(rest).map_err(|right| {
-        let before = charset.decode(&rest[..right]).unwrap_or_default();
-        let byte = rest.get(right).copied().unwrap_or_default();
-        let name = match charset {
-            Charset::Ascii => "US-ASCII",
-            Charset::Iso(encoding) | Charset::Other(encoding) => encoding.name(),
-        };
-        error_behind(&before, format!("byte {byte:02X} at offset {} is not {name}{hint}", skip + right))
-    })
+    Ok(Detected::new(charset, 0, format!(", which the document declares to be in {label}")))
 }
 
 /// Makes an error whose place is the end of a text.
@@ -119,7 +145,8 @@ pub fn decode_text(bytes: &[u8], encoding: Option<&str>) -> crate::error::Result
         }
     };
     let code = if is_guess { "FOUT1200" } else { "FOUT1190" };
-    let text = decode_as(charset, bytes, skip, "").map_err(|error| crate::error::fail(code, error.to_string()))?;
+    let text =
+        Detected::new(charset, skip, "").decode(bytes).map_err(|error| crate::error::fail(code, error.to_string()))?;
     Ok(text.into_owned())
 }
 

@@ -25,9 +25,10 @@ use crate::events::{EventSink, SinkError};
 use crate::names::{QName, is_name_char, is_name_start, is_ncname, is_xml_char};
 use crate::parse::{ParseOptions, parse_xml};
 use crate::tree::Tree;
+use crate::window::Window;
 use crate::{Str, TreeBuilder, limits};
 use hashbrown::HashMap;
-use json_event_parser::{JsonEvent, SliceJsonParser, WriterJsonSerializer};
+use json_event_parser::{JsonEvent, LowLevelJsonParser, LowLevelJsonSerializer, SliceJsonParser};
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
@@ -55,17 +56,60 @@ pub fn parse_json(bytes: &[u8], document_uri: Option<Str>) -> Result<Arc<Tree>, 
 /// Parses a JSON document, which is an object or an array, into the events of its tree. After an error the sink has
 /// received a part of them.
 pub fn parse_json_into(bytes: &[u8], sink: &mut dyn EventSink) -> Result<(), ParseError> {
-    let whole = ParseError::of_the_whole;
     let text = crate::input::decode(bytes)?;
-    let refused = |error: SinkError| whole(error.to_string());
-    let mut names: HashMap<String, QName> = HashMap::new();
-    // Name of the element for the member whose value comes next.
-    let mut member: Option<QName> = None;
-    let mut depth = 0;
-    let mut events = SliceJsonParser::new(text.as_bytes()).peekable();
-    sink.start_document().map_err(refused)?;
-    while let Some(event) = events.next() {
-        let event = event.map_err(|error| at(&text, error.location().start.offset, error.message()))?;
+    let mut reader = Reader::begin(sink)?;
+    for event in SliceJsonParser::new(text.as_bytes()) {
+        reader.send(event.map_err(|error| at(&text, error.location().start.offset, error.message()))?)?;
+    }
+    reader.end()
+}
+
+/// The same as [`parse_json_into`], for a text that comes in pieces.
+pub(crate) fn parse_window(window: &mut Window<'_>, sink: &mut dyn EventSink) -> Result<(), ParseError> {
+    let (mut reader, mut parser) = (Reader::begin(sink)?, LowLevelJsonParser::new());
+    loop {
+        let parsed = parser.parse_next(&window.text.as_bytes()[window.at..], window.is_last);
+        window.at += parsed.consumed_bytes;
+        match parsed.event {
+            Some(Ok(event)) => reader.send(event)?,
+            Some(Err(error)) => {
+                window.look_ahead();
+                let offset = error.location().start.offset.saturating_sub(window.dropped_bytes as u64);
+                return Err(window.in_document(at(&window.text, offset, error.message())));
+            }
+            None if window.is_last => return reader.end(),
+            None => window.read_more()?,
+        }
+    }
+}
+
+/// Turns the events of JSON into those of its tree.
+struct Reader<'a> {
+    sink: &'a mut dyn EventSink,
+    names: HashMap<String, QName>,
+    /// Name of the element for the member whose value comes next.
+    member: Option<QName>,
+    depth: usize,
+    /// The type of the object or array that the last event has begun, which an empty one has to say.
+    begun: Option<&'static str>,
+}
+
+fn refused(error: SinkError) -> ParseError {
+    ParseError::of_the_whole(error.to_string())
+}
+
+impl<'a> Reader<'a> {
+    fn begin(sink: &'a mut dyn EventSink) -> Result<Self, ParseError> {
+        sink.start_document().map_err(refused)?;
+        Ok(Self { sink, names: HashMap::new(), member: None, depth: 0, begun: None })
+    }
+
+    fn end(self) -> Result<(), ParseError> {
+        self.sink.end_document().map_err(refused)
+    }
+
+    fn send(&mut self, event: JsonEvent<'_>) -> Result<(), ParseError> {
+        let (whole, sink, begun) = (ParseError::of_the_whole, &mut *self.sink, self.begun.take());
         let of_root = match &event {
             JsonEvent::StartObject => "map",
             JsonEvent::StartArray => "array",
@@ -73,42 +117,43 @@ pub fn parse_json_into(bytes: &[u8], sink: &mut dyn EventSink) -> Result<(), Par
         };
         match event {
             JsonEvent::ObjectKey(key) => {
-                let known = names.entry_ref(&*key).or_insert_with(|| QName::local(&*element_name(&key)));
+                if self.names.len() > limits::REMEMBERED_NAMES_MAX {
+                    self.names.clear();
+                }
+                let known = self.names.entry_ref(&*key).or_insert_with(|| QName::local(&*element_name(&key)));
                 if known.local.len() > limits::XML_NAME_BYTES_MAX {
                     return Err(whole(format!("a key is longer than {} bytes", limits::XML_NAME_BYTES_MAX)));
                 }
-                member = Some(known.clone());
-                continue;
+                self.member = Some(known.clone());
+                return Ok(());
             }
             JsonEvent::EndObject | JsonEvent::EndArray => {
-                depth -= 1;
-                sink.end_element().map_err(refused)?;
-                continue;
+                self.depth -= 1;
+                if let Some(of_empty) = begun.filter(|_| self.depth > 0) {
+                    sink.attribute(&TYPE, of_empty, false).map_err(refused)?;
+                }
+                return sink.end_element().map_err(refused);
             }
-            _ if depth == 0 && of_root == ITEM => {
+            _ if self.depth == 0 && of_root == ITEM => {
                 return Err(whole("a JSON document is an object or an array".to_owned()));
             }
-            _ if depth == limits::XML_DEPTH_MAX => {
+            _ if self.depth == limits::XML_DEPTH_MAX => {
                 return Err(whole(format!("objects and arrays nest deeper than {}", limits::XML_DEPTH_MAX)));
             }
             _ => {}
         }
-        let name = member.take().unwrap_or_else(|| QName::local(if depth == 0 { of_root } else { ITEM }));
+        let name = self.member.take().unwrap_or_else(|| QName::local(if self.depth == 0 { of_root } else { ITEM }));
         sink.start_element(&name).map_err(refused)?;
-        let is_empty = matches!(events.peek(), Some(Ok(JsonEvent::EndObject | JsonEvent::EndArray)));
         let (typed, content) = match event {
             JsonEvent::StartObject | JsonEvent::StartArray => {
-                if is_empty && depth > 0 {
-                    sink.attribute(&TYPE, of_root, false).map_err(refused)?;
-                }
-                depth += 1;
-                continue;
+                (self.begun, self.depth) = (Some(of_root), self.depth + 1);
+                return Ok(());
             }
             JsonEvent::Number(digits) => ("number", digits),
             JsonEvent::Boolean(value) => ("boolean", Cow::Borrowed(if value { "true" } else { "false" })),
             JsonEvent::Null => ("null", Cow::Borrowed("")),
             JsonEvent::String(text) => ("", text),
-            JsonEvent::ObjectKey(_) | JsonEvent::EndObject | JsonEvent::EndArray => continue,
+            JsonEvent::ObjectKey(_) | JsonEvent::EndObject | JsonEvent::EndArray => return Ok(()),
         };
         let content = match escaped(&content) {
             Some(escaped) => {
@@ -123,9 +168,8 @@ pub fn parse_json_into(bytes: &[u8], sink: &mut dyn EventSink) -> Result<(), Par
         if !content.is_empty() {
             sink.text(&content).map_err(refused)?;
         }
-        sink.end_element().map_err(refused)?;
+        sink.end_element().map_err(refused)
     }
-    sink.end_document().map_err(refused)
 }
 
 /// What programs and people write that is no JSON, and what to write instead.
@@ -255,25 +299,32 @@ struct Element {
 /// Writes the events of a document as the JSON that the document stands for. Refuses documents that stand for no JSON,
 /// with the path of the element: other attributes, text beside elements, comments.
 pub struct JsonWriter {
-    out: WriterJsonSerializer<Vec<u8>>,
+    serializer: LowLevelJsonSerializer,
+    out: Vec<u8>,
     open: Vec<Element>,
 }
 
 impl Default for JsonWriter {
     fn default() -> Self {
-        Self { out: WriterJsonSerializer::new(Vec::new()), open: Vec::new() }
+        Self { serializer: LowLevelJsonSerializer::new(), out: Vec::new(), open: Vec::new() }
     }
 }
 
 impl JsonWriter {
     /// Returns the JSON. Error: the document is missing or incomplete.
-    pub fn into_text(self) -> Result<String, SinkError> {
-        let bytes = self.out.finish().map_err(|error| SinkError::Other(error.to_string()))?;
-        String::from_utf8(bytes).map_err(|error| SinkError::Other(error.to_string()))
+    pub fn into_text(mut self) -> Result<String, SinkError> {
+        let text = self.take_text();
+        self.serializer.finish().map_err(|error| SinkError::Other(error.to_string()))?;
+        text
+    }
+
+    /// Returns what was written since the last call, so that a long document is never in memory as a whole.
+    pub fn take_text(&mut self) -> Result<String, SinkError> {
+        String::from_utf8(std::mem::take(&mut self.out)).map_err(|error| SinkError::Other(error.to_string()))
     }
 
     fn write(&mut self, event: JsonEvent<'_>) -> Result<(), SinkError> {
-        self.out.serialize_event(event).map_err(|error| SinkError::Other(error.to_string()))
+        self.serializer.serialize_event(event, &mut self.out).map_err(|error| SinkError::Other(error.to_string()))
     }
 
     fn refuse(&self, reason: &str) -> SinkError {
@@ -524,7 +575,7 @@ mod tests {
     fn any_json() -> impl Strategy<Value = String> {
         let text = prop_oneof![any::<String>(), "[_x0-9a-f ]{0,12}", "[\\\\u0-9\u{0}-\u{1F}\u{FFFE}]{0,8}"];
         let quoted = text.prop_map(|text| {
-            let mut out = WriterJsonSerializer::new(Vec::new());
+            let mut out = json_event_parser::WriterJsonSerializer::new(Vec::new());
             out.serialize_event(JsonEvent::String(text.into())).unwrap();
             String::from_utf8(out.finish().unwrap()).unwrap()
         });

@@ -38,6 +38,7 @@ pub mod node;
 pub mod parse;
 pub mod path_summary;
 pub mod path_values;
+pub mod pieces;
 pub mod range;
 pub mod sequence;
 pub mod serialize;
@@ -45,6 +46,7 @@ pub mod size;
 pub mod tree;
 pub mod types;
 pub mod update;
+mod window;
 
 pub use atomic::{Atomic, AtomicType};
 pub use budget::{Limit, QueryBudget, QueryBudget as Meter};

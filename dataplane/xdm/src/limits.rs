@@ -29,6 +29,19 @@ pub const XML_DEFAULTS_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Largest document that the parser accepts unless told otherwise, in bytes.
 pub const XML_DOCUMENT_BYTES_MAX: usize = 1 << 31;
 
+/// Text that is parsed at a time of a document that comes in pieces, in bytes: enough that its edges cost nothing.
+pub const WINDOW_BYTES: usize = 1 << 20;
+
+/// The same for its beginning, in bytes. It has to hold everything up to the first start tag: twice the longest DOCTYPE that is
+/// stored.
+pub const FIRST_WINDOW_BYTES: usize = 16 << 20;
+
+/// Longest single text, comment or tag of a document that comes in pieces, in bytes: each is in memory as a whole.
+pub const WINDOW_BYTES_MAX: usize = 64 << 20;
+
+/// Names that a parser remembers of a document that comes in pieces, in names: objects may have numbers of things as their keys.
+pub const REMEMBERED_NAMES_MAX: usize = 100_000;
+
 /// Most paths in the summary of one tree. Real documents have hundreds; path numbers are stored in 16 bits.
 pub const SUMMARY_PATHS_MAX: usize = 1 << 15;
 

@@ -37,3 +37,9 @@ pub const PICTURE_WIDTH_MAX: usize = 4_096;
 /// Items of a sorted result that each shard keeps until it has seen all its documents, in items. A query that wants more
 /// has all results sorted by the coordinator.
 pub const FIRST_ITEMS_MAX: u64 = 1_000;
+
+/// Other containers that the shards get for one join, in containers: each node fetches all of them.
+pub const JOINED_CONTAINERS_MAX: usize = 4;
+
+/// Steps of a path that a shard looks up in its path summary, in steps: each is one bit of a word.
+pub const SUMMARY_STEPS_MAX: usize = 63;

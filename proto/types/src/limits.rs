@@ -35,8 +35,15 @@ pub const SHARDS_MAX: u32 = 4096;
 /// Most copies of a shard, in replicas: 7 copies survive the loss of 3, and more only make every write slower.
 pub const REPLICATION_FACTOR_MAX: u32 = 7;
 
-/// Largest document, in bytes of text: its encoded form has to fit into one log entry.
+/// Largest document in one message, in bytes of text: its encoded form has to fit into one log entry.
 pub const DOCUMENT_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Largest document that comes as a stream, in bytes of text, and as it is stored: one shard holds all of it, and the record of
+/// each version lists its 65,536 blocks.
+pub const STREAMED_DOCUMENT_BYTES_MAX: usize = 1024 * 1024 * 1024;
+
+/// Text in one message of such a stream, in bytes: gRPC clients of most languages take up to 4 MiB.
+pub const PIECE_BYTES: usize = 1024 * 1024;
 
 /// Most documents that are put in one call, in documents: enough that a shard writes its log for many at once, and few enough that
 /// the caller sees progress.

@@ -29,6 +29,7 @@ mod index_equivalence;
 mod indexes;
 mod install;
 mod json;
+mod large_documents;
 mod log_bound;
 mod membership;
 mod metadata;

@@ -195,18 +195,57 @@ const QUERIES: &[(&str, &str)] = &[
     ("collection('orders')//order/$nothing", "XPST0008"),
 ];
 
+/// Joins that run on the shards. `keyed` has the documents of `odds`, with the shard key `/odd/@kind`.
+const JOINS: &[(&str, &str)] = &[
+    (
+        "for $p in collection('orders')/order, $o in collection('odds')/odd where $p/@id = 'O00000' || $o/s/@id return ($o/s, $p/total)",
+        "<s ",
+    ),
+    ("collection('orders')/order[count(.//line) = collection('odds')/odd[s = 'e']/@n]/@id", "id="),
+    ("for $p in collection('orders')/order return <p>{collection('odds')/odd[@n = count($p//line)]/s}</p>", "<p>"),
+    (
+        "for $p in collection('orders')/order, $o in collection('odds') where $o/odd/@n = count($p//line) return $o",
+        "<odd",
+    ),
+    (
+        "count(for $o in collection('odds')/odd, $l in collection('orders')//line where $l/quantity = $o/@n return 1)",
+        "",
+    ),
+    (
+        "for $l in collection('orders')//line, $o in collection('odds')/odd where $l/quantity = $o/@n \
+      group by $s := string($o/s) return $s || count($l)",
+        "",
+    ),
+    (
+        "subsequence(for $l in collection('orders')//line, $o in collection('odds')/odd where $l/quantity = $o/@n \
+      order by $o/s descending return ($o/s, $l/sku), 1, 9)",
+        "<s ",
+    ),
+    ("for $p in collection('orders')/order, $o in collection('odds')/odd return xs:integer($o/s)", "FORG0001"),
+    (
+        "for $a in collection('keyed')/odd, $b in collection('keyed')/odd where $a/@kind = $b/@kind return $a/s || $b/s",
+        "aa",
+    ),
+    (
+        "count(for $a in collection('keyed')/odd, $b in collection('keyed')/odd where $a/@kind = $b/@kind and $a << $b return 1)",
+        "12",
+    ),
+];
+
 fn odd(number: u32) -> String {
     let x = if number.is_multiple_of(3) { String::new() } else { format!("<x>{}</x>", number * 7 % 5) };
     let s = ["a", "B", "c", "D", "e", "F", "g", "H", "i", "J", "k", "L"][number as usize];
-    format!("<odd n='{number}'><time>PT{number}M</time>{x}<s id='{number:02}'>{s}</s></odd>")
+    format!("<odd n='{number}' kind='{}'><time>PT{number}M</time>{x}<s id='{number:02}'>{s}</s></odd>", number % 4)
 }
 
 async fn load(client: &Client, documents: u32) {
     for container in ["orders", "odds"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
     }
-    for number in 0..ODDS {
-        client.put_document("odds", &format!("{number:02}.xml"), odd(number)).await.unwrap();
+    let keyed = ContainerOptions { shard_key_path: "/odd/@kind".to_owned(), ..ContainerOptions::default() };
+    client.create_container("keyed", keyed, false).await.unwrap();
+    for (container, number) in (0..ODDS).flat_map(|number| [("odds", number), ("keyed", number)]) {
+        client.put_document(container, &format!("{number:02}.xml"), odd(number)).await.unwrap();
     }
     let mut writers = JoinSet::new();
     for first in 0..8 {
@@ -248,7 +287,11 @@ async fn queries_give_the_same_result_on_any_number_of_shards() {
     let sixteen = formed(&mut cluster).await;
     tokio::join!(load(&one, documents), load(&sixteen, documents));
 
-    for (query, begins) in QUERIES {
+    for (query, _) in JOINS {
+        let plan = sixteen.explain(query, Vec::new(), QueryOptions::default()).await.unwrap();
+        assert!(plan.contains("joined"), "{query}: {plan}");
+    }
+    for (query, begins) in QUERIES.iter().chain(JOINS) {
         let expected = answer(&one, &format!("{query}{FETCHED}")).await;
         let first = match &expected {
             Ok(items) => items.first().map(|(text, ..)| text.clone()).unwrap_or_default(),

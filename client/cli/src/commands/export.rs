@@ -14,6 +14,7 @@ use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use serde_json::json;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -116,8 +117,13 @@ async fn write_all(
         if options.page_token.is_empty() {
             done.read = read;
         }
-        let documents = futures::stream::iter(page.documents);
-        let mut got = documents.map(|info| fetch(client, info, at)).buffer_unordered(CALLS_MAX);
+        // Each document is in memory while it is written, so the largest ones come one by one.
+        let (usual, large): (Vec<_>, Vec<_>) =
+            page.documents.into_iter().partition(|info| info.bytes <= DOCUMENT_BYTES_MAX as u64);
+        let fetched = |documents: Vec<DocumentInfo>, calls| {
+            futures::stream::iter(documents).map(move |info| fetch(client, info, at)).buffer_unordered(calls)
+        };
+        let mut got = fetched(usual, CALLS_MAX).chain(fetched(large, 1));
         while let Some((name, got)) = got.next().await {
             done.write(folder, name, got)?;
         }

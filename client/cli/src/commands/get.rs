@@ -59,22 +59,26 @@ impl Command for Get {
         };
         let consistency = self.consistency.into();
         let options = ReadOptions { consistency, at_timestamp: self.at, shard_key: self.shard_key, format };
-        let answer = client.get_document_with(&self.container, &self.name, options).await?;
+        let mut document = client.read_document(&self.container, &self.name, options).await?;
+        if !out.json() {
+            tell_age(&out, &document.head().read.unwrap_or_default());
+            while let Some(piece) = document.next().await? {
+                out.text(&String::from_utf8_lossy(&piece))?;
+            }
+            out.line("")?;
+            return Ok(Exit::Ok);
+        }
+        let answer = document.whole().await?;
         let is_json = answer.format() == DocumentFormat::Json;
         let text = String::from_utf8_lossy(&answer.content).into_owned();
         let (info, read) = (answer.document.unwrap_or_default(), answer.read.unwrap_or_default());
         let metadata = answer.metadata.unwrap_or_default().values;
-        if out.json() {
-            let stale = read.consistency() == Consistency::Stale;
-            let format = if is_json { "json" } else { "xml" };
-            out.value(
-                "Document",
-                &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "format": format, "content": text, "metadata": metadata, "stale": stale, "ageMs": read.age_ms, "node": read.node }),
-            )?;
-        } else {
-            tell_age(&out, &read);
-            out.line(&text)?;
-        }
+        let stale = read.consistency() == Consistency::Stale;
+        let format = if is_json { "json" } else { "xml" };
+        out.value(
+            "Document",
+            &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "format": format, "content": text, "metadata": metadata, "stale": stale, "ageMs": read.age_ms, "node": read.node }),
+        )?;
         Ok(Exit::Ok)
     }
 }

@@ -8,10 +8,12 @@ use crate::files::read_input;
 use crate::global::Global;
 use crate::output::quoted;
 use crate::values::{pair, version};
-use phoenixmldb_client::Code;
 use phoenixmldb_client::documents::PutOptions;
+use phoenixmldb_client::v1::PutDocumentResponse;
+use phoenixmldb_client::{Client, ClientError, Code, PublicError};
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
 use serde_json::json;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 /// Store a document
@@ -43,13 +45,18 @@ pub(crate) struct Put {
 impl Put {
     /// The text of the document. `command` is what was typed before the container, for the error.
     pub(crate) fn text(&self, command: &str) -> Result<Vec<u8>, CliError> {
+        read_input(self.input(command)?)
+    }
+
+    /// The file with the text, or `-`.
+    fn input(&self, command: &str) -> Result<&Path, CliError> {
         // Without this check, `put` without a file would wait for the operator to type the document.
         if self.file.is_none() && std::io::stdin().is_terminal() {
             let again =
                 format!("phoenixmldb-cluster {command} {} {} FILE", quoted(&self.container), quoted(&self.name));
             return Err(CliError::usage("no file is named, and nothing is piped in").next(again));
         }
-        read_input(self.file.as_deref().unwrap_or(Path::new("-")))
+        Ok(self.file.as_deref().unwrap_or(Path::new("-")))
     }
 
     /// The condition under which the document is stored, and its metadata.
@@ -63,6 +70,59 @@ impl Put {
     }
 }
 
+/// The text of a document, where it can be read again for each attempt.
+enum Text {
+    InMemory(bytes::Bytes),
+    File(PathBuf),
+    /// What has come from a pipe.
+    Spooled(tempfile::TempPath),
+}
+
+impl Text {
+    /// Keeps in memory only what fits into one message.
+    fn read(file: &Path) -> std::io::Result<Self> {
+        let is_stdin = file == Path::new("-");
+        let is_long = |about: std::fs::Metadata| about.is_file() && about.len() > DOCUMENT_BYTES_MAX as u64;
+        if !is_stdin && file.metadata().is_ok_and(is_long) {
+            return Ok(Self::File(file.to_owned()));
+        }
+        let mut input: Box<dyn Read> =
+            if is_stdin { Box::new(std::io::stdin().lock()) } else { Box::new(fs_err::File::open(file)?) };
+        let mut text = Vec::new();
+        if input.by_ref().take(DOCUMENT_BYTES_MAX as u64 + 1).read_to_end(&mut text)? <= DOCUMENT_BYTES_MAX {
+            return Ok(Self::InMemory(text.into()));
+        }
+        let mut spool = tempfile::NamedTempFile::new()?;
+        std::io::copy(&mut text.chain(input).take(STREAMED_DOCUMENT_BYTES_MAX as u64 + 1), &mut spool)?;
+        Ok(Self::Spooled(spool.into_temp_path()))
+    }
+
+    /// Whether it is a list of JSON values, and not one document.
+    fn has_values(&self) -> std::io::Result<bool> {
+        let file: &Path = match self {
+            Self::InMemory(text) => return Ok(has_values(&mut &text[..])?.1),
+            Self::File(file) => file,
+            Self::Spooled(file) => file,
+        };
+        Ok(has_values(&mut std::io::BufReader::new(fs_err::File::open(file)?))?.1)
+    }
+}
+
+impl Put {
+    async fn put_file(&self, client: &Client, file: &Path) -> Result<PutDocumentResponse, ClientError> {
+        if file.metadata().is_ok_and(|about| about.len() > STREAMED_DOCUMENT_BYTES_MAX as u64) {
+            let message = format!("the document has more than {STREAMED_DOCUMENT_BYTES_MAX} bytes, which is the bound");
+            let import =
+                format!("phoenixmldb-cluster import {} FILE --split /ELEMENT/ELEMENT", quoted(&self.container));
+            let error = PublicError::new(Code::TooLarge, message)
+                .help(format!("make a document of each of its parts: {import}"));
+            return Err(ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 });
+        }
+        let open = || fs_err::File::open(file).map(|file| tokio::fs::File::from_std(file.into()));
+        client.put_document_from(&self.container, &self.name, open, self.options()).await
+    }
+}
+
 impl Command for Put {
     fn aim(&self) -> String {
         format!("store {}/{}", self.container, self.name)
@@ -70,11 +130,16 @@ impl Command for Put {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
-        let text = bytes::Bytes::from(self.text("put")?);
-        let answer = client.put_document_with(&self.container, &self.name, text.clone(), self.options()).await;
+        let text = Text::read(self.input("put")?).map_err(|error| CliError::io(&error))?;
+        let answer = match &text {
+            Text::InMemory(text) => {
+                client.put_document_with(&self.container, &self.name, text.clone(), self.options()).await
+            }
+            Text::File(file) => self.put_file(&client, file).await,
+            Text::Spooled(file) => self.put_file(&client, file).await,
+        };
         let answer = answer.map_err(|error| {
-            let is_list = error.code() == Some(Code::MalformedDocument)
-                && has_values(&mut &text[..]).is_ok_and(|(_, has_values)| has_values);
+            let is_list = error.code() == Some(Code::MalformedDocument) && text.has_values().unwrap_or(false);
             let error = CliError::from(error);
             let file = self.file.as_ref().map_or_else(|| "-".to_owned(), |file| quoted(&file.display().to_string()));
             let import = format!("make a document of each value: phoenixmldb-cluster import {} {file}", self.container);

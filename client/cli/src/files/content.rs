@@ -3,7 +3,7 @@
 
 use crate::files::limits::FIRST_VALUE_BYTES_MAX;
 use crate::files::lines::Open;
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::limits::STREAMED_DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::json::is_json;
 use std::borrow::Cow;
 use std::io::{BufRead, Read};
@@ -131,12 +131,12 @@ pub fn has_values(reader: &mut dyn BufRead) -> std::io::Result<(Vec<u8>, bool)> 
 /// The text of a file that is one document.
 pub fn whole(file: &mut dyn BufRead) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
-    file.take(DOCUMENT_BYTES_MAX as u64 + 1).read_to_end(&mut content).map_err(|error| error.to_string())?;
-    if content.len() <= DOCUMENT_BYTES_MAX {
+    file.take(STREAMED_DOCUMENT_BYTES_MAX as u64 + 1).read_to_end(&mut content).map_err(|error| error.to_string())?;
+    if content.len() <= STREAMED_DOCUMENT_BYTES_MAX {
         return Ok(content);
     }
     let next = "--split /ELEMENT/ELEMENT makes a document of each element there";
-    Err(format!("it has more than {DOCUMENT_BYTES_MAX} bytes, the bound for a document; {next}"))
+    Err(format!("it has more than {STREAMED_DOCUMENT_BYTES_MAX} bytes, the bound for a document; {next}"))
 }
 
 #[cfg(test)]

@@ -184,6 +184,22 @@ type Answer<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl DocumentService for DocumentNode {
+    type GetDocumentStreamStream = tokio_stream::Empty<Result<GetDocumentPiece, Status>>;
+
+    async fn put_document_stream(
+        &self,
+        _: Request<tonic::Streaming<PutDocumentPiece>>,
+    ) -> Result<Response<PutDocumentResponse>, Status> {
+        Err(Status::unimplemented("this node has no large documents"))
+    }
+
+    async fn get_document_stream(
+        &self,
+        _: Request<GetDocumentRequest>,
+    ) -> Result<Response<Self::GetDocumentStreamStream>, Status> {
+        Err(Status::unimplemented("this node has no large documents"))
+    }
+
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Answer<PutDocumentResponse> {
         let put = put.into_inner();
         if put.content.starts_with(b"<bad") {

@@ -12,9 +12,10 @@
 use crate::documents::shard_key::has_name;
 use crate::error::CoordinatorError;
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
-use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::posting::{Posting, Postings};
-use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer};
+use phoenixmldb_store::{DecodeError, EncodedDocument};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer, Metadata};
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
@@ -33,23 +34,16 @@ pub(crate) fn with_postings(
 
 /// The entries of a document in the indexes of its container.
 pub fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
-    let (indexes, index_version) = (container.all_indexes(), container.index_changes.version);
-    if indexes.is_empty() {
-        return Ok(Postings { index_version, ..Postings::default() });
+    let mut collector = ValueCollector::new(container, document.metadata.as_ref());
+    if collector.has_indexes() {
+        document.replay(&mut collector).map_err(unreadable)?;
     }
-    let found = indexes.iter().map(|index| (index, BTreeSet::new())).collect();
-    let mut collector = ValueCollector { found, text: String::new(), open: Vec::new(), names: Vec::new() };
-    if let Some(metadata) = &document.metadata {
-        for (key, value) in metadata.values() {
-            let indexes = collector.indexes_with(|path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
-            collector.add(&indexes, value);
-        }
-    }
-    document
-        .replay(&mut collector)
-        .map_err(|error| CoordinatorError::Internal { what: "looking for values", reason: error.to_string() })?;
-    let entries = collector.found.into_iter().flat_map(|(_, entries)| entries).collect();
-    Ok(Postings { entries, index_version })
+    Ok(collector.finish())
+}
+
+/// The error of a block that cannot be decoded while its values are looked for.
+pub(crate) fn unreadable(error: DecodeError) -> CoordinatorError {
+    CoordinatorError::Internal { what: "looking for values", reason: error.to_string() }
 }
 
 /// The conditions that one of these indexes can answer, each with the values that it accepts.
@@ -146,9 +140,10 @@ fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName
 }
 
 /// Collects the values of indexed elements and attributes from the events of a document.
-struct ValueCollector<'a> {
+pub struct ValueCollector {
+    index_version: u64,
     /// The indexes of the container, with the postings found so far.
-    found: Vec<(&'a DeclaredIndex, BTreeSet<Posting>)>,
+    found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
     /// One entry for each open element. If it has an index: where its text begins in `text`, and its indexes by their places in
@@ -158,7 +153,31 @@ struct ValueCollector<'a> {
     names: Vec<QName>,
 }
 
-impl ValueCollector<'_> {
+impl ValueCollector {
+    #[must_use]
+    pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
+        let found = container.all_indexes().into_iter().map(|index| (index, BTreeSet::new())).collect();
+        let index_version = container.index_changes.version;
+        let mut collector = Self { index_version, found, text: String::new(), open: Vec::new(), names: Vec::new() };
+        for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
+            let indexes = collector.indexes_with(|path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            collector.add(&indexes, value);
+        }
+        collector
+    }
+
+    /// False: the events of the document are not needed.
+    #[must_use]
+    pub fn has_indexes(&self) -> bool {
+        !self.found.is_empty()
+    }
+
+    #[must_use]
+    pub fn finish(self) -> Postings {
+        let entries = self.found.into_iter().flat_map(|(_, entries)| entries).collect();
+        Postings { entries, index_version: self.index_version }
+    }
+
     /// The places in `found` of the indexes with such a path.
     fn indexes_with(&self, is_wanted: impl Fn(&IndexPath) -> bool) -> Vec<usize> {
         let has_it = |place: &usize| self.found[*place].0.definition.paths().iter().any(&is_wanted);
@@ -217,7 +236,7 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
     }
 }
 
-impl EventSink for ValueCollector<'_> {
+impl EventSink for ValueCollector {
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         let indexes = self.indexes_of(name, false);
         self.names.push(name.clone());
@@ -247,6 +266,14 @@ impl EventSink for ValueCollector<'_> {
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         if self.open.iter().any(Option::is_some) {
             self.text.push_str(text);
+        }
+        // Only a stream has so much. The document then matches every condition of these indexes.
+        if self.text.len() > DOCUMENT_BYTES_MAX {
+            for place in self.open.iter_mut().filter_map(Option::take).flat_map(|(_, indexes)| indexes) {
+                let (index, postings) = &mut self.found[place];
+                *postings = BTreeSet::from([Posting::any(index.key)]);
+            }
+            self.text = String::new();
         }
         Ok(())
     }

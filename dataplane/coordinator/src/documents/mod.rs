@@ -5,9 +5,12 @@
 //! | `containers` | creates, deletes and describes containers |
 //! | `list` | pages of documents in name order |
 //! | `batch` | puts many documents in one call |
+//! | `upload` | puts a document that comes as a stream |
+//! | `put` | stores a document that has been encoded |
 //! | `keyed` | writes of documents that a shard key places |
 //! | `write` | writes of one document on one shard, with pauses after conflicts |
 //! | `read` | reads one document |
+//! | `blocks` | fetches the blocks that a document only refers to |
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
 //! | `index_values`, `shard_key` | the values in a document that its indexes and its shard need |
@@ -15,6 +18,7 @@
 //! | `request` | what clients ask of documents, and what they get |
 
 pub(crate) mod batch;
+pub(crate) mod blocks;
 pub(crate) mod containers;
 pub(crate) mod encode;
 pub(crate) mod index_values;
@@ -22,21 +26,23 @@ pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
 pub(crate) mod nodes_asked;
+pub(crate) mod put;
 pub(crate) mod read;
 pub(crate) mod read_point;
 pub(crate) mod request;
 pub(crate) mod shard_key;
+pub(crate) mod upload;
 pub(crate) mod write;
 
 pub use batch::{NewDocument, PutResult};
 pub use request::{DocumentInfo, GetRequest, PutRequest, ReadAnswer};
+pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;
 use crate::documents::encode::encode_document;
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
-use crate::shards::transport::Stored;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp};
 use std::time::Duration;
@@ -68,22 +74,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let encoded = encode_document(document, request.content, request.metadata.as_ref())?;
-        let precondition = match (request.if_version, request.overwrite) {
-            (Some(version), _) => Precondition::Version(Timestamp(version)),
-            (None, true) => Precondition::Any,
-            (None, false) => Precondition::Absent,
-        };
-        let write = SingleWrite { document, precondition, stamp: request.stamp };
-        if let Some(to) = encoded.placement {
-            return self.put_keyed(write, encoded, to, deadline).await;
-        }
-        let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
-        let (version, written) = self.write_document(write, Change::Put(encoded), deadline).await?;
-        let (container, name) = (document.container.name.clone(), document.name.clone());
-        let shard = self.router().locate(&container, &name)?.id;
-        let (created, placed_by) = (written.created_ts, None);
-        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by };
-        Ok(DocumentInfo { container, stored, shard })
+        self.put_encoded(document, encoded, request, deadline).await
     }
 
     /// Deletes a document. Returns whether the document existed, and the version of the deletion.

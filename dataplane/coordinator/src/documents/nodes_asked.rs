@@ -1,20 +1,20 @@
-//! What a node knows about the names that other nodes read: those of the first releases refuse some.
+//! Remembers which nodes have said that they understand something which those of older releases do not.
 
 use crate::limits::SILENT_NODE_REMEMBERED_MS;
-use crate::shards::transport::TransportError;
+use crate::shards::transport::{OLDER_RELEASE, TransportError};
 use parking_lot::Mutex;
 use phoenixmldb_types::RaftId;
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What this node knows about the names that other nodes read.
+/// The answers of the other nodes to one question.
 #[derive(Default)]
 pub(crate) struct NodesAsked(Mutex<HashMap<RaftId, Answer>>);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Answer {
-    ReadsAllNames,
+    Understands,
     /// The node was silent at this time.
     Silent(Instant),
 }
@@ -23,14 +23,17 @@ impl NodesAsked {
     /// Whether a node has to be asked.
     pub(crate) fn is_open(&self, node: RaftId) -> bool {
         match self.0.lock().get(&node) {
-            Some(Answer::ReadsAllNames) => false,
+            Some(Answer::Understands) => false,
             Some(Answer::Silent(at)) => at.elapsed() >= Duration::from_millis(SILENT_NODE_REMEMBERED_MS),
             None => true,
         }
     }
 
-    /// Remembers what a node has answered to a request with a name. Returns false if it is an older node, which does not
-    /// read the name.
+    pub(crate) fn has_answered(&self, node: RaftId) -> bool {
+        self.0.lock().get(&node) == Some(&Answer::Understands)
+    }
+
+    /// Remembers what a node has answered. Returns false if it is an older node, which does not understand the request.
     pub(crate) fn record<T>(&self, node: RaftId, answer: &Result<T, TransportError>) -> bool {
         let judged = judge(answer);
         if let Some(answer) = judged {
@@ -40,11 +43,12 @@ impl NodesAsked {
     }
 }
 
-/// What the answer to a request with a name says about the release of the node; `None`: it is an older one.
+/// What an answer says about the release of the node; `None`: it is an older one.
 fn judge<T>(answer: &Result<T, TransportError>) -> Option<Answer> {
     match answer {
         // What `NameError` says, in all releases.
         Err(TransportError::Failed(reason)) if reason.starts_with("document name ") => None,
+        Err(TransportError::Failed(reason)) if reason == OLDER_RELEASE => None,
         Err(TransportError::Unreachable(_) | TransportError::Lost(_)) => Some(Answer::Silent(Instant::now())),
         Ok(_)
         | Err(
@@ -58,7 +62,7 @@ fn judge<T>(answer: &Result<T, TransportError>) -> Option<Answer> {
             | TransportError::Overloaded(_)
             | TransportError::ReadOnly(_)
             | TransportError::Query { .. },
-        ) => Some(Answer::ReadsAllNames),
+        ) => Some(Answer::Understands),
     }
 }
 
@@ -72,7 +76,7 @@ mod tests {
         let refused = DocumentName::parse("a?b").unwrap_err().to_string();
         assert_eq!(judge::<()>(&Err(TransportError::Failed(refused))), None);
         for error in [TransportError::NoReplica, TransportError::Failed("disk".to_owned())] {
-            assert_eq!(judge::<()>(&Err(error)), Some(Answer::ReadsAllNames));
+            assert_eq!(judge::<()>(&Err(error)), Some(Answer::Understands));
         }
         let silent = judge::<()>(&Err(TransportError::Lost(String::new())));
         assert!(matches!(silent, Some(Answer::Silent(_))));

@@ -26,21 +26,11 @@ pub(crate) fn with_placement(
     encoded
         .replay(&mut finder)
         .map_err(|error| CoordinatorError::Internal { what: "looking for a shard key", reason: error.to_string() })?;
-    let (found, value) = (finder.found, finder.value);
-    if found == 1 && !value.is_empty() {
-        let hash = key_hash(&document.container.name, &value);
-        let placement = Some(Placement { hash, created_ts: Timestamp::ZERO });
-        return Ok(EncodedDocument { placement, ..encoded });
-    }
-    let ((container, document), path) = (document.names(), path.to_string());
-    Err(match found {
-        0 | 1 => CoordinatorError::ShardKeyMissing { container, document, path, empty: found == 1 },
-        found => CoordinatorError::ShardKeyAmbiguous { container, document, path, found },
-    })
+    Ok(EncodedDocument { placement: Some(finder.placement(document)?), ..encoded })
 }
 
 /// Follows the path through the events of a document. Keeps the first value, and counts all of them.
-struct KeyFinder<'a> {
+pub(crate) struct KeyFinder<'a> {
     path: &'a ShardKeyPath,
     /// Number of open elements.
     depth: usize,
@@ -54,8 +44,28 @@ struct KeyFinder<'a> {
 }
 
 impl<'a> KeyFinder<'a> {
-    fn new(path: &'a ShardKeyPath) -> Self {
+    pub(crate) fn new(path: &'a ShardKeyPath) -> Self {
         Self { path, depth: 0, on_path: 0, in_key: false, found: 0, value: String::new() }
+    }
+
+    /// Whether the events so far have had a whole value.
+    pub(crate) fn has_key(&self) -> bool {
+        self.found > 0 && !self.in_key
+    }
+
+    /// Where the document belongs by the events so far. Errors: those of [`with_placement`].
+    pub(crate) fn placement(&self, document: DocumentRef<'_>) -> Result<Placement, CoordinatorError> {
+        if self.found == 1 && !self.value.is_empty() {
+            return Ok(Placement {
+                hash: key_hash(&document.container.name, &self.value),
+                created_ts: Timestamp::ZERO,
+            });
+        }
+        let ((container, document), path) = (document.names(), self.path.to_string());
+        Err(match self.found {
+            0 | 1 => CoordinatorError::ShardKeyMissing { container, document, path, empty: self.found == 1 },
+            found => CoordinatorError::ShardKeyAmbiguous { container, document, path, found },
+        })
     }
 
     fn is_at_end(&self) -> bool {

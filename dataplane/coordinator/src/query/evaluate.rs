@@ -9,7 +9,8 @@ use crate::time::utc;
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{Item, QName, QueryBudget, Sequence};
-use phoenixmldb_xquery::distribute::{Plan, SortKeys, documents_variable};
+use phoenixmldb_xquery::distribute::joins::fragment_variables;
+use phoenixmldb_xquery::distribute::{Plan, SortKeys};
 use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -70,12 +71,12 @@ pub(crate) fn combine_partial_results(
     let Plan::Aggregate { combine, of_nothing, .. } = &compiled.plan else { return Ok(Vec::new()) };
     let current = utc(request.now_ms);
     let result = if partial.is_empty() {
-        let documents = documents_variable();
-        let options = Options { variables: vec![(documents.clone(), SequenceType::ANY)], ..Options::default() };
+        let variables = fragment_variables().into_iter().map(|name| (name, SequenceType::ANY)).collect();
+        let options = Options { variables, ..Options::default() };
         Query::compile(&of_nothing.text, &options, &NoResolver).and_then(|query| {
             let mut context = DynamicContext::new(current, Arc::new(NoResolver));
             context.variables = bindings(&request.variables);
-            context.variables.insert(documents, Sequence::Empty);
+            context.variables.extend(fragment_variables().into_iter().map(|name| (name, Sequence::Empty)));
             let is_over = move || Instant::now() >= deadline;
             context.budget = Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(is_over))));
             query.run(&context)

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `start` | the calls of clients: query and explain, with or without a transaction |
 //! | `run` | runs a query, at a strong or a stale timestamp |
+//! | `joins` | whether a join runs on the shards; the documents that they get for it |
 //! | `resolver` | fetches documents for queries that run on this node, and turns updates into writes |
 //! | `results` | merges the results of the shards, and hands them to the reader |
 //! | `evaluate` | the engine's work on this node |
@@ -21,6 +22,7 @@
 
 pub(crate) mod evaluate;
 mod explain_indexes;
+pub(crate) mod joins;
 pub(crate) mod modules;
 pub(crate) mod plan;
 pub(crate) mod request;

@@ -11,6 +11,7 @@ use phoenixmldb_types::{
     ClusterMap, ContainerId, ContainerName, DocumentName, KeyName, MapContainer, ShardId, ShardKeyPath,
 };
 use phoenixmldb_xdm::QName;
+use phoenixmldb_xquery::distribute::joins::join_plans;
 use phoenixmldb_xquery::distribute::projection::{Projected, projected};
 use phoenixmldb_xquery::distribute::shard_pruning::{KeyPath, only_value};
 use phoenixmldb_xquery::distribute::{Fragment, Plan, Source, split};
@@ -25,6 +26,8 @@ use std::sync::Arc;
 pub(crate) struct CompiledQuery {
     pub(crate) query: Arc<Query>,
     pub(crate) plan: Plan,
+    /// Plans that take the place of `plan` if the sizes of their containers allow it.
+    pub(crate) joins: Vec<Plan>,
     /// Set if the query reads one container, and its conditions accept only documents with this shard key.
     pub(crate) only_key: Option<(ContainerId, String)>,
     /// How the shards write the items.
@@ -66,7 +69,13 @@ pub(crate) fn compile(
     let module = parse_module(&request.text, None).map_err(fail)?;
     let query = Query::compile(&request.text, &Options::default(), modules).map_err(fail)?;
     let source = Source { text: &request.text, module: &module, default_container: &request.default_container };
-    let (mut style, mut form) = (request.style.clone(), None);
+    let (mut style, mut form, mut joins) = (request.style.clone(), None, Vec::new());
+    let keyed: HashMap<&str, (ContainerId, KeyPath)> = map
+        .containers
+        .iter()
+        .filter_map(|known| Some((known.name.as_str(), (known.id, key_path(known.shard_key_path.as_ref()?)))))
+        .collect();
+    let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
     let plan = if query.is_updating() {
         Plan::Here("it updates")
     } else if has_parameter_document(query.static_context()) {
@@ -80,26 +89,16 @@ pub(crate) fn compile(
             plan if plan.fragment().is_some_and(|part| part.container.contains(':')) => {
                 Plan::Here("it names its collection by a URI")
             }
+            plan @ Plan::Here(_) => {
+                joins = join_plans(&source, &path_of);
+                plan
+            }
             plan => plan,
         }
     };
-    Ok(CompiledQuery { query: Arc::new(query), plan, only_key: only_key(&source, request, map), style, form })
-}
-
-/// The container that a query reads, and the only shard key that its documents can have; `None` if the query does not
-/// tell.
-fn only_key(source: &Source<'_>, request: &QueryRequest, map: &ClusterMap) -> Option<(ContainerId, String)> {
-    let keyed: HashMap<&str, (ContainerId, KeyPath)> = map
-        .containers
-        .iter()
-        .filter_map(|known| Some((known.name.as_str(), (known.id, key_path(known.shard_key_path.as_ref()?)))))
-        .collect();
-    if keyed.is_empty() {
-        return None;
-    }
-    let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
-    let (container, key) = only_value(source, &path_of, &request.variables)?;
-    Some((keyed.get(container.as_str())?.0, key))
+    let only_key = (!keyed.is_empty()).then(|| only_value(&source, &path_of, &request.variables)).flatten();
+    let only_key = only_key.and_then(|(container, key)| Some((keyed.get(container.as_str())?.0, key)));
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form })
 }
 
 /// A shard key path in the engine's type.

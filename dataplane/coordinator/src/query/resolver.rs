@@ -7,10 +7,10 @@
 use crate::change::{DocumentKey, Write, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::index_values::with_postings;
-use crate::documents::request::DocumentRef;
+use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;
-use crate::limits::{FAN_OUT_MAX, FETCHED_BYTES_MAX};
+use crate::limits::{FAN_OUT_MAX, FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
 use crate::memory_pool::MemoryReservation;
 use crate::query::modules::StoredModules;
 use crate::query::plan::ShardRestriction;
@@ -26,8 +26,10 @@ use parking_lot::Mutex;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
+use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, Metadata, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId, Timestamp};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::Parameters;
@@ -56,6 +58,7 @@ pub(crate) struct ReadScope {
     pub(crate) transaction: Option<Arc<ActiveTransaction>>,
     /// The writes of the transaction.
     pub(crate) writes: Arc<Writes>,
+    pub(crate) is_updating: bool,
 }
 
 /// The document that a tree belongs to.
@@ -64,6 +67,8 @@ struct Origin {
     key: DocumentKey,
     container: ContainerName,
     is_json: bool,
+    /// The blocks of a long document, for an update that leaves most of them as they are.
+    content: Option<Arc<EncodedDocument>>,
 }
 
 /// The trees that the query has got.
@@ -72,6 +77,8 @@ struct Trees {
     by_key: HashMap<DocumentKey, Node>,
     /// By the serial numbers of the trees.
     origins: HashMap<u64, Origin>,
+    /// The highest of these numbers.
+    last_serial: u64,
 }
 
 /// The shards that the query has asked.
@@ -187,7 +194,8 @@ impl ClusterResolver {
             if written.metadata.is_none() {
                 written.metadata = self.stored_metadata(document).await?;
             }
-            return self.root(&container, &info.stored, &written).map(Some);
+            let written = self.coordinator.whole(&info, written, self.scope.deadline).await?;
+            return self.root(&container, &info.stored, written).map(Some);
         }
         // The shard of the name. If a shard key places the document, this shard has only the directory entry.
         let name_shard = self.coordinator.router().locate(&container.name, &name)?.id;
@@ -197,14 +205,43 @@ impl ClusterResolver {
         self.asked.lock().documents.insert(name_shard);
         self.reads.lock().documents.insert(key.clone(), container.name.clone());
         let (read, deadline) = (self.scope.read, self.scope.deadline);
-        let answer = self.coordinator.read_document(document, read, true, deadline).await?;
-        let Some((info, content)) = answer.document else { return Ok(None) };
-        self.asked.lock().documents.insert(info.shard);
-        let Some(content) = content.filter(|_| !is_excluded(info.shard)) else { return Ok(None) };
-        if !self.trees.lock().by_key.contains_key(&key) {
-            self.count_text(content.text_bytes, &format!("{}/{name}", container.name))?;
+        let known = self.trees.lock().by_key.get(&key).cloned();
+        if known.is_some() {
+            return Ok(known);
         }
-        self.root(&container, &info.stored, &content).map(Some)
+        let mut kept = self.kept_tree(&key);
+        let (info, content) = loop {
+            let answer = self.coordinator.read_document(document, read, kept.is_none(), deadline).await?;
+            let Some((info, content)) = answer.document else { return Ok(None) };
+            if kept.take_if(|(version, _)| *version != info.stored.version).is_none() {
+                break (info, content);
+            }
+        };
+        self.asked.lock().documents.insert(info.shard);
+        if is_excluded(info.shard) {
+            return Ok(None);
+        }
+        self.count_text(info.stored.bytes, &format!("{}/{name}", container.name))?;
+        let Some(content) = content else {
+            return Ok(kept.map(|(_, tree)| self.register(&container, key, &tree, None)));
+        };
+        let root = self.root(&container, &info.stored, self.coordinator.whole(&info, content, deadline).await?)?;
+        if let Some(trees) = self
+            .coordinator
+            .kept_trees()
+            .filter(|_| info.stored.bytes >= KEPT_TREE_BYTES_MIN && !self.scope.is_updating)
+        {
+            trees.put(container.id, &name, info.stored.version, root.tree.clone());
+        }
+        Ok(Some(root))
+    }
+
+    /// A tree of the document that an earlier query has made, with its version. Documents are in the order in which the query asks
+    /// for them, and trees in the order in which they were made: so it has to be younger than all that the query has. An update needs
+    /// the blocks too.
+    fn kept_tree(&self, key: &DocumentKey) -> Option<(Timestamp, Arc<Tree>)> {
+        let trees = self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)?;
+        trees.get(key.container, &key.name).filter(|(_, tree)| tree.serial() > self.trees.lock().last_serial)
     }
 
     /// The metadata that a document keeps when the query's transaction has put it without metadata.
@@ -220,9 +257,9 @@ impl ClusterResolver {
             Some(shard) => vec![shard],
             None => self.coordinator.router().shards()?,
         };
-        let id = container.id;
+        let (id, scanned) = (container.id, &container);
         let scanned =
-            futures::stream::iter(shards).map(|shard| async move { (shard, self.scan(shard, id, name).await) });
+            futures::stream::iter(shards).map(|shard| async move { (shard, self.scan(shard, scanned).await) });
         let mut scanned = std::pin::pin!(scanned.buffer_unordered(FAN_OUT_MAX));
         let mut found = Vec::new();
         while let Some((shard, documents)) = scanned.next().await {
@@ -242,7 +279,7 @@ impl ClusterResolver {
         found.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         let mut items = Vec::with_capacity(found.len());
         for (stored, document) in found {
-            items.push(Item::Node(self.root(&container, &stored, &document)?));
+            items.push(Item::Node(self.root(&container, &stored, document)?));
         }
         Ok(Sequence::from(items))
     }
@@ -269,7 +306,7 @@ impl ClusterResolver {
             if only.is_some_and(|only| only != info.shard) {
                 continue;
             }
-            let mut content = content.clone();
+            let mut content = self.coordinator.whole(&info, content.clone(), self.scope.deadline).await?;
             if content.metadata.is_none() {
                 content.metadata = match hidden_metadata.remove(name) {
                     Some(metadata) => metadata,
@@ -284,12 +321,9 @@ impl ClusterResolver {
     }
 
     /// Fetches the documents of a container from one shard.
-    async fn scan(
-        &self,
-        shard: ShardId,
-        container: ContainerId,
-        name: &str,
-    ) -> Fetched<Vec<(Stored, EncodedDocument)>> {
+    async fn scan(&self, shard: ShardId, container: &MapContainer) -> Fetched<Vec<(Stored, EncodedDocument)>> {
+        let (name, container) = (&container.name, container.id);
+        let source = format!("collection({:?})", name.as_str());
         let ReadScope { read, deadline, .. } = self.scope;
         let transport = self.coordinator.transport();
         let (begun, found_by) = (Instant::now(), "all documents, sent to the node that was asked".to_owned());
@@ -302,9 +336,11 @@ impl ClusterResolver {
         loop {
             match stream.try_next().await.map_err(|error| error.for_query(shard, "", None))? {
                 Some(Some((stored, content))) => {
-                    self.count_text(content.text_bytes, &format!("collection({name:?})"))?;
+                    self.count_text(content.text_bytes, &source)?;
                     (summary.documents, summary.bytes) = (summary.documents + 1, summary.bytes + content.text_bytes);
-                    found.push((stored, content));
+                    let info = DocumentInfo { container: name.clone(), stored, shard };
+                    let content = self.coordinator.whole(&info, content, deadline).await?;
+                    found.push((info.stored, content));
                 }
                 Some(None) => {
                     summary.elapsed_us = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -331,21 +367,41 @@ impl ClusterResolver {
     }
 
     /// The root of a document's tree. Makes the tree only the first time.
-    fn root(&self, container: &MapContainer, stored: &Stored, content: &EncodedDocument) -> Fetched<Node> {
+    fn root(&self, container: &MapContainer, stored: &Stored, content: EncodedDocument) -> Fetched<Node> {
         let key = DocumentKey { container: container.id, name: stored.name.clone() };
-        let mut trees = self.trees.lock();
-        if let Some(root) = trees.by_key.get(&key) {
+        if let Some(root) = self.trees.lock().by_key.get(&key) {
             return Ok(root.clone());
         }
-        let tree = tree(container.name.as_str(), stored, content).map_err(|error| CoordinatorError::Internal {
+        let tree = tree(container.name.as_str(), stored, &content).map_err(|error| CoordinatorError::Internal {
             what: "reading a stored document",
             reason: error.to_string(),
         })?;
-        let (root, is_json) = (Node::root_of(&tree), tree.facts().is_some_and(|facts| facts.is_json));
-        let origin = Origin { key: key.clone(), container: container.name.clone(), is_json };
+        let content =
+            Some(content).filter(|content| self.scope.is_updating && content.blocks.len() >= UNCHANGED_BLOCKS_MIN);
+        // What the transaction has written has no version, and says itself which of its blocks the shard has.
+        let content = content.map(|content| match stored.version {
+            Timestamp::ZERO => content,
+            version => content.referring_to(version),
+        });
+        Ok(self.register(container, key, &tree, content))
+    }
+
+    /// Remembers which document a tree belongs to, and returns its root.
+    fn register(
+        &self,
+        container: &MapContainer,
+        key: DocumentKey,
+        tree: &Arc<Tree>,
+        content: Option<EncodedDocument>,
+    ) -> Node {
+        let (root, is_json) = (Node::root_of(tree), tree.facts().is_some_and(|facts| facts.is_json));
+        let origin =
+            Origin { key: key.clone(), container: container.name.clone(), is_json, content: content.map(Arc::new) };
+        let mut trees = self.trees.lock();
+        trees.last_serial = trees.last_serial.max(tree.serial());
         trees.origins.insert(tree.serial(), origin);
         trees.by_key.insert(key, root.clone());
-        Ok(root)
+        root
     }
 
     /// The document that a node belongs to; `None` for a node that the query has constructed.
@@ -370,10 +426,10 @@ impl ClusterResolver {
         let mut changes = Vec::new();
         for (before, after) in &applied.trees {
             let origin = self.trees.lock().origins.get(&before.serial()).cloned();
-            let Some(Origin { key, container, is_json }) = origin else { continue };
+            let Some(Origin { key, container, is_json, content }) = origin else { continue };
             let name = format!("{container}/{}", key.name);
             let document = encode_node(&Node::root_of(after), Some(before), &name, is_json)?;
-            let change = self.put(&container, &key, document)?;
+            let change = self.put(&container, &key, document, content.as_deref())?;
             changes.push((key, Write { container, change }));
         }
         let deleted = updates.primitives().iter().filter(|primitive| matches!(primitive.update, Update::Delete));
@@ -386,7 +442,7 @@ impl ClusterResolver {
             let (key, container) = self.target(&stored.uri)?;
             // A part of a JSON document is XML.
             let is_json = stored.node.kind() == NodeKind::Document && stored.node.tree.is_json();
-            let change = self.put(&container, &key, encode_node(&stored.node, None, &stored.uri, is_json)?)?;
+            let change = self.put(&container, &key, encode_node(&stored.node, None, &stored.uri, is_json)?, None)?;
             changes.retain(|(changed, _)| *changed != key);
             changes.push((key, Write { container, change }));
         }
@@ -395,11 +451,28 @@ impl ClusterResolver {
         Ok(changes)
     }
 
-    /// The change that stores new content of a document, with its postings and its placement.
-    fn put(&self, container: &ContainerName, key: &DocumentKey, content: EncodedDocument) -> Result<Change> {
+    /// The change that stores new content of a document, with its postings and its placement. Blocks of the content
+    /// `before` are not written again.
+    fn put(
+        &self,
+        container: &ContainerName,
+        key: &DocumentKey,
+        content: EncodedDocument,
+        before: Option<&EncodedDocument>,
+    ) -> Result<Change> {
         let placed = self.coordinator.router().container(container).and_then(|container| {
             let document = DocumentRef { container: &container, name: &key.name };
-            with_placement(document, with_postings(&container, content)?)
+            let content = with_placement(document, with_postings(&container, content)?)?;
+            // With another shard key the document may go to a shard that has none of its blocks.
+            let hash = |content: &EncodedDocument| content.placement.map(|placement| placement.hash);
+            match before.filter(|before| hash(before) == hash(&content)) {
+                Some(before) if self.runtime.block_on(self.coordinator.may_refer_to_blocks(&key.name, &content))? => {
+                    let damaged =
+                        |error| CoordinatorError::Internal { what: "comparing blocks", reason: format!("{error}") };
+                    reuse_blocks(content, before).map_err(damaged)
+                }
+                Some(_) | None => Ok(content),
+            }
         });
         placed.map(Change::Put).map_err(|error| self.query_error(error))
     }

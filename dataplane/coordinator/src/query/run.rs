@@ -215,6 +215,7 @@ impl QueryRun<'_> {
                 Plan::PerDocument(_) | Plan::Part(..) | Plan::Aggregate { .. } | Plan::Here(_) => 0,
             },
             names_in_tuples: matches!(self.compiled.plan, Plan::Partial(..)),
+            joined: fragment.joined.clone(),
             variables: self.request.variables.clone(),
             style: self.compiled.style.clone(),
             current: utc(self.request.now_ms),
@@ -267,6 +268,7 @@ impl QueryRun<'_> {
             allow_partial: request.allow_partial,
             transaction: self.transaction.clone(),
             writes: writes.unwrap_or_default(),
+            is_updating: self.compiled.query.is_updating(),
         };
         let resolver = Arc::new(ClusterResolver::new(self.coordinator.clone(), scope));
         let reservation = self.coordinator.queries().reservation();

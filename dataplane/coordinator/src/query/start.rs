@@ -72,13 +72,12 @@ impl Coordinator {
         let map = self.visible_map()?;
         let requested_key = requested_key(&request)?;
         let shards = map.shards.shards.len();
-        let compiled = run_engine(move || {
-            let compiled = compile(&request, &map, &modules)?;
-            let fragment = compiled.plan.fragment();
-            let indexes = fragment.map(|part| describe_parts(part) + &describe_indexes(&map, part, &request));
-            Ok::<_, CoordinatorError>((compiled, indexes.unwrap_or_default()))
-        });
-        let (compiled, indexes) = compiled.await??;
+        let (to_compile, known) = (request.clone(), map.clone());
+        let mut compiled = run_engine(move || compile(&to_compile, &known, &modules)).await??;
+        self.choose_join(&mut compiled, &request, Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await;
+        let fragment = compiled.plan.fragment().cloned();
+        let indexes = move || fragment.map(|part| describe_parts(&part) + &describe_indexes(&map, &part, &request));
+        let indexes = run_engine(indexes).await?.unwrap_or_default();
         if let Some(Ok(read)) = compiled.plan.fragment().map(|fragment| ContainerName::parse(&fragment.container)) {
             // A plan can be made for a container that does not exist, and so for one that the caller does not see.
             self.call().sees(read.as_str())?;
@@ -159,6 +158,10 @@ impl Coordinator {
         let modules = self.modules(&request, deadline);
         let prepared = async {
             let mut compiled = run_engine(move || compile(&to_compile, &map, &modules)).await??;
+            // In a transaction a join runs here, where its writes are.
+            if guard.is_none() {
+                Box::pin(self.choose_join(&mut compiled, &request, limit)).await;
+            }
             let guard = self.adapt_to_transaction(&mut compiled, guard).await?;
             Ok::<_, CoordinatorError>((compiled, guard))
         };

@@ -77,6 +77,7 @@ impl TransportError {
     pub(crate) fn for_query(self, shard: ShardId, text: &str, fragment: Option<&Fragment>) -> CoordinatorError {
         match self {
             Self::Query { code, message, offset } => {
+                let offset = offset.filter(|_| fragment.is_none_or(|fragment| fragment.joined.is_empty()));
                 let offset = offset.map(|offset| fragment.map_or(offset, |fragment| fragment.original(offset)));
                 CoordinatorError::Query { code, message, place: offset.map(|offset| line_and_column(text, offset)) }
             }
@@ -138,6 +139,21 @@ pub struct ReadRequest<'a> {
     pub with_content: bool,
 }
 
+/// Blocks of one version of a document. A version never changes, so any replica that has it may answer.
+#[derive(Clone, Debug)]
+pub struct BlocksRequest {
+    pub container: ContainerId,
+    pub name: DocumentName,
+    pub version: Timestamp,
+    /// In the record of the version.
+    pub places: Vec<u32>,
+    /// The caller's own block is damaged. A replica does not ask others for it in turn.
+    pub is_repair: bool,
+}
+
+/// The reason in [`TransportError::Failed`] when a node does not know a call.
+pub const OLDER_RELEASE: &str = "it runs an older release";
+
 /// A page of document names to read on one shard.
 #[derive(Clone, Copy, Debug)]
 pub struct PageRequest<'a> {
@@ -168,6 +184,8 @@ pub struct FragmentRequest {
     pub sort_keys: usize,
     /// One part may have tuples of several documents, each with the name of its own.
     pub names_in_tuples: bool,
+    /// The other containers that it reads, as in [`Fragment::joined`].
+    pub joined: Vec<String>,
     pub variables: Vec<(QName, Vec<Atomic>)>,
     pub style: Style,
     /// The value of `fn:current-dateTime()`.
@@ -334,6 +352,16 @@ pub trait ShardTransport: Send + Sync + 'static {
         request: ReadRequest<'_>,
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
+
+    /// Reads the first ones of the blocks, and at least one if any is asked for. Error: [`TransportError::Unreachable`] if the
+    /// replica lacks the version.
+    async fn blocks(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BlocksRequest,
+        limit: Duration,
+    ) -> Result<Vec<Vec<u8>>, TransportError>;
 
     /// Reads one page of documents, without their content.
     async fn list(

@@ -1,10 +1,8 @@
 //! The calls of an open transaction. It sees its own writes first, and everything else as of its start timestamp.
 
-use crate::blocking::run_blocking;
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::encode::{bounded_metadata, encode_document};
-use crate::documents::index_values::with_postings;
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::error::CoordinatorError;
 use crate::limits::{TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
@@ -14,6 +12,7 @@ use crate::transactions::containers::Containers;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle};
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,7 +159,15 @@ impl Coordinator {
         let container = self.find_container_in(Some(&transaction), &container).await?;
         let name = self.meant_name(&container, name, deadline).await?;
         let mut guard = transaction.lock_open().await?;
-        self.read_in(&mut guard, DocumentRef { container: &container, name: &name }, true, deadline).await
+        let mut answer =
+            self.read_in(&mut guard, DocumentRef { container: &container, name: &name }, true, deadline).await?;
+        // After an update the transaction has only the blocks that have changed.
+        if let Some((info, content)) = &mut answer.document
+            && let Some(partial) = content.take_if(|content| content.text_bytes <= DOCUMENT_BYTES_MAX as u64)
+        {
+            *content = Some(self.whole(info, partial, deadline).await?);
+        }
+        Ok(answer)
     }
 
     /// Puts a document when the transaction commits. The conditions of the put are checked against what the transaction
@@ -219,7 +226,7 @@ impl Coordinator {
         let document = DocumentRef { container: &container, name: &name };
         let mut guard = lock_for_write(&transaction).await?;
         let found = self.read_in(&mut guard, document, true, deadline).await?.document;
-        let Some(content) = found.and_then(|(_, content)| content) else {
+        let Some((info, Some(content))) = found else {
             let (container, document) = document.names();
             return Err(CoordinatorError::DocumentNotFound { container, document });
         };
@@ -230,7 +237,13 @@ impl Coordinator {
         let before = if request.replace { Metadata::default() } else { before };
         let metadata = bounded_metadata(before.changed(request.remove, request.set))?;
         let content = EncodedDocument { metadata: Some(metadata.clone()), ..content };
-        let content = run_blocking(content.encoded_bytes(), || with_postings(&container, content))?;
+        let mut content = self.with_fetched_postings(&container, &info, content, deadline).await?;
+        if info.stored.version != Timestamp::ZERO
+            && content.is_whole()
+            && self.may_refer_to_blocks(&name, &content).await?
+        {
+            content = content.referring_to(info.stored.version).without_referred_blocks();
+        }
         self.buffer_write(&mut guard, document, Change::Put(content))?;
         guard.buffer().calls.mark_done(request.stamp);
         Ok(metadata)

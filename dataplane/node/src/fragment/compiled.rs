@@ -8,8 +8,10 @@ use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{Atomic, QName};
 use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
+use phoenixmldb_xquery::distribute::joins::{for_each_document, fragment_variables};
+use phoenixmldb_xquery::distribute::leading_path::{LeadingPath, leading_path};
 use phoenixmldb_xquery::distribute::projection::{Run, projected};
-use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, combine, documents_variable, needs, reduction};
+use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, combine, needs, reduction};
 use phoenixmldb_xquery::{NoResolver, Options, Query};
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -34,6 +36,9 @@ pub(super) struct CompiledFragment {
     pub(super) reduction: Reduction,
     /// How it runs over the parts of the documents that it needs; `None` if it may need all.
     pub(super) over_projection: Option<OverProjection>,
+    pub(super) leading_path: Option<LeadingPath>,
+    /// For a join: runs it for many documents at once, and tells what each has given.
+    pub(super) for_each_document: Option<Query>,
     /// What has to hold for a document, as far as the text says without its external variables.
     conditions: Vec<Condition>,
 }
@@ -46,7 +51,8 @@ impl CompiledFragment {
 }
 
 fn compile(text: &str) -> phoenixmldb_xdm::error::Result<Query> {
-    let options = Options { variables: vec![(documents_variable(), SequenceType::ANY)], ..Options::default() };
+    let variables = fragment_variables().into_iter().map(|name| (name, SequenceType::ANY)).collect();
+    let options = Options { variables, ..Options::default() };
     Query::compile(text, &options, &NoResolver)
 }
 
@@ -85,7 +91,19 @@ impl CompiledFragments {
             Needs::Number(_) | Needs::Uri => None,
         };
         let conditions = conditions(text, &[]);
-        let compiled = Arc::new(CompiledFragment { query, combine, needs, reduction, over_projection, conditions });
+        let for_each_document = for_each_document(text).map(|text| compile(&text)).transpose();
+        let (for_each_document, leading_path) =
+            (for_each_document.map_err(|error| query_error(&error))?, leading_path(text));
+        let compiled = Arc::new(CompiledFragment {
+            query,
+            combine,
+            needs,
+            reduction,
+            over_projection,
+            leading_path,
+            for_each_document,
+            conditions,
+        });
         if text.len() <= FRAGMENT_KEPT_BYTES_MAX {
             let mut kept = self.kept.lock();
             kept.truncate(FRAGMENTS_KEPT_MAX - 1);

@@ -4,17 +4,22 @@ use super::concurrency::CpuPermit;
 use super::tree_cache::Version;
 use super::{FragmentHost, kept_counts::DocumentsAndBytes};
 use crate::error::failed;
-use crate::limits::SCAN_PAGE_DOCUMENTS;
+use crate::limits::{RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS};
 use crate::maintenance::version_gc::check_view;
 use crate::metrics::counters::increment;
+use crate::repair::StoredVersion;
 use crate::snapshot::InstallGuard;
+use phoenixmldb_coordinator::memory_pool::MemoryReservation;
 use phoenixmldb_coordinator::transport::{Stored, TransportError};
-use phoenixmldb_coordinator::trees;
+use phoenixmldb_coordinator::{Coordinator, trees};
 use phoenixmldb_shard::read;
+use phoenixmldb_store::content::{self, DamagedBlock};
+use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::{EncodedDocument, Kv, KvError, Snapshot, keyspace, mvcc};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
-use phoenixmldb_xdm::Tree;
+use phoenixmldb_xdm::{EventSink, Tree};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -40,6 +45,10 @@ pub(crate) struct Documents {
     pub(super) read_ts: Timestamp,
     /// The indexes of the container that are complete on all shards.
     pub(super) indexes: Vec<DeclaredIndex>,
+    /// The way to other copies and other containers; `None` while the node starts.
+    pub(super) coordinator: Option<Coordinator>,
+    /// For the largest document that has been read, of the memory of all queries.
+    memory: Option<MemoryReservation>,
 }
 
 /// A document that has been found, but not read yet.
@@ -51,11 +60,46 @@ pub(super) struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// Reads the content in its encoded form.
-    pub(super) fn content(&self) -> Result<EncodedDocument, TransportError> {
+    /// Reads blocks, and has damaged ones repaired. `read` gets a view, and the beginning of the document's keys.
+    fn read<T>(&self, read: impl Fn(&dyn Snapshot, &[u8]) -> Result<T, DamagedBlock>) -> Result<T, TransportError> {
+        let Documents { kv, host, guard, shard, container, coordinator, .. } = self.documents;
+        let document = keyspace::document(*shard, *container, &self.name);
+        read(self.view, &document).or_else(|damaged| {
+            let (kv, counters, coordinator) = (&**kv, &*host.counters, coordinator.as_ref());
+            let (shard, container, name, info) = (*shard, *container, &self.name, &self.info);
+            let version = StoredVersion { kv, guard, counters, coordinator, shard, container, name, info };
+            // This thread belongs to the runtime, whose workers carry out the calls.
+            futures::executor::block_on(version.repair_and_read(damaged, |view| read(view, &document)))
+        })
+    }
+
+    /// Reads the content in its encoded form. Beyond `bytes_max` it only refers to most of its blocks.
+    pub(super) fn content(&self, bytes_max: usize) -> Result<EncodedDocument, TransportError> {
         increment(&self.documents.host.counters.fragment_documents);
-        let document = keyspace::document(self.documents.shard, self.documents.container, &self.name);
-        mvcc::load(self.view, &document, &self.info).map_err(|error| failed(&error))
+        self.read(|view, document| content::load(view, document, &self.info, bytes_max))
+    }
+
+    /// Sends the events of the document, with one block in memory at a time and without a tree.
+    pub(super) fn send(&self, sink: &mut dyn EventSink) -> Result<(), TransportError> {
+        increment(&self.documents.host.counters.fragment_documents);
+        (0..self.info.content_blocks()).try_for_each(|place| {
+            let block = self.read(|view, document| content::block(view, document, &self.info, place))?;
+            decode_block(&block, sink).map_err(|error| failed(&error))
+        })
+    }
+
+    /// Reserves memory for keeping the document or its parts, if it is a large one. Returns how much that is, in bytes. Error: other
+    /// queries have that memory, or the node has not so much.
+    pub(super) fn reserve_memory(&self) -> Result<u64, TransportError> {
+        if self.info.text_bytes <= DOCUMENT_BYTES_MAX as u64 {
+            return Ok(0);
+        }
+        let bytes = self.info.text_bytes * RESERVED_PER_TEXT_BYTES;
+        if let Some(memory) = &self.documents.memory {
+            let refused = |error| TransportError::Overloaded(format!("with {}, {error}", self.name));
+            memory.resize(bytes.max(memory.bytes())).map_err(refused)?;
+        }
+        Ok(bytes)
     }
 
     /// The tree of the document, decoded only if no query has done that before. `container` is the container's name.
@@ -74,7 +118,8 @@ impl Found<'_> {
             return Ok(tree);
         }
         increment(&host.counters.decoded_misses);
-        let content = self.content()?;
+        self.reserve_memory()?;
+        let content = self.content(usize::MAX)?;
         let tree = trees::tree(container, &stored(self.name.clone(), &self.info), &content);
         let mut tree = tree.map_err(|error| failed(&error))?;
         let has_own_names = !host.names.share(&mut tree);
@@ -92,7 +137,11 @@ impl Documents {
         guard: InstallGuard,
         (shard, container, read_ts): (ShardId, ContainerId, Timestamp),
     ) -> Self {
-        Self { kv, host, guard, shard, container, read_ts, indexes: Vec::new() }
+        Self { kv, host, guard, shard, container, read_ts, indexes: Vec::new(), coordinator: None, memory: None }
+    }
+
+    pub(crate) fn with_coordinator(self, coordinator: Option<Coordinator>) -> Self {
+        Self { memory: coordinator.as_ref().map(Coordinator::query_memory), coordinator, ..self }
     }
 
     /// A document in a view of the database.

@@ -4,6 +4,7 @@ use super::byte_channel;
 use super::compiled::{CompiledFragment, query_error};
 use super::concurrency::CpuPermit;
 use super::documents::{Documents, Found};
+use super::joined::Joined;
 use super::projection_plan::Left;
 use super::selection::{KEPT_PARTS, Selection};
 use crate::error::failed;
@@ -15,6 +16,7 @@ use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Function, Item, Node, QueryBudget, Sequence};
+use phoenixmldb_xquery::distribute::joins::joined_variable;
 use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, SortKeys, documents_variable};
 use phoenixmldb_xquery::{DynamicContext, NoResolver, Query};
 use std::sync::Arc;
@@ -35,13 +37,22 @@ pub(super) fn evaluate(
     let reader = sender.clone();
     let mut evaluation = Evaluation::new(documents, request, move || Instant::now() >= deadline || reader.is_closed())?;
     let mut summary = FragmentSummary { node, ..FragmentSummary::default() };
-    let values = match evaluation.over_projection(&mut summary, sender)? {
-        Left::Nothing(values) => {
+    let left = match evaluation.over_summary(&mut summary)? {
+        Some(left) => left,
+        None => {
+            evaluation.join(Joined::of(documents, request, deadline)?);
             KEPT_PARTS.clone_into(&mut summary.found_by);
+            evaluation.over_projection(&mut summary, sender)?
+        }
+    };
+    let values = match left {
+        Left::Nothing(values) => {
+            summary.expected_documents = None;
             values
         }
         Left::Documents(selection) => {
-            summary.expected_documents = selection.names.as_ref().map(|names| names.len() as u64);
+            let named = selection.names.as_ref().map(|names| names.len() as u64);
+            summary.expected_documents = named.or(summary.expected_documents);
             summary.found_by = match evaluation.compiled.needs {
                 _ if selection.names.is_some() => selection.found_by.clone(),
                 Needs::Content => "all documents".to_owned(),
@@ -62,6 +73,7 @@ pub(super) struct Evaluation<'a> {
     pub(super) compiled: Arc<CompiledFragment>,
     context: DynamicContext,
     selection: Selection,
+    pub(super) joined: Joined,
 }
 
 impl<'a> Evaluation<'a> {
@@ -76,7 +88,14 @@ impl<'a> Evaluation<'a> {
         let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
         context.variables = request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect();
         context.budget = Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(must_stop))));
-        Ok(Self { documents, request, compiled, context, selection: Selection::default() })
+        Ok(Self { documents, request, compiled, context, selection: Selection::default(), joined: Joined::default() })
+    }
+
+    fn join(&mut self, joined: Joined) {
+        let variables =
+            joined.containers.iter().enumerate().map(|(place, roots)| (joined_variable(place), roots.clone()));
+        self.context.variables.extend(variables);
+        self.joined = joined;
     }
 
     /// Chooses the documents that the fragment has to look at.
@@ -115,9 +134,12 @@ impl<'a> Evaluation<'a> {
     fn root(&mut self, found: &Found<'_>, before: Option<&Node>) -> Result<Node, TransportError> {
         let container = &self.request.container_name;
         let tree = match self.compiled.needs {
-            Needs::Uri => trees::without_content(container, &found.name),
-            Needs::Number(_) | Needs::Content => {
-                let tree = found.tree(container, before.map(|root| root.tree.serial()))?;
+            Needs::Uri if !self.joined.is_in_place() => trees::without_content(container, &found.name),
+            Needs::Uri | Needs::Number(_) | Needs::Content => {
+                let tree = match self.joined.own.get(&found.name) {
+                    Some(root) => root.tree.clone(),
+                    None => found.tree(container, before.map(|root| root.tree.serial()))?,
+                };
                 self.selection.note(&found.name, &tree, self.documents.host.values.learned_bytes_max());
                 tree
             }
@@ -214,7 +236,8 @@ impl<'a> Evaluation<'a> {
             self.count(&found, summary);
             bytes += found.info.text_bytes;
             roots.push(self.root(&found, roots.last())?);
-            if roots.len() < AGGREGATED_DOCUMENTS_MAX && bytes < AGGREGATED_BYTES_MAX {
+            // Each run of a join begins by looking at all joined documents, which must not take longer than the rest.
+            if roots.len() < AGGREGATED_DOCUMENTS_MAX && bytes < AGGREGATED_BYTES_MAX || bytes < self.joined.bytes {
                 return Ok(true);
             }
             bytes = 0;
@@ -231,7 +254,21 @@ impl<'a> Evaluation<'a> {
         summary: &mut FragmentSummary,
         mut visit: impl FnMut(Node, Sequence, CpuPermit<'_>) -> Result<bool, TransportError>,
     ) -> Result<(), TransportError> {
-        let documents = self.documents;
+        let (documents, compiled) = (self.documents, self.compiled.clone());
+        if let Some(query) = &compiled.for_each_document {
+            return self.each_batch(summary, |this, roots, permit| {
+                let results = this.run_over(query, roots)?;
+                drop(permit);
+                for result in results.iter() {
+                    let (root, found) =
+                        of_document(&result).ok_or_else(|| failed(&"a result does not tell its document"))?;
+                    if !found.is_empty() && !visit(root, found, documents.host.slots.cpu_permit())? {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            });
+        }
         let is_complete = documents.for_each(self.selection.names.take(), |document, permit| {
             if !self.should_continue() {
                 return Ok(false);
@@ -290,6 +327,12 @@ pub(super) fn tuple(result: &Item, keys: usize) -> Result<(SortKeys, &Sequence),
     Ok((tuple.iter().take(keys).map(sort_key).collect::<Result<_, _>>()?, items))
 }
 
+/// Takes a result of [`CompiledFragment::for_each_document`] apart.
+fn of_document(result: &Item) -> Option<(Node, Sequence)> {
+    let Item::Function(Function::Array(pair)) = result else { return None };
+    Some((pair.member(0)?.first()?.as_node()?.clone(), pair.member(1)?.clone()))
+}
+
 /// The name of the document that a node is in.
 pub(super) fn document_of(node: &Node) -> String {
     node.tree.facts().map(|facts| facts.name.to_string()).unwrap_or_default()
@@ -343,6 +386,8 @@ impl<'a> PartWriter<'a> {
         let mut written = serialize(item, self.parameters).map_err(|error| query_error(&error))?;
         if item.as_node().is_some_and(|node| Arc::ptr_eq(&node.tree, &self.root.tree)) {
             written.document.clone_from(&self.uri);
+        } else if let Some(joined) = item.as_node().and_then(|node| node.tree.facts()) {
+            written.document = format!("{}/{}", joined.container, joined.name);
         }
         self.bytes += written.text.len();
         self.part.items.push(written);
@@ -416,6 +461,7 @@ pub(super) mod tests {
             aggregate,
             sort_keys: 0,
             names_in_tuples: true,
+            joined: Vec::new(),
             variables: Vec::new(),
             style: Style::default(),
             current: Moment::DEFAULT,

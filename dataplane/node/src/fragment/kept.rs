@@ -38,6 +38,12 @@ pub(super) trait Bytes {
     fn bytes(&self) -> usize;
 }
 
+impl Bytes for () {
+    fn bytes(&self) -> usize {
+        0
+    }
+}
+
 pub(super) struct Kept<K, T> {
     bytes_max: usize,
     entries: Mutex<Entries<K, T>>,
@@ -87,6 +93,10 @@ impl<K: Clone + Eq + Hash + Bytes, T: Bytes> Kept<K, T> {
         entries.bytes += bytes;
         let now = entries.uses;
         entries.known.insert(about, (now, new));
+    }
+
+    pub(super) fn remove(&self, about: &OfContainer<K>) {
+        self.entries.lock().remove(about);
     }
 
     /// Memory that all of it takes, in bytes.

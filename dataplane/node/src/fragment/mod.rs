@@ -8,8 +8,10 @@
 //!
 //! Whatever queries can share stays in memory: decoded documents (`tree_cache.rs`), compiled fragments (`compiled.rs`), the
 //! number of documents of each container (`kept_counts.rs`), the parts of documents that queries look at (`projection.rs`), and
-//! the values that they have compared (`value_index.rs`). A fragment that only counts documents or lists their URIs reads none of
-//! them; many others run `over_projection.rs`; one with conditions reads the documents that `selection.rs` chooses.
+//! the values that they have compared (`value_index.rs`), and which paths there are (`path_summary.rs`). A fragment that only
+//! counts documents or lists their URIs reads none of them, nor does one that `over_summary.rs` answers; many others run
+//! `over_projection.rs`; one with conditions reads the documents that `selection.rs` chooses. `joined.rs` gets the other side of a
+//! join.
 //!
 //! Where the coordinator needs only a part of the results, `reduce.rs` leaves out the others.
 //!
@@ -23,9 +25,12 @@ mod compiled;
 pub(crate) mod concurrency;
 mod documents;
 mod evaluate;
+mod joined;
 mod kept;
 mod kept_counts;
 mod over_projection;
+mod over_summary;
+mod path_summary;
 mod projection;
 mod projection_plan;
 #[cfg(test)]
@@ -41,26 +46,33 @@ pub(crate) use documents::{Documents, stored};
 pub(crate) use wire::{part_from_wire, part_to_wire, request_from_wire, request_to_wire};
 
 use crate::error::failed;
-use crate::limits::{DECODED_PER_PROJECTION_BYTES, DECODED_PER_VALUE_BYTES, FRAGMENT_BYTES_BUFFERED};
+use crate::limits::{
+    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES, FRAGMENT_BYTES_BUFFERED,
+};
 use crate::memory::decoded_bytes_max;
 use crate::metrics::counters::{NodeCounters, increment};
 use compiled::CompiledFragments;
 use concurrency::FragmentSlots;
 use futures::StreamExt;
+use joined::FetchedContainers;
 use kept::Kept;
 use kept_counts::KeptCounts;
 use over_projection::KeptProjection;
+use path_summary::PathSummary;
 use phoenixmldb_coordinator::transport::{DocumentStream, FragmentRequest, FragmentStream, TransportError};
-use phoenixmldb_coordinator::{catch_panic, run_at_process_priority};
-use phoenixmldb_types::MapContainer;
+use phoenixmldb_coordinator::{KeptTrees, catch_panic, run_at_process_priority};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_xdm::Tree;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use selection::NotedValues;
 use shared_names::SharedNames;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use tree_cache::TreeCache;
+use tree_cache::{TreeCache, Version};
 use value_index::NamedNodes;
 
 /// What all fragments and scans of a node share.
@@ -71,18 +83,38 @@ pub(crate) struct FragmentHost {
     pub(crate) counts: KeptCounts,
     values: Kept<NamedNodes, NotedValues>,
     projections: Kept<Parts, KeptProjection>,
+    paths: Kept<(), PathSummary>,
+    joined: FetchedContainers,
     names: SharedNames,
     trees: TreeCache,
 }
 
 impl FragmentHost {
     pub(crate) fn new(counters: Arc<NodeCounters>) -> Self {
-        let (slots, compiled, counts, names) = Default::default();
+        let (slots, compiled, counts, names, joined) = Default::default();
         let trees = TreeCache::new(decoded_bytes_max());
         let part = |part: u64| usize::try_from(decoded_bytes_max() / part).unwrap_or(usize::MAX);
         let (values, projections) =
             (Kept::new(part(DECODED_PER_VALUE_BYTES)), Kept::new(part(DECODED_PER_PROJECTION_BYTES)));
-        Self { counters, slots, compiled, counts, values, projections, names, trees }
+        let paths = Kept::new(part(DECODED_PER_SUMMARY_BYTES));
+        Self { counters, slots, compiled, counts, values, projections, paths, joined, names, trees }
+    }
+}
+
+/// Stands for the shard of a tree that a query on this node has made of a fetched document, which belongs to no replica here.
+const FETCHED: ShardId = ShardId(u32::MAX);
+
+impl KeptTrees for FragmentHost {
+    fn get(&self, container: ContainerId, name: &DocumentName) -> Option<(Timestamp, Arc<Tree>)> {
+        let version = self.trees.version((FETCHED, container, name))?;
+        Some((version.commit_ts, self.trees.get((FETCHED, container, name), version)?))
+    }
+
+    fn put(&self, container: ContainerId, name: &DocumentName, commit_ts: Timestamp, tree: Arc<Tree>) {
+        let (place, version) = ((FETCHED, container, name), Version { state: 0, commit_ts });
+        // Asking counts as a use, without which a full cache never takes the tree.
+        self.trees.get(place, version);
+        self.counters.decoded_bytes.store(self.trees.put(place, version, tree, true), Ordering::Relaxed);
     }
 }
 
@@ -101,7 +133,7 @@ pub(crate) fn scan(documents: Documents, slot: OwnedSemaphorePermit) -> Document
         let (_slot, _running) = (slot, running);
         let is_complete = fail_on_panic(|| {
             documents.for_each(None, |found, permit| {
-                let content = found.content()?;
+                let content = found.content(DOCUMENT_BYTES_MAX)?;
                 drop(permit);
                 let bytes = content.encoded_bytes();
                 Ok(sender.send(Ok(Some((stored(found.name, &found.info), content))), bytes))
@@ -151,7 +183,6 @@ mod tests {
     use crate::fragment::evaluate::tests::request;
     use crate::snapshot::StateChanges;
     use phoenixmldb_store::{Kv, KvError};
-    use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 
     /// A database whose reads panic.
     struct PanickingKv;

@@ -15,7 +15,7 @@ use super::kept::{Bytes, Known};
 use super::projection::{Building, Projection, Segment};
 use super::projection_plan::{Left, Results};
 use super::reduce::KeySender;
-use super::selection::Selection;
+use super::selection::{KEPT_PARTS, Selection};
 use crate::error::failed;
 use crate::limits::PROJECTION_RETRIED_MS;
 use crate::maintenance::version_gc::check_view;
@@ -63,7 +63,10 @@ impl Evaluation<'_> {
         sender: &PartSender,
     ) -> Result<Left, TransportError> {
         let compiled = self.compiled.clone();
-        let Some(over) = &compiled.over_projection else { return self.select().map(Left::Documents) };
+        // Both sides of a join within the shard have to be the same nodes.
+        let Some(over) = compiled.over_projection.as_ref().filter(|_| !self.joined.is_in_place()) else {
+            return self.select().map(Left::Documents);
+        };
         let projection = match self.projection(&over.parts, summary)? {
             Ok(projection) => projection,
             Err(selection) => return Ok(Left::Documents(selection)),
@@ -112,12 +115,13 @@ impl Evaluation<'_> {
                         return Ok(Ok(known.what));
                     }
                     let _permit = documents.host.slots.cpu_permit();
-                    let updated = projection.updated(parts, &changed, |name| {
+                    let updated = projection.updated(parts, &changed, |name, sink| {
                         let info = read::info(&*view, place.0, place.1, name, documents.read_ts);
-                        let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(None) };
+                        let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(()) };
                         let found = documents.found(&*view, name.clone(), info);
                         self.count(&found, summary);
-                        found.tree(&self.request.container_name, None).map(Some)
+                        found.reserve_memory()?;
+                        found.send(sink)
                     })?;
                     return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
                 }
@@ -128,16 +132,18 @@ impl Evaluation<'_> {
         if selection.names.is_some() {
             return Ok(Err(selection));
         }
-        let (mut building, mut is_too_large) = (Building::new(parts), false);
+        let (mut building, mut is_too_large, mut reserved) = (Building::new(parts), false, 0);
         let is_complete = documents.for_each(None, |found, _permit| {
             if !self.should_continue() {
                 return Ok(false);
             }
             self.count(&found, summary);
-            let tree = found.tree(&self.request.container_name, None)?;
-            selection.note(&found.name, &tree, documents.host.values.learned_bytes_max());
-            building.add(&found.name, &tree).map_err(|error| failed(&error))?;
-            is_too_large = building.bytes() > kept.learned_bytes_max();
+            reserved = found.reserve_memory()?.max(reserved);
+            building.add(&found.name, |sink| match &mut selection.paths {
+                Some(paths) => found.send(&mut paths.adding().beside(sink)),
+                None => found.send(sink),
+            })?;
+            is_too_large = building.bytes() as u64 > kept.learned_bytes_max() as u64 + reserved;
             Ok(!is_too_large)
         })?;
         if is_too_large {
@@ -146,7 +152,7 @@ impl Evaluation<'_> {
         if !is_complete {
             return Err(incomplete());
         }
-        documents.keep(selection);
+        documents.keep_paths(selection.paths);
         Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(building.finish()))))
     }
 
@@ -275,7 +281,7 @@ impl Evaluation<'_> {
         }
         names.sort_unstable();
         names.dedup();
-        Ok(Left::Documents(Selection::of(names)))
+        Ok(Left::Documents(Selection::of(names, KEPT_PARTS)))
     }
 }
 

@@ -14,8 +14,7 @@ use crate::limits::{PROJECTION_SEGMENT_BYTES, PROJECTION_SUMMARY_FACTOR};
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::events::SinkError;
-use phoenixmldb_xdm::names::{NameId, NameTable};
-use phoenixmldb_xdm::{EventSink, NodeKind, Tree, TreeBuilder};
+use phoenixmldb_xdm::{EventSink, QName, Tree, TreeBuilder};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -97,13 +96,13 @@ impl Projection {
         self.segments.iter().map(|segment| segment.bytes()).sum()
     }
 
-    /// The projection after some documents have changed. `read` gives the documents as they are now; `None` for those
-    /// that are gone.
+    /// The projection after some documents have changed. `read` sends the events of a document as it is now; none for one
+    /// that is gone.
     pub(super) fn updated(
         &self,
         parts: &Parts,
         changed: &BTreeSet<DocumentName>,
-        mut read: impl FnMut(&DocumentName) -> Result<Option<Arc<Tree>>, TransportError>,
+        mut read: impl FnMut(&DocumentName, &mut dyn EventSink) -> Result<(), TransportError>,
     ) -> Result<Self, TransportError> {
         let mut building = Building::new(parts);
         for (at, segment) in self.segments.iter().enumerate() {
@@ -123,36 +122,22 @@ impl Projection {
                 building.copy(segment, place..from).map_err(|error| failed(&error))?;
                 let is_known = from < segment.documents.ends.len() && segment.documents.name(from) == name.as_str();
                 place = from + usize::from(is_known);
-                if let Some(tree) = read(name)? {
-                    building.add(name, &tree).map_err(|error| failed(&error))?;
-                }
+                building.add(name, |sink| read(name, sink))?;
             }
             building.copy(segment, place..segment.documents.ends.len()).map_err(|error| failed(&error))?;
         }
         if self.segments.is_empty() {
             for name in changed {
-                if let Some(tree) = read(name)? {
-                    building.add(name, &tree).map_err(|error| failed(&error))?;
-                }
+                building.add(name, |sink| read(name, sink))?;
             }
         }
         Ok(building.finish())
     }
 }
 
-/// What a projection has of the elements or attributes with one name.
-#[derive(Clone, Copy, Default)]
-struct Wanted {
-    place: bool,
-    content: bool,
-    attribute: bool,
-}
-
 /// Builds a projection from documents in the order of their names.
 pub(super) struct Building<'p> {
     parts: &'p Parts,
-    /// What is wanted of the names in the table of the last document. Most documents share their tables.
-    wanted: Option<(Arc<NameTable>, Vec<Wanted>)>,
     done: Vec<Arc<Segment>>,
     tree: TreeBuilder,
     documents: Places,
@@ -167,7 +152,7 @@ fn opened() -> TreeBuilder {
 
 impl<'p> Building<'p> {
     pub(super) fn new(parts: &'p Parts) -> Self {
-        Self { parts, wanted: None, done: Vec::new(), tree: opened(), documents: Places::default(), bytes: 0 }
+        Self { parts, done: Vec::new(), tree: opened(), documents: Places::default(), bytes: 0 }
     }
 
     /// Estimate of the memory that the projection takes by now, in bytes.
@@ -175,10 +160,14 @@ impl<'p> Building<'p> {
         self.bytes + self.tree.held_bytes() * PROJECTION_SUMMARY_FACTOR
     }
 
-    /// Adds the parts of a document behind all others. Error: the document has too many nodes.
-    pub(super) fn add(&mut self, name: &DocumentName, tree: &Tree) -> Result<(), SinkError> {
+    /// Adds the parts of a document behind all others. `send` sends its events.
+    pub(super) fn add(
+        &mut self,
+        name: &DocumentName,
+        send: impl FnOnce(&mut dyn EventSink) -> Result<(), TransportError>,
+    ) -> Result<(), TransportError> {
         let before = self.tree.rows();
-        self.project(tree)?;
+        send(&mut Projecting { parts: self.parts, out: &mut self.tree, around: Vec::new(), opened: 0, inside: 0 })?;
         self.end_document(name.as_str(), before);
         Ok(())
     }
@@ -190,45 +179,6 @@ impl<'p> Building<'p> {
                 self.close();
             }
         }
-    }
-
-    fn project(&mut self, tree: &Tree) -> Result<(), SinkError> {
-        if self.wanted.as_ref().is_none_or(|(table, _)| !Arc::ptr_eq(table, tree.name_table())) {
-            self.wanted = Some((tree.name_table().clone(), wanted(self.parts, tree.names())));
-        }
-        let (Some((_, wanted)), out) = (&self.wanted, &mut self.tree) else { return Ok(()) };
-        let of = |name: NameId| wanted.get(name.0 as usize).copied().unwrap_or_default();
-        // The elements around the current row: last row, name, and whether they are in the projection already.
-        let mut around: Vec<(u32, NameId, bool)> = Vec::new();
-        let mut row = 1;
-        while row < tree.len() {
-            while around.last().is_some_and(|(last, ..)| *last < row) {
-                if let Some((_, _, true)) = around.pop() {
-                    out.end_element()?;
-                }
-            }
-            let (kind, name, size) = (tree.kind(row), tree.name_id(row), tree.size(row));
-            let wanted = of(name);
-            let is_element = kind == NodeKind::Element;
-            if is_element && wanted.content {
-                open(out, tree, &mut around)?;
-                out.copy_rows(tree, row, row + size)?;
-                row += size + 1;
-                continue;
-            }
-            if is_element {
-                around.push((row + size, name, false));
-                if wanted.place {
-                    open(out, tree, &mut around)?;
-                }
-            } else if kind == NodeKind::Attribute && wanted.attribute {
-                open(out, tree, &mut around)?;
-                let name = tree.names().get(name).expect("attributes have names");
-                out.attribute(name, tree.string_value(row), false)?;
-            }
-            row += 1;
-        }
-        around.iter().filter(|(.., is_open)| *is_open).try_for_each(|_| out.end_element())
     }
 
     /// Adds documents of a segment, which come behind all others.
@@ -277,21 +227,66 @@ impl<'p> Building<'p> {
     }
 }
 
-/// Begins the elements around the current row that are not in the projection yet.
-fn open(out: &mut TreeBuilder, tree: &Tree, around: &mut [(u32, NameId, bool)]) -> Result<(), SinkError> {
-    let first = around.iter().rposition(|(.., is_open)| *is_open).map_or(0, |last| last + 1);
-    for (_, name, is_open) in &mut around[first..] {
-        out.start_element(tree.names().get(*name).expect("elements have names"))?;
-        *is_open = true;
-    }
-    Ok(())
+/// Passes on those events of one document that belong to the parts.
+struct Projecting<'a> {
+    parts: &'a Parts,
+    out: &'a mut TreeBuilder,
+    /// The open elements outside of kept content. The first `opened` of them are in the projection.
+    around: Vec<QName>,
+    opened: usize,
+    /// How many elements are open inside of kept content, the kept one included.
+    inside: usize,
 }
 
-fn wanted(parts: &Parts, names: &NameTable) -> Vec<Wanted> {
-    let of = |name| Wanted {
-        place: parts.places.contains(name),
-        content: parts.contents.contains(name),
-        attribute: parts.attributes.contains(name),
-    };
-    names.all().iter().map(of).collect()
+impl Projecting<'_> {
+    /// Begins the open elements that are not in the projection yet.
+    fn open(&mut self) -> Result<(), SinkError> {
+        let from = std::mem::replace(&mut self.opened, self.around.len());
+        self.around[from..].iter().try_for_each(|name| self.out.start_element(name))
+    }
+}
+
+impl EventSink for Projecting<'_> {
+    fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
+        if self.inside > 0 || self.parts.contents.contains(name) {
+            self.open()?;
+            self.inside += 1;
+            return self.out.start_element(name);
+        }
+        self.around.push(name.clone());
+        if self.parts.places.contains(name) { self.open() } else { Ok(()) }
+    }
+
+    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        if self.inside == 0 && !self.parts.attributes.contains(name) {
+            return Ok(());
+        }
+        self.open()?;
+        self.out.attribute(name, value, false)
+    }
+
+    fn end_element(&mut self) -> Result<(), SinkError> {
+        if self.inside > 0 {
+            self.inside -= 1;
+            return self.out.end_element();
+        }
+        self.around.pop();
+        if self.opened <= self.around.len() {
+            return Ok(());
+        }
+        self.opened = self.around.len();
+        self.out.end_element()
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), SinkError> {
+        if self.inside > 0 { self.out.text(text) } else { Ok(()) }
+    }
+
+    fn comment(&mut self, text: &str) -> Result<(), SinkError> {
+        if self.inside > 0 { self.out.comment(text) } else { Ok(()) }
+    }
+
+    fn processing_instruction(&mut self, target: &str, data: &str) -> Result<(), SinkError> {
+        if self.inside > 0 { self.out.processing_instruction(target, data) } else { Ok(()) }
+    }
 }

@@ -1,4 +1,4 @@
-//! Queries over a projection give what they give over the documents themselves.
+//! Queries over a projection or a path summary give what they give over the documents themselves.
 
 use super::byte_channel;
 use super::documents::Documents;
@@ -109,9 +109,21 @@ fn answer(documents: &Documents, query: &str, over: Over) -> Result<String, Stri
 }
 
 /// Aggregates, different values, groups and first results, over names that some documents have and others lack.
-const QUERIES: [&str; 27] = [
+const QUERIES: [&str; 39] = [
     "count(collection('c')//o)",
     "count(collection('c')/r/o)",
+    "count(collection('c')//o//v)",
+    "count(collection('c')//@k)",
+    "count(collection('c')/*/*)",
+    "count(collection('c')//*:v)",
+    "exists(collection('c')/r/o/n/v)",
+    "empty(collection('c')//o/@j)",
+    "count(collection('c')//none[. = 1])",
+    "sum(collection('c')/o/n/v)",
+    "count(collection('c')//o[w > 2])",
+    "count(collection('c')//o[v > 11])",
+    "count(collection('c')//o[v < 0])",
+    "count(collection('c')//o[@j = 3])",
     "count(collection('c')//o[v > 1])",
     "count(collection('c')//o[v = 'x'])",
     "count(collection('c')//o[v = '1' and @k][v[1] = '1'])",

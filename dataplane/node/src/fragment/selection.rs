@@ -9,6 +9,7 @@
 
 use super::documents::Documents;
 use super::kept::{Bytes, Known, OfContainer};
+use super::path_summary::PathSummary;
 use super::value_index::{NamedNodes, ValueIndex};
 use crate::error::failed;
 use crate::limits::{NOTED_CONDITIONS_MAX, POSTINGS_READ_MAX, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
@@ -19,7 +20,7 @@ use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, posting};
 use phoenixmldb_types::{DocumentName, Timestamp};
-use phoenixmldb_xdm::Tree;
+use phoenixmldb_xdm::{Node, Tree};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +37,8 @@ pub(super) struct Selection {
     /// What has chosen these names, in words.
     pub(super) found_by: String,
     noted: Vec<Noted>,
+    /// The summary of the documents so far, if the fragment looks at all, and the container has none.
+    pub(super) paths: Option<PathSummary>,
 }
 
 /// Documents that may match, and what has named them, in words.
@@ -75,8 +78,8 @@ struct Noted {
 }
 
 impl Selection {
-    pub(super) fn of(names: Vec<DocumentName>) -> Self {
-        Self { names: Some(names), found_by: KEPT_PARTS.to_owned(), noted: Vec::new() }
+    pub(super) fn of(names: Vec<DocumentName>, found_by: &str) -> Self {
+        Self { names: Some(names), found_by: found_by.to_owned(), ..Self::default() }
     }
 
     fn notes(&self, nodes: &NodesOfContainer) -> bool {
@@ -89,8 +92,11 @@ impl Selection {
         }
     }
 
-    /// Notes the values of a document that the fragment looks at.
-    pub(super) fn note(&mut self, document: &DocumentName, tree: &Tree, bytes_max: usize) {
+    /// Notes the values and paths of a document that the fragment looks at.
+    pub(super) fn note(&mut self, document: &DocumentName, tree: &Arc<Tree>, bytes_max: usize) {
+        if let Some(paths) = self.paths.as_mut().filter(|paths| !paths.is_full) {
+            Node::root_of(tree).send(&mut paths.adding()).expect("counting refuses no event");
+        }
         for noted in &mut self.noted {
             noted.documents += 1;
             if noted.known.as_ref().is_none_or(|(_, changed)| changed.contains(document)) {
@@ -104,7 +110,8 @@ impl Selection {
 impl Documents {
     /// Chooses the documents that may fulfil all conditions.
     pub(super) fn select(&self, conditions: &[Condition]) -> Result<Selection, TransportError> {
-        let mut selection = Selection::default();
+        let has_no_paths = self.read_ts != Timestamp::MAX && self.known_paths().is_none();
+        let mut selection = Selection { paths: has_no_paths.then(PathSummary::default), ..Selection::default() };
         if conditions.is_empty() {
             return Ok(selection);
         }
@@ -118,7 +125,7 @@ impl Documents {
             best = best.into_iter().chain(found).min_by_key(|(names, _)| names.len());
         }
         if let Some((names, found_by)) = best {
-            selection.found_by = found_by;
+            (selection.found_by, selection.paths) = (found_by, None);
             let is_seen = |noted: &Noted| noted.known.as_ref().is_some_and(|(_, changed)| changed.is_subset(&names));
             selection.noted.retain(is_seen);
             selection.names = Some(names.into_iter().collect());
@@ -187,8 +194,21 @@ impl Documents {
         Ok(best)
     }
 
+    pub(super) fn known_paths(&self) -> Option<Known<PathSummary>> {
+        self.host.paths.get(&(self.shard, self.container, ()), self.guard.state())
+    }
+
+    /// Keeps the summary of all documents that the reader sees.
+    pub(super) fn keep_paths(&self, paths: Option<impl Into<Arc<PathSummary>>>) {
+        if let Some(paths) = paths.filter(|_| self.guard.is_intact()) {
+            let known = Known { state: self.guard.state(), at: self.read_ts, what: paths.into() };
+            self.host.paths.put((self.shard, self.container, ()), known);
+        }
+    }
+
     /// Keeps what a fragment has noted that looked at all documents of its selection.
     pub(super) fn keep(&self, selection: Selection) {
+        self.keep_paths(selection.paths);
         if !self.guard.is_intact() {
             return;
         }

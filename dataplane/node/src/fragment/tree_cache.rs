@@ -81,6 +81,13 @@ impl TreeCache {
         Self { bytes_max, kept: Mutex::new(kept) }
     }
 
+    /// The version of a document whose tree is here.
+    pub(crate) fn version(&self, (shard, container, name): (ShardId, ContainerId, &DocumentName)) -> Option<Version> {
+        let kept = self.kept.lock();
+        let place = *kept.places.get(&(shard, container))?.get(name)?;
+        kept.entries[place].as_ref().map(|entry| entry.version)
+    }
+
     /// The tree of exactly this version, if it is here.
     pub(crate) fn get(
         &self,

@@ -50,6 +50,7 @@ pub(crate) fn request_to_wire(
         current: Atomic::DateTime(request.current, AtomicType::DateTime).to_str().to_string(),
         sort_keys: u32::try_from(request.sort_keys).unwrap_or(u32::MAX),
         names_in_tuples: request.names_in_tuples,
+        joined: request.joined.clone(),
     }
 }
 
@@ -74,11 +75,11 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         current,
         sort_keys: request.sort_keys as usize,
         names_in_tuples: request.names_in_tuples,
+        joined: request.joined.clone(),
     })
 }
 
 pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
-    let item = |item: ResultItem| FragmentItem { stored: !item.document.is_empty(), text: item.text, kind: item.kind };
     let summary = |summary: FragmentSummary| wire::FragmentSummary {
         documents: summary.documents,
         items: summary.items,
@@ -96,8 +97,13 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
     };
     // Each item has the URI of its document, container and name. The message has them once.
     let container = part.items.iter().find_map(|item| item.document.strip_suffix(&part.document)).unwrap_or_default();
+    let (container, whole) = (container.to_owned(), format!("{container}{}", part.document));
+    let item = |ResultItem { text, kind, document, .. }| {
+        let stored = !document.is_empty() && document == whole;
+        FragmentItem { text, kind, stored, other_document: if stored { String::new() } else { document } }
+    };
     FragmentResponse {
-        container: container.to_owned(),
+        container,
         values: values_to_wire(&part.values),
         tuples: part.tuples.iter().map(tuple).collect(),
         summary: part.summary.map(summary),
@@ -112,7 +118,7 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
     let item = |item: FragmentItem| ResultItem {
         text: item.text,
         kind: item.kind,
-        document: if item.stored { whole.clone() } else { String::new() },
+        document: if item.stored { whole.clone() } else { item.other_document },
         form: None,
     };
     let summary = |summary: wire::FragmentSummary| FragmentSummary {

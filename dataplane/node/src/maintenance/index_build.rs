@@ -8,12 +8,13 @@ use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS};
 use crate::replicas::Replicas;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_coordinator::{postings, run_at_process_priority};
+use phoenixmldb_coordinator::{ValueCollector, run_at_process_priority};
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
-use phoenixmldb_store::{KvError, Snapshot, index_state, keyspace, mvcc};
+use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_store::{KvError, Snapshot, content, index_state, keyspace, mvcc};
 use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp};
 
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
@@ -41,9 +42,18 @@ fn next_page(
         page.last = Some(name.clone());
         let document = keyspace::document(shard, container.id, &name);
         if !index_state::is_indexed(view, &document, &info, version).map_err(broken)? {
-            let content = mvcc::load(view, &document, &info).map_err(broken)?;
-            bytes += content.encoded_bytes();
-            let postings = postings(container, &content).map_err(|error| failed(&error))?;
+            // Block by block, because a document may be larger than the memory.
+            let head =
+                content::load(view, &document, &info, INDEXED_PAGE_BYTES).map_err(|damaged| broken(damaged.error))?;
+            let mut values = ValueCollector::new(container, head.metadata.as_ref());
+            for (place, mut block) in head.blocks.into_iter().enumerate() {
+                if block.is_empty() {
+                    block = content::block(view, &document, &info, place).map_err(|damaged| broken(damaged.error))?;
+                }
+                bytes += block.len();
+                decode_block(&block, &mut values).map_err(|error| failed(&error))?;
+            }
+            let postings = values.finish();
             page.documents.push(IndexedDocument { name, commit_ts: info.commit_ts, postings });
         }
     }

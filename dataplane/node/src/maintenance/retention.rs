@@ -1,4 +1,4 @@
-//! Forgets finished transactions and unused sessions once nobody can ask for them any more. The log carries each
+//! Forgets finished transactions, unused sessions and uploads once nobody can ask for them any more. The log carries each
 //! removal, so that all replicas forget the same.
 
 use super::progress::Round;
@@ -9,9 +9,11 @@ use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
-use phoenixmldb_shard::limits::{OUTCOME_KEPT_MS, SESSIONS_FORGOTTEN_MAX};
+use phoenixmldb_shard::limits::{OUTCOME_KEPT_MS, SESSIONS_FORGOTTEN_MAX, UPLOAD_LIFETIME_MS};
 use phoenixmldb_shard::txn::{TxnCommand, record};
+use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{ShardCommand, session};
+use phoenixmldb_store::upload;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ShardId, Timestamp};
 use std::time::Duration;
@@ -39,7 +41,27 @@ impl Replicas {
             if let Err(error) = self.forget_sessions(round, group, token, now).await {
                 tracing::debug!(%shard, %error, "unused sessions are forgotten in a later round");
             }
+            if let Err(error) = self.forget_uploads(shard, group, token, now).await {
+                tracing::debug!(%shard, %error, "uploads are forgotten in a later round");
+            }
         }
+    }
+
+    /// Removes the blocks of uploads whose coordinators have gone. Proposes nothing on a shard that has had no upload, where replicas
+    /// may be of an older release.
+    async fn forget_uploads(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        token: LeaderToken,
+        now: Timestamp,
+    ) -> Result<(), TransportError> {
+        let below = Timestamp::from_ms(now.ms().saturating_sub(UPLOAD_LIFETIME_MS));
+        let old = upload::below(&*self.kv().snapshot(), shard, below, 1).map_err(|error| failed(&error))?;
+        if !old.is_empty() {
+            self.propose(group, token, &ShardCommand::Upload(UploadCommand::Forget { below })).await?;
+        }
+        Ok(())
     }
 
     /// Forgets finished transactions that began before `below`. Stops at the first transaction that is not finished.

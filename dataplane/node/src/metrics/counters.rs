@@ -138,6 +138,10 @@ counters! {
         "Memory of the values that queries have compared and that are kept for later ones.";
     projections_bytes: gauge "phoenixmldb_projections_bytes",
         "Memory of the parts of documents that queries look at, kept side by side.";
+    damaged_blocks: counter "phoenixmldb_damaged_blocks_total",
+        "Reads that found a block of a document damaged or missing on this node.";
+    repaired_blocks: counter "phoenixmldb_repaired_blocks_total",
+        "Such blocks that were replaced by those of other copies.";
     rejected_shard_requests: counter "phoenixmldb_rejected_shard_requests_total",
         "Refused requests of other clusters to the replicas of this node.";
     clock_grants: counter "phoenixmldb_clock_grants_total",

@@ -31,8 +31,8 @@ use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_coordinator::{Coordinator, KeptTrees};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup};
 use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
@@ -131,6 +131,11 @@ impl Replicas {
             failbacks: Mutex::default(),
             removed_epoch: Mutex::default(),
         })
+    }
+
+    /// Where queries that run on this node keep the trees of large documents: with those that the shards have decoded.
+    pub(crate) fn kept_trees(&self) -> Arc<dyn KeptTrees> {
+        self.fragments.clone()
     }
 
     /// Sets the coordinator through which other shards are reached. Call it once, before the node serves requests.

@@ -10,17 +10,20 @@
 use super::Replicas;
 use crate::error::failed;
 use crate::fragment::{self, Documents, stored};
+use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::maintenance::version_gc::check_view;
+use crate::repair::StoredVersion;
 use crate::snapshot::InstallGuard;
 use crate::transactions::locks::LockScope;
 use phoenixmldb_coordinator::transport::{
-    DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored, TransportError,
+    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, read, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_store::{Cf, EncodedDocument};
-use phoenixmldb_store::{mvcc, posting};
+use phoenixmldb_store::mvcc::{self, VersionInfo};
+use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,16 +108,67 @@ impl Replicas {
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
         let PreparedRead { at, served, guard } =
             self.prepare_read(shard, how, LockScope::Document(container, name)).await?;
-        let view = self.kv.snapshot();
-        check_view(&*view, &guard, (shard, container), at)?;
-        let found = if with_content {
-            let found = read::get(&*view, shard, container, name, at).map_err(|error| failed(&error))?;
-            found.map(|(info, content)| (stored(name.clone(), &info), Some(content)))
-        } else {
+        let document = keyspace::document(shard, container, name);
+        let load = |view: &dyn Snapshot, info: &VersionInfo| content::load(view, &document, info, DOCUMENT_BYTES_MAX);
+        let (info, content) = {
+            let view = self.kv.snapshot();
+            check_view(&*view, &guard, (shard, container), at)?;
             let found = read::info(&*view, shard, container, name, at).map_err(|error| failed(&error))?;
-            found.map(|info| (stored(name.clone(), &info), None))
+            let Some(info) = found else { return Ok((None, served)) };
+            let content = with_content.then(|| load(&*view, &info));
+            (info, content.transpose())
         };
-        Ok((found, served))
+        let content = match content {
+            Ok(content) => content,
+            Err(damaged) => {
+                let version = self.stored_version(&guard, (shard, container, name), &info);
+                Some(Box::pin(version.repair_and_read(damaged, |view| load(view, &info))).await?)
+            }
+        };
+        Ok((Some((stored(name.clone(), &info), content)), served))
+    }
+
+    fn stored_version<'a>(
+        &'a self,
+        guard: &'a InstallGuard,
+        (shard, container, name): (ShardId, ContainerId, &'a DocumentName),
+        info: &'a VersionInfo,
+    ) -> StoredVersion<'a> {
+        let (kv, counters, coordinator) = (&*self.kv, &*self.counters, self.coordinator.get());
+        StoredVersion { kv, guard, counters, coordinator, shard, container, name, info }
+    }
+
+    /// Reads the first ones of some blocks of a version. A version never changes, so this needs no leader and no timestamp.
+    pub async fn blocks(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<Vec<u8>>, TransportError> {
+        let BlocksRequest { container, name, version, places, is_repair } = request;
+        if places.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.group(shard)?;
+        let (guard, document) = (self.state_changes(shard).guard(), keyspace::document(shard, *container, name));
+        let info = mvcc::version(&*self.kv.snapshot(), &document, *version).map_err(|error| failed(&error))?;
+        let info = info.filter(|info| places.iter().all(|place| (*place as usize) < info.blocks.len()));
+        let info =
+            info.ok_or_else(|| TransportError::Unreachable(format!("its replica lacks this version of {name}")))?;
+        let read = |view: &dyn Snapshot| {
+            let (mut blocks, mut bytes) = (Vec::new(), 0);
+            for place in places {
+                let block = content::block(view, &document, &info, *place as usize)?;
+                bytes += block.len();
+                blocks.push(block);
+                if bytes >= BLOCKS_ANSWER_BYTES {
+                    break;
+                }
+            }
+            Ok(blocks)
+        };
+        let damaged = match blocking(|| read(&*self.kv.snapshot())) {
+            Ok(blocks) => return Ok(blocks),
+            Err(damaged) => damaged,
+        };
+        let version = self.stored_version(&guard, (shard, *container, name), &info);
+        let version = StoredVersion { coordinator: version.coordinator.filter(|_| !is_repair), ..version };
+        Box::pin(version.repair_and_read(damaged, read)).await
     }
 
     /// Lists one page of documents, in name order.
@@ -168,6 +222,7 @@ impl Replicas {
     fn documents(&self, shard: ShardId, container: ContainerId, ready: PreparedRead) -> Documents {
         let place = (shard, container, ready.at);
         Documents::new(self.kv.clone(), self.fragments.clone(), ready.guard, place)
+            .with_coordinator(self.coordinator.get().cloned())
     }
 
     /// Counts the documents of a container in the shard, and the bytes of their texts.

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::txn::TxnCommand;
+use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand, apply, containers};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_types::ShardId;
@@ -31,6 +32,7 @@ fn adds_data(command: &ShardCommand) -> bool {
     matches!(
         command,
         ShardCommand::Write { .. }
+            | ShardCommand::Upload(UploadCommand::Add { .. })
             | ShardCommand::Transaction(TxnCommand::Prepare { .. } | TxnCommand::CommitOnePhase { .. })
     )
 }
@@ -77,7 +79,13 @@ impl Replicas {
                 let command = ShardCommand::GiveUp { container, name, at, session, outcome };
                 return self.propose(&group, token, &command).await;
             }
-            ShardCommand::AdvanceResolved { .. }
+            // Nobody sees these blocks, so they need neither a latch nor a timestamp.
+            ShardCommand::Upload(UploadCommand::Add { .. } | UploadCommand::Cancel { .. }) => {
+                let task = tokio::spawn(async move { this.propose(&group, token, &command).await });
+                return self.while_leading(shard, &leader, token, task).await;
+            }
+            ShardCommand::Upload(UploadCommand::Forget { .. })
+            | ShardCommand::AdvanceResolved { .. }
             | ShardCommand::Configure { .. }
             | ShardCommand::CollectGarbage { .. }
             | ShardCommand::DefineIndexes(_)

@@ -1,12 +1,17 @@
 //! `DocumentService`, through this node's coordinator.
 
+use super::document_streams::{next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
     consistency_from_wire, document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire,
-    note_document, read_info, session_stamp,
+    note_document, read_info, session_stamp, text_format,
 };
 use crate::error::{public_error, status};
+use crate::limits::UPLOADS_MAX;
 use crate::metrics::counters::{Method, NodeCounters, increment};
+use futures::stream::BoxStream;
+use phoenixmldb_access::Call;
+use phoenixmldb_coordinator::documents::DocumentInfo;
 use phoenixmldb_coordinator::transport::Served;
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
@@ -16,24 +21,42 @@ use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::document_service_server::DocumentService;
 use phoenixmldb_proto::v1::{
     self, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, DocumentFormat,
-    GetDocumentRequest, GetDocumentResponse, ListDocumentsRequest, ListDocumentsResponse, PutDocumentRequest,
-    PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
+    GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, ListDocumentsRequest, ListDocumentsResponse,
+    PutDocumentPiece, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
 };
+use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;
-use tonic::{Request, Response, Status};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tonic::{Request, Response, Status, Streaming};
 
 pub struct DocumentRpc {
     coordinator: Coordinator,
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
+    uploads: Arc<Semaphore>,
+}
+
+type GetPieces = BoxStream<'static, Result<GetDocumentPiece, Status>>;
+
+fn put_from_wire(request: &PutDocumentRequest) -> Result<PutRequest<'_>, Status> {
+    Ok(PutRequest {
+        container: &request.container,
+        name: &request.name,
+        content: &request.content,
+        overwrite: request.overwrite.unwrap_or(true),
+        if_version: request.if_version,
+        stamp: session_stamp(request.write_id.clone())?,
+        metadata: request.metadata.clone().map(metadata_from_wire).transpose()?,
+    })
 }
 
 impl DocumentRpc {
     /// `clock` tells how old a stale answer is.
     #[must_use]
     pub fn new(coordinator: Coordinator, clock: Arc<dyn Clock>, counters: Arc<NodeCounters>) -> Self {
-        Self { coordinator, clock, counters }
+        Self { coordinator, clock, counters, uploads: Arc::new(Semaphore::new(UPLOADS_MAX)) }
     }
 
     /// Counts stale reads, and tells the client how its read was served.
@@ -52,16 +75,29 @@ impl DocumentRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let _reservation = self.counters.reserve_put(request.content.len())?;
-        let put = PutRequest {
-            container: &request.container,
-            name: &request.name,
-            content: &request.content,
-            overwrite: request.overwrite.unwrap_or(true),
-            if_version: request.if_version,
-            stamp: session_stamp(request.write_id)?,
-            metadata: request.metadata.map(metadata_from_wire).transpose()?,
+        let info = coordinator.put_document(put_from_wire(&request)?, limit).await.map_err(status)?;
+        Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
+    }
+
+    async fn put_stream(
+        &self,
+        request: Request<Streaming<PutDocumentPiece>>,
+    ) -> Result<Response<PutDocumentResponse>, Status> {
+        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
+        let (call, mut messages) = (request.extensions().get::<Call>().cloned(), request.into_inner());
+        let mut first = next_piece(&mut messages).await.map_err(status)?;
+        let put = first.put.take().filter(|put| put.content.is_empty());
+        let put =
+            put.ok_or_else(|| invalid("put", "the first piece says what is put, and all content is beside that"))?;
+        call.inspect(|call| call.note_document(&put.container, &put.name));
+        let busy = |_| {
+            status(CoordinatorError::Overloaded {
+                what: format!("{UPLOADS_MAX} streams are being put through this node"),
+            })
         };
-        let info = coordinator.put_document(put, limit).await.map_err(status)?;
+        let pieces = text_of(first, messages, self.uploads.clone().try_acquire_owned().map_err(busy)?);
+        let info =
+            Box::pin(coordinator.put_document_stream(put_from_wire(&put)?, pieces, limit)).await.map_err(status)?;
         Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
     }
 
@@ -91,6 +127,22 @@ impl DocumentRpc {
     }
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
+        let (head, (info, content)) = self.find(request).await?;
+        let (text, _) = document_text(&content, &format!("{}/{}", info.container, info.stored.name), head.format())?;
+        Ok(Response::new(GetDocumentResponse { content: text.into(), ..head }))
+    }
+
+    async fn get_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
+        let (deadline, coordinator) = (Instant::now() + limit(&request), for_caller(&self.coordinator, &request)?);
+        let (head, document) = self.find(request).await?;
+        pieces_of(coordinator, head, document, deadline).map(Response::new)
+    }
+
+    /// The answer to a get without its text, and the document.
+    async fn find(
+        &self,
+        request: Request<GetDocumentRequest>,
+    ) -> Result<(GetDocumentResponse, (DocumentInfo, EncodedDocument)), Status> {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
@@ -104,7 +156,7 @@ impl DocumentRpc {
             with_content: true,
         };
         let answer = coordinator.get_document_with(asked, limit).await.map_err(status)?;
-        let Some((info, content)) = answer.document else {
+        let Some((info, Some(content))) = answer.document else {
             let (container, document) = (request.container, request.name);
             let refusal = public_error(&CoordinatorError::DocumentNotFound { container, document });
             let Some(read) = self.read_info(&answer.served).filter(|_| answer.served.stale) else {
@@ -118,12 +170,12 @@ impl DocumentRpc {
         let wanted = DocumentFormat::try_from(request.format)
             .map_err(|_| invalid("format", format!("{} is none of XML, JSON", request.format)))?;
         let name = format!("{}/{}", request.container, request.name);
-        let metadata = content.as_ref().map(metadata_to_wire);
-        let (content, format) =
-            content.map(|content| document_text(&content, &name, wanted)).transpose()?.unwrap_or_default();
-        let (document, read) = (Some(document_to_wire(info)), self.read_info(&answer.served));
-        let (content, format) = (content.into(), format.into());
-        Ok(Response::new(GetDocumentResponse { document, content, read, format, metadata }))
+        let (format, metadata) = (text_format(&content, &name, wanted)?.into(), Some(metadata_to_wire(&content)));
+        let (document, read) = (Some(document_to_wire(info.clone())), self.read_info(&answer.served));
+        Ok((
+            GetDocumentResponse { document, read, format, metadata, ..GetDocumentResponse::default() },
+            (info, content),
+        ))
     }
 
     async fn exists(
@@ -187,6 +239,8 @@ impl DocumentRpc {
 
 #[tonic::async_trait]
 impl DocumentService for DocumentRpc {
+    type GetDocumentStreamStream = GetPieces;
+
     async fn put_document(
         &self,
         request: Request<PutDocumentRequest>,
@@ -206,6 +260,17 @@ impl DocumentService for DocumentRpc {
         request: Request<GetDocumentRequest>,
     ) -> Result<Response<GetDocumentResponse>, Status> {
         self.counters.observe(Method::Get, self.get(request)).await
+    }
+
+    async fn put_document_stream(
+        &self,
+        request: Request<Streaming<PutDocumentPiece>>,
+    ) -> Result<Response<PutDocumentResponse>, Status> {
+        self.counters.observe(Method::Put, self.put_stream(request)).await
+    }
+
+    async fn get_document_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
+        self.counters.observe(Method::Get, self.get_stream(request)).await
     }
 
     async fn document_exists(

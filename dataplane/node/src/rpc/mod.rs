@@ -4,6 +4,7 @@
 //! | file | service | port |
 //! |---|---|---|
 //! | `documents` | `DocumentService` | client |
+//! | `document_streams` | the pieces of its streams | |
 //! | `page_token` | tokens of its lists | |
 //! | `containers` | `ContainerService` | client |
 //! | `indexes` | `IndexService` | client |
@@ -13,6 +14,7 @@
 //! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
 
 mod containers;
+mod document_streams;
 mod documents;
 mod indexes;
 mod page_token;

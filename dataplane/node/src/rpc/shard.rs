@@ -11,16 +11,18 @@ use crate::transport::{
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use phoenixmldb_coordinator::transport::BlocksRequest;
 use phoenixmldb_coordinator::{Coordinator, TransportError, catch_panic_async};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::shard_service_server::ShardService;
 use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, GrantRequest, GrantResponse,
     IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest, QueriesResponse, RequestContext, ScanRequest,
-    ScanResponse, ShardCountRequest, ShardCountResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest,
-    ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse,
-    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardTransactionRequest,
-    ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
+    ScanResponse, ShardBlocksRequest, ShardBlocksResponse, ShardCountRequest, ShardCountResponse, ShardGetRequest,
+    ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
+    ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
+    ShardResolvedResponse, ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse,
+    TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
@@ -158,6 +160,18 @@ impl ShardService for ShardRpc {
             };
             let encoded = content.map(|content| Bytes::from(content.to_bytes())).unwrap_or_default();
             Ok(ShardGetResponse { info: Some(stored_to_wire(&stored)), encoded, read })
+        })
+        .await
+    }
+
+    async fn blocks(&self, request: Request<ShardBlocksRequest>) -> Result<Response<ShardBlocksResponse>, Status> {
+        let ShardBlocksRequest { context, shard, container, name: text, version, places, is_repair } =
+            request.into_inner();
+        self.serve(context, async {
+            let (container, version) = (ContainerId(container), Timestamp(version));
+            let request = BlocksRequest { container, name: name(&text)?, version, places, is_repair };
+            let blocks = self.replicas.blocks(ShardId(shard), &request).await?;
+            Ok(ShardBlocksResponse { blocks: blocks.into_iter().map(Bytes::from).collect() })
         })
         .await
     }

@@ -101,18 +101,27 @@ pub(super) fn document_text(
     name: &str,
     wanted: DocumentFormat,
 ) -> Result<(String, DocumentFormat), Status> {
-    run_blocking(document.encoded_bytes(), || write_text(document, name, wanted))
+    if !document.is_whole() {
+        let message = format!("{name} has {} bytes, which is too many for one message", document.text_bytes);
+        let help = "get it outside of transactions, where it comes as a stream: GetDocumentStream";
+        return Err(PublicError::new(Code::TooLarge, message).help(help).into());
+    }
+    let format = text_format(document, name, wanted)?;
+    let write = || if format == DocumentFormat::Json { document.to_text() } else { document.to_xml() };
+    Ok((run_blocking(document.encoded_bytes(), write).map_err(unwritable)?, format))
 }
 
-fn write_text(
+pub(super) fn unwritable(error: DecodeError) -> Status {
+    status(CoordinatorError::Internal { what: "writing a document as text", reason: error.to_string() })
+}
+
+/// The format in which a document is written. Error: as in [`document_text`].
+pub(super) fn text_format(
     document: &EncodedDocument,
     name: &str,
     wanted: DocumentFormat,
-) -> Result<(String, DocumentFormat), Status> {
-    let internal = |error: DecodeError| {
-        status(CoordinatorError::Internal { what: "writing a document as text", reason: error.to_string() })
-    };
-    let is_json = document.is_json().map_err(internal)?;
+) -> Result<DocumentFormat, Status> {
+    let is_json = document.is_json().map_err(unwritable)?;
     let as_json = match wanted {
         DocumentFormat::Unspecified => is_json,
         DocumentFormat::Xml => false,
@@ -123,11 +132,7 @@ fn write_text(
             return Err(error.into());
         }
     };
-    if as_json {
-        Ok((document.to_text().map_err(internal)?, DocumentFormat::Json))
-    } else {
-        Ok((document.to_xml().map_err(internal)?, DocumentFormat::Xml))
-    }
+    Ok(if as_json { DocumentFormat::Json } else { DocumentFormat::Xml })
 }
 
 pub(super) fn document_to_wire(info: DocumentInfo) -> v1::DocumentInfo {

@@ -28,14 +28,14 @@ use crate::timestamps::Timestamps;
 use async_trait::async_trait;
 use futures::StreamExt;
 use phoenixmldb_coordinator::transport::{
-    DocumentStream, FragmentRequest, FragmentStream, PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport,
-    Stored, TransportError, Unfinished,
+    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, OLDER_RELEASE, PageRequest, Read, ReadRequest,
+    Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction, QueryInfo};
 use phoenixmldb_proto::internal::{
-    KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardCountRequest, ShardGetRequest,
-    ShardIndexCountsRequest, ShardListRequest, ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest,
-    ShardWriteRequest, TransactionsRequest,
+    KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
+    ShardGetRequest, ShardIndexCountsRequest, ShardListRequest, ShardRefreshRequest, ShardResolvedRequest,
+    ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -156,6 +156,37 @@ impl ShardTransport for NodeTransport {
                 None
             };
             Ok((Some((stored_from_wire(info)?, content)), served))
+        })
+        .await
+    }
+
+    async fn blocks(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BlocksRequest,
+        limit: Duration,
+    ) -> Result<Vec<Vec<u8>>, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.blocks(shard, request)).await;
+        }
+        let request = ShardBlocksRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: request.container.0,
+            name: request.name.to_string(),
+            version: request.version.0,
+            places: request.places.clone(),
+            is_repair: request.is_repair,
+        };
+        // On the connections of queries, so that no write waits behind megabytes of blocks.
+        let mut client = self.peers.query_client(&node.peer_address)?;
+        with_limit(limit, async move {
+            match client.blocks(request).await {
+                Ok(answer) => Ok(answer.into_inner().blocks.into_iter().map(Vec::from).collect()),
+                Err(status) if status.code() == tonic::Code::Unimplemented => Err(failed(&OLDER_RELEASE)),
+                Err(status) => Err(error_from_wire(&status)),
+            }
         })
         .await
     }

@@ -110,7 +110,7 @@ fn prepare(
     let mut documents = Vec::with_capacity(intents.len());
     for Intent { container, name, change } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, txn);
+        let staged = stage(overlay, &document, change, txn)?;
         overlay.put(Cf::Lock, document, Lock { txn, deadline, staged }.encode());
         documents.push((*container, name.clone()));
     }
@@ -125,11 +125,11 @@ fn prepare(
 }
 
 /// Writes the blocks of a change that nobody sees yet, and returns the version record to publish later.
-fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, txn: TxnId) -> Record {
-    match change {
-        Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, txn.start_ts)),
+fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, txn: TxnId) -> Result<Record, KvError> {
+    Ok(match change {
+        Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, txn.start_ts)?),
         Change::Delete => Record::Delete { writer: txn.start_ts, commit_ts: Timestamp::ZERO },
-    }
+    })
 }
 
 /// Makes one staged change visible. The caller has checked that the document has no version at or above `commit_ts`.
@@ -201,7 +201,7 @@ fn commit_one_phase(
     let mut written = Vec::with_capacity(intents.len());
     for Intent { container, name, change } in intents {
         let document = keyspace::document(shard, *container, name);
-        let staged = stage(overlay, &document, change, txn);
+        let staged = stage(overlay, &document, change, txn)?;
         written.push(publish(overlay, shard, &document, staged, commit_ts)?);
     }
     store_answer(overlay, shard, stamp, commit_ts, written)?;

@@ -43,7 +43,7 @@ pub(crate) fn check_changes(
     if !safe_point::is_readable(overlay, shard, txn.start_ts)? {
         return Ok(Some(Refusal::Expired));
     }
-    for Intent { container, name, .. } in intents {
+    for Intent { container, name, change } in intents {
         if is_dropped(overlay, shard, *container)? {
             return Ok(Some(Refusal::ContainerDropped(*container)));
         }
@@ -56,8 +56,13 @@ pub(crate) fn check_changes(
         }
         // First committer wins.
         let newest = mvcc::record_at(overlay, &document, Timestamp::MAX)?;
-        if let Some(record) = newest.filter(|record| record.commit_ts() > txn.start_ts) {
-            return Ok(Some(conflict_with(*container, name.clone(), &record)));
+        if let Some(record) = newest.as_ref().filter(|record| record.commit_ts() > txn.start_ts) {
+            return Ok(Some(conflict_with(*container, name.clone(), record)));
+        }
+        if let Change::Put(content) = change
+            && !mvcc::has_referred_blocks(overlay, &document, content, newest.and_then(Record::into_put).as_ref())?
+        {
+            return Ok(Some(Refusal::Expired));
         }
     }
     Ok(None)
@@ -67,7 +72,7 @@ pub(crate) fn check_changes(
 /// start timestamp, which tells the writer of a version with content.
 fn conflict_with(container: ContainerId, name: DocumentName, record: &Record) -> Refusal {
     let writer = match record {
-        Record::Put(info) => info.blocks.first().map_or(Timestamp::ZERO, |(_, staged)| *staged),
+        Record::Put(info) => info.own_version().unwrap_or_default(),
         Record::Delete { writer, .. } => *writer,
     };
     Refusal::Conflict { container, name, version: record.commit_ts(), writer }

@@ -20,6 +20,7 @@ use crate::error::quoted;
 use crate::events::{EventSink, SinkError};
 use crate::names::{QName, XML_NAMESPACE, is_name_char};
 use crate::tree::Tree;
+use crate::window::Window;
 use crate::{Doctype, Str, TreeBuilder, limits};
 use hashbrown::HashMap;
 use std::borrow::Cow;
@@ -54,7 +55,11 @@ pub type Loader<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 
 /// Parses a document into events. After an error the sink has received a part of them.
 pub fn parse_into(bytes: &[u8], options: &ParseOptions, sink: &mut dyn EventSink) -> Result<(), ParseError> {
-    parse_with(bytes, options, sink, &|_| Err("external entities are not read".to_owned()))
+    parse_with(bytes, options, sink, &no_entities)
+}
+
+fn no_entities(_: &str) -> Result<String, String> {
+    Err("external entities are not read".to_owned())
 }
 
 /// The same as [`parse_into`], with external entities that `loader` provides.
@@ -69,22 +74,59 @@ pub fn parse_with(
         return Err(ParseError::of_the_whole(message));
     }
     let text = crate::input::decode(bytes)?;
-    Parser {
-        options,
-        sink,
-        loader,
-        dtd: Dtd::default(),
-        open: Vec::new(),
-        bindings: vec![(Str::from("xml"), Str::from(XML_NAMESPACE))],
-        scope: 1,
-        last_scope: 1,
-        text: String::new(),
-        expanded_bytes: 0,
-        expanded_bytes_max: text.len().max(limits::XML_ENTITY_BYTES_MAX),
-        defaults_bytes: 0,
-        names: HashMap::new(),
+    let (mut parser, mut cursor) = (Parser::new(options, sink, loader), Cursor::new(&text));
+    parser.allow_entities_for(text.len());
+    parser.begin(&mut cursor)?;
+    parser.content(&mut cursor)?;
+    parser.end(&mut cursor)
+}
+
+/// The same as [`parse_into`], for a text that comes in pieces.
+pub(crate) fn parse_window(
+    window: &mut Window<'_>,
+    options: &ParseOptions,
+    sink: &mut dyn EventSink,
+) -> Result<(), ParseError> {
+    /// Parses the text of the window up to `end`, or less.
+    fn part(
+        window: &mut Window<'_>,
+        end: usize,
+        parse: impl FnOnce(&mut Cursor<'_>) -> Result<(), ParseError>,
+    ) -> Result<(), ParseError> {
+        let mut cursor = Cursor { text: &window.text[..end.max(window.at)], at: window.at };
+        parse(&mut cursor).map_err(|error| window.in_document(error))?;
+        window.at = cursor.at;
+        Ok(())
     }
-    .document(Cursor::new(&text))
+    let mut parser = Parser::new(options, sink, &no_entities);
+    parser.allow_entities_for(window.read_bytes);
+    let end = window.text.len();
+    part(window, end, |cursor| parser.begin(cursor))?;
+    loop {
+        parser.has_more = !window.is_last;
+        // Tags, references and texts have no `<` in them. So those before the last one are complete.
+        let end = if window.is_last { window.text.len() } else { window.text.rfind('<').unwrap_or(0) };
+        part(window, end, |cursor| parser.content(cursor))?;
+        if parser.open.is_empty() {
+            break;
+        }
+        window.read_more()?;
+        parser.allow_entities_for(window.read_bytes);
+        if parser.names.len() > limits::REMEMBERED_NAMES_MAX {
+            parser.names.clear();
+        }
+    }
+    while !window.is_last {
+        window.read_more()?;
+    }
+    let end = window.text.len();
+    part(window, end, |cursor| parser.end(cursor))
+}
+
+/// Whether a text begins with markup that may have a `<` in it, and lacks the end of that.
+fn is_cut_short(text: &str) -> bool {
+    let ends = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>")];
+    ends.iter().any(|(begin, end)| text.strip_prefix(begin).is_some_and(|rest| !rest.contains(end)))
 }
 
 /// An element whose end tag has not been read yet.
@@ -125,6 +167,8 @@ struct Parser<'a> {
     defaults_bytes: usize,
     /// All names read so far, as written. Each is allocated once.
     names: HashMap<Str, Known>,
+    /// The text goes on behind the end of the cursor.
+    has_more: bool,
 }
 
 /// A name with its meaning.
@@ -148,16 +192,41 @@ macro_rules! send {
 }
 use send;
 
-impl Parser<'_> {
-    fn document(mut self, mut cursor: Cursor<'_>) -> Result<(), ParseError> {
+impl<'a> Parser<'a> {
+    fn new(options: &'a ParseOptions, sink: &'a mut dyn EventSink, loader: Loader<'a>) -> Self {
+        Self {
+            options,
+            sink,
+            loader,
+            dtd: Dtd::default(),
+            open: Vec::new(),
+            bindings: vec![(Str::from("xml"), Str::from(XML_NAMESPACE))],
+            scope: 1,
+            last_scope: 1,
+            text: String::new(),
+            expanded_bytes: 0,
+            expanded_bytes_max: 0,
+            defaults_bytes: 0,
+            names: HashMap::new(),
+            has_more: false,
+        }
+    }
+
+    /// Entities may add as much as the document has itself.
+    fn allow_entities_for(&mut self, text_bytes: usize) {
+        self.expanded_bytes_max = text_bytes.max(limits::XML_ENTITY_BYTES_MAX);
+    }
+
+    /// Reads the document up to the end of its first start tag.
+    fn begin(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         if cursor.rest().starts_with("<?xml") && !cursor.rest()[5..].starts_with(is_name_char) {
-            self.dtd.stands_alone = xml_declaration(&mut cursor)?;
+            self.dtd.stands_alone = xml_declaration(cursor)?;
         }
         if let Some(error) = ParseError::of_no_document(cursor.text) {
             return Err(error);
         }
         send!(self, cursor, start_document());
-        self.misc(&mut cursor, true)?;
+        self.misc(cursor, true)?;
         if cursor.at_end() {
             return Err(
                 cursor.error("the text has no element, but only comments, processing instructions or a document type")
@@ -166,9 +235,12 @@ impl Parser<'_> {
         if !cursor.rest().starts_with('<') {
             return Err(cursor.error("expected the document's element"));
         }
-        self.element_start(&mut cursor)?;
-        self.content(&mut cursor)?;
-        self.misc(&mut cursor, false)?;
+        self.element_start(cursor)
+    }
+
+    /// Reads what follows the document's element.
+    fn end(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
+        self.misc(cursor, false)?;
         if !cursor.at_end() {
             return Err(cursor.error("only comments and processing instructions may follow the document's element"));
         }
@@ -219,14 +291,16 @@ impl Parser<'_> {
         cursor.require(">")
     }
 
-    /// Reads content until the document element ends. Entities are read as separate sources, because an element that
-    /// begins in an entity has to end in it.
+    /// Reads content until the document element ends, or more text is needed. Entities are read as separate sources,
+    /// because an element that begins in an entity has to end in it.
     fn content(&mut self, outer: &mut Cursor<'_>) -> Result<(), ParseError> {
         let mut sources: Vec<Source> = Vec::new();
         while !self.open.is_empty() {
             let Some(source) = sources.last() else {
                 if let Some(next) = self.run(outer, &sources)? {
                     sources.push(next);
+                } else if self.has_more {
+                    return Ok(());
                 } else if outer.at_end() && !self.open.is_empty() {
                     let name = self.open.last().map_or("", |open| &open.name);
                     return Err(outer.error(format!("<{name}> is not closed")));
@@ -275,6 +349,9 @@ impl Parser<'_> {
                 self.text.push_str(&ends(text));
                 cursor.advance(run);
                 continue;
+            }
+            if self.has_more && sources.is_empty() && is_cut_short(rest) {
+                return Ok(None);
             }
             if cursor.eat("&#") {
                 let c = cursor.character_reference()?;

@@ -30,6 +30,11 @@ impl XmlWriter {
         self.out
     }
 
+    /// Returns what was written since the last call, so that a long document is never in memory as a whole.
+    pub fn take_text(&mut self) -> String {
+        std::mem::take(&mut self.out)
+    }
+
     fn close_tag(&mut self) {
         if std::mem::take(&mut self.in_tag) {
             self.out.push('>');

@@ -13,6 +13,9 @@ pub struct Fragment {
     pub container: String,
     /// XQuery that finds the documents in the variable [`super::documents_variable`].
     pub text: String,
+    /// The containers that it reads besides, in the order of [`super::joins::joined_variable`]. Its own container stands for the
+    /// documents of the same shard. With any, positions in the fragment do not lead back to the query.
+    pub joined: Vec<String>,
     /// Replaced parts of the query, in their order, each with the length of its replacement in bytes.
     spliced: Vec<(Span, u32)>,
 }
@@ -31,7 +34,7 @@ impl Fragment {
         if is_without_indexes(query) && !is_without_indexes(&text) {
             text = format!("{text} {NO_INDEX}");
         }
-        Some(Self { container: container.to_owned(), text, spliced })
+        Some(Self { container: container.to_owned(), text, joined: Vec::new(), spliced })
     }
 
     /// Translates a byte offset in the fragment into one in the query, for errors.

@@ -6,6 +6,7 @@
 //!  subsequence(…, 1, 5) around that                         ─► the same, but only five results leave each shard
 //!  count(collection('orders')//order)                       ─► on each shard, partial counts added up
 //!  avg, distinct-values, group by with aggregates           ─► on each shard, partial results for the rest of the query
+//!  one of these with a second collection in it              ─► the same, and the shards get the smaller one (joins.rs)
 //!  anything else                                            ─► the documents are fetched and the query runs here
 //! ```
 //!
@@ -14,14 +15,17 @@
 //! position in it can be mapped back to the query. Sound rather than complete: a query is split only if it is proven
 //! that every document can be looked at alone (`locality.rs`).
 //!
-//! Three more questions about a query save work: which shards it cannot concern (`shard_pruning.rs`), which documents an
-//! index rules out (`index_predicates.rs`), and whether it looks into documents at all (`needs.rs`).
+//! More questions about a query save work: which shards it cannot concern (`shard_pruning.rs`), which documents an
+//! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), and whether it looks into
+//! documents at all (`needs.rs`).
 
 mod aggregates;
 mod combine;
 mod fragment;
 mod grouping;
 pub mod index_predicates;
+pub mod joins;
+pub mod leading_path;
 mod locality;
 mod needs;
 pub mod pragmas;
@@ -99,11 +103,12 @@ impl Plan {
 
     /// Whether the shards compute something else than the query says, so that its errors can be others.
     #[must_use]
-    pub const fn is_rearranged(&self) -> bool {
+    pub fn is_rearranged(&self) -> bool {
+        let is_join = self.fragment().is_some_and(|fragment| !fragment.joined.is_empty());
         match self {
-            Self::Sorted(_, sorting) => sorting.slice().is_some(),
+            Self::Sorted(_, sorting) => is_join || sorting.slice().is_some(),
             Self::Partial(..) => true,
-            Self::PerDocument(_) | Self::Part(..) | Self::Aggregate { .. } | Self::Here(_) => false,
+            Self::PerDocument(_) | Self::Part(..) | Self::Aggregate { .. } | Self::Here(_) => is_join,
         }
     }
 
@@ -112,7 +117,8 @@ impl Plan {
     pub fn describe(&self, shards: usize) -> String {
         let on_shards = |how: &str, fragment: &Fragment, then: &str| {
             let (container, text) = (&fragment.container, indent(&fragment.text));
-            format!("on each of {shards} shards, {how} of container {container}:\n{text}\nthen: {then}")
+            let joined = joins::describe(fragment);
+            format!("on each of {shards} shards, {how} of container {container}:\n{text}{joined}\nthen: {then}")
         };
         match self {
             Self::PerDocument(fragment) => {
@@ -160,6 +166,14 @@ pub struct Source<'a> {
 /// Decides where a main module runs.
 #[must_use]
 pub fn split(source: &Source<'_>) -> Plan {
+    if source.text.contains(FRAGMENT_NAMESPACE) {
+        return Plan::Here("it uses names that belong to the parts of queries");
+    }
+    split_rewritten(source)
+}
+
+/// As [`split`], for a text that may have variables of fragments in it.
+fn split_rewritten(source: &Source<'_>) -> Plan {
     let Source { text, module, .. } = *source;
     let Some(body) = module.body() else { return Plan::Here("it is a library module") };
     let declares = |wanted: fn(&DeclarationKind) -> bool| module.prolog.iter().any(|declared| wanted(&declared.kind));
@@ -168,9 +182,6 @@ pub fn split(source: &Source<'_>) -> Plan {
     }
     if declares(|kind| matches!(kind, DeclarationKind::DefaultFunctionNamespace(_))) {
         return Plan::Here("its names of functions are not those of the standard");
-    }
-    if text.contains(FRAGMENT_NAMESPACE) {
-        return Plan::Here("it uses names that belong to the parts of queries");
     }
     let body = inner(body);
     let (found, splices, then) = parts(source, body);

@@ -75,7 +75,7 @@ impl Source<'_> {
         }
     }
 
-    fn counting(&self, body: &Expr) -> Option<Counting> {
+    pub(super) fn counting(&self, body: &Expr) -> Option<Counting> {
         let ExprKind::Call { name, .. } = &body.kind else { return None };
         match (self.aggregate(body)?.0, &*name.local) {
             (Combine::Sum, "count") => Some(Counting::Count),

@@ -9,7 +9,8 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::{
-    DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage, Stored, Unfinished,
+    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage,
+    Stored, Unfinished,
 };
 use phoenixmldb_coordinator::{OpenTransaction, QueryInfo, Read, ShardTransport, TransportError};
 use phoenixmldb_node::replicas::Replicas;
@@ -156,6 +157,18 @@ impl ShardTransport for Links {
             replicas.get(shard, container, &name, read, with_content).await
         };
         self.ask(&node.name, limit, get).await
+    }
+
+    async fn blocks(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BlocksRequest,
+        limit: Duration,
+    ) -> Result<Vec<Vec<u8>>, TransportError> {
+        let request = request.clone();
+        let read = move |replicas: Arc<Replicas>, _| async move { replicas.blocks(shard, &request).await };
+        self.ask(&node.name, limit, read).await
     }
 
     async fn list(

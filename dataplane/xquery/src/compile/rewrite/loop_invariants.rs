@@ -70,7 +70,8 @@ fn is_worthwhile(op: &Op) -> bool {
     match op {
         Op::Path(base, steps) => {
             let plain = |step: &Step| matches!(step, Step::Route(_, predicates) if predicates.is_empty());
-            let at_hand = |base: &Plan| matches!(base.op, Op::Root | Op::Local(_) | Op::Global(_) | Op::ContextItem);
+            // A global variable may hold a whole collection.
+            let at_hand = |base: &Plan| matches!(base.op, Op::Root | Op::Local(_) | Op::ContextItem);
             !steps.iter().all(plain) || base.as_ref().is_some_and(|base| !at_hand(base))
         }
         Op::Flwor(..) | Op::Quantified(..) | Op::Filter(..) | Op::SimpleMap(..) | Op::Set(..) => true,

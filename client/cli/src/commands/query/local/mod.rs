@@ -92,7 +92,9 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
     thread.spawn(move || drop(sender.send(job.run()))).map_err(|error| CliError::io(&error))?;
     let done = receiver.recv_timeout(timeout + GRACE).unwrap_or_else(|error| {
         let problem = match error {
-            RecvTimeoutError::Timeout => Problem::new(Limit::Deadline.code(), "the query passed its deadline"),
+            RecvTimeoutError::Timeout => {
+                Problem::new(Limit::Deadline.code(), "the query passed its deadline").help("raise --timeout")
+            }
             RecvTimeoutError::Disconnected => Problem::new("", "the query ended without a result; please report it"),
         };
         let exit = if error == RecvTimeoutError::Timeout { Exit::Timeout } else { Exit::Failed };

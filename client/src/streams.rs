@@ -1,0 +1,222 @@
+//! Documents of any size up to 1 GiB, in little memory: their text is sent and received piece by piece.
+//!
+//! ```no_run
+//! # async fn example(client: phoenixmldb_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use phoenixmldb_client::documents::{PutOptions, ReadOptions};
+//! use std::io::Write;
+//!
+//! let open = || std::fs::File::open("catalog.xml").map(tokio::fs::File::from_std);
+//! client.put_document_from("shop", "catalog.xml", open, PutOptions::default()).await?;
+//!
+//! let mut document = client.read_document("shop", "catalog.xml", ReadOptions::default()).await?;
+//! while let Some(piece) = document.next().await? {
+//!     std::io::stdout().write_all(&piece)?;
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! A whole stream may take ten minutes, whatever [`request_timeout`](crate::ClusterClientOptions::request_timeout) says.
+
+use crate::documents::{PutOptions, ReadOptions, documents_client};
+use crate::error::is_transport;
+use crate::{Client, ClientError};
+use bytes::{Bytes, BytesMut};
+use futures::SinkExt;
+use futures::channel::mpsc;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::v1::{
+    GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, PutDocumentPiece, PutDocumentRequest,
+    PutDocumentResponse,
+};
+use phoenixmldb_types::Code;
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tonic::{Request, Status, Streaming};
+
+/// One version of a document, whose text is read piece by piece. Dropping it ends the call.
+pub struct DocumentReader {
+    /// Its content is the first piece.
+    head: GetDocumentResponse,
+    /// `None` after the last piece.
+    rest: Option<Streaming<GetDocumentPiece>>,
+    node: String,
+    /// Longest wait for a piece.
+    timeout: Duration,
+}
+
+impl DocumentReader {
+    /// Version, format and metadata of the document, and how it was read. Its text comes from [`Self::next`].
+    #[must_use]
+    pub fn head(&self) -> GetDocumentResponse {
+        GetDocumentResponse { content: Bytes::new(), ..self.head.clone() }
+    }
+
+    /// The next piece of the text, or `None` after the last one. Each is UTF-8 in whole characters.
+    ///
+    /// Error: the pieces so far are not the whole text. Read the document again; with its version as the timestamp, it is the same.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
+        let mut piece = std::mem::take(&mut self.head.content);
+        while piece.is_empty() {
+            let Some(rest) = &mut self.rest else { return Ok(None) };
+            let cut = |why: &str| vec![(self.node.clone(), why.to_owned())];
+            let next = match tokio::time::timeout(self.timeout, rest.message()).await {
+                Ok(Ok(Some(next))) => next,
+                Ok(Ok(None)) => {
+                    return Err(ClientError::Unreachable { tried: cut("the document ended before its last piece") });
+                }
+                Ok(Err(status)) if is_transport(&status) => {
+                    return Err(ClientError::Unreachable { tried: cut(status.message()) });
+                }
+                Ok(Err(status)) => {
+                    return Err(ClientError::Refused {
+                        error: Box::new(status.into()),
+                        node: self.node.clone(),
+                        attempts: 1,
+                    });
+                }
+                Err(_) => {
+                    return Err(ClientError::Timeout {
+                        after: self.timeout,
+                        tried: cut("no more of the document has come"),
+                    });
+                }
+            };
+            if next.is_last {
+                self.rest = None;
+            }
+            piece = next.content;
+        }
+        Ok(Some(piece))
+    }
+
+    /// The document with all of its text that [`Self::next`] has not returned. Errors: those of [`Self::next`].
+    pub async fn whole(mut self) -> Result<GetDocumentResponse, ClientError> {
+        if self.rest.is_some() {
+            let mut text = BytesMut::new();
+            while let Some(piece) = self.next().await? {
+                text.extend_from_slice(&piece);
+            }
+            self.head.content = text.freeze();
+        }
+        Ok(self.head)
+    }
+}
+
+fn long_request<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.set_timeout(Client::stream_timeout());
+    request
+}
+
+/// Sends the text behind the put that it belongs to. Ends early if the call has.
+async fn send_pieces(
+    put: PutDocumentRequest,
+    text: io::Result<impl AsyncRead + Unpin>,
+    mut sender: mpsc::Sender<PutDocumentPiece>,
+) -> io::Result<()> {
+    let (mut put, mut text) = (Some(put), text?);
+    loop {
+        let mut content = Vec::with_capacity(PIECE_BYTES);
+        let is_last = (&mut text).take(PIECE_BYTES as u64).read_to_end(&mut content).await? < PIECE_BYTES;
+        if sender.send(PutDocumentPiece { put: put.take(), content: content.into(), is_last }).await.is_err() || is_last
+        {
+            return Ok(());
+        }
+    }
+}
+
+impl Client {
+    /// As [`Client::put_document_with`], with the text from a reader. `open` is called for each attempt, and has to give the same
+    /// text from its beginning. The document appears as a whole, or not at all.
+    ///
+    /// Further refusals: `INVALID_ARGUMENT` if the text cannot be read, or a node runs a release without streams; `TOO_LARGE` for a
+    /// shard key behind the first 64 MiB; `MALFORMED_DOCUMENT` for a single text, comment or tag of more than 64 MiB.
+    pub async fn put_document_from<R: AsyncRead + Unpin>(
+        &self,
+        container: &str,
+        name: &str,
+        open: impl Fn() -> io::Result<R>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let (ticket, put) = (self.inner.session.begin(), options.request(container, name));
+        let leader = self.leader_of(container, name);
+        self.run_upload(leader.as_deref(), |channel| {
+            let (sender, pieces) = mpsc::channel(0);
+            let sent = send_pieces(PutDocumentRequest { write_id: Some(ticket.write_id()), ..put.clone() }, open(), sender);
+            async move {
+                let mut client = documents_client(channel);
+                let mut call = std::pin::pin!(client.put_document_stream(long_request(pieces)));
+                let answer = tokio::select! {
+                    answer = &mut call => answer,
+                    sent = sent => match sent {
+                        Ok(()) => call.await,
+                        Err(error) => Err(PublicError::new(Code::InvalidArgument, format!("reading the document: {error}")).into()),
+                    },
+                };
+                answer.map(tonic::Response::into_inner).map_err(without_streams)
+            }
+        })
+        .await
+    }
+
+    /// As [`Client::get_document_with`], with the text piece by piece. A document of up to 64 MiB is one piece.
+    pub async fn read_document(
+        &self,
+        container: &str,
+        name: &str,
+        options: ReadOptions,
+    ) -> Result<DocumentReader, ClientError> {
+        let message = GetDocumentRequest {
+            container: container.to_owned(),
+            name: name.to_owned(),
+            consistency: options.consistency.into(),
+            at_timestamp: options.at_timestamp,
+            shard_key: options.shard_key,
+            format: options.format.into(),
+        };
+        let (leader, timeout) = (self.reader_of(container, name), self.options().request_timeout);
+        let whole = self.run(leader.as_deref(), |channel| {
+            let request = self.request(message.clone());
+            async move {
+                match documents_client(channel).get_document(request).await {
+                    Ok(answer) => Ok(Some(answer.into_inner())),
+                    Err(status) if is_too_large(&status) => Ok(None),
+                    Err(status) => Err(status),
+                }
+            }
+        });
+        if let Some(head) = whole.await? {
+            return Ok(DocumentReader { head, rest: None, node: String::new(), timeout });
+        }
+        let begun = self.run_on(|channel| {
+            let request = long_request(message.clone());
+            async move {
+                let mut client = documents_client(channel);
+                let mut rest = client.get_document_stream(request).await.map_err(without_streams)?.into_inner();
+                let head = rest.message().await?.and_then(|first| first.head);
+                Ok((head.ok_or_else(|| Status::unavailable("the document ended before it began"))?, rest))
+            }
+        });
+        let ((head, rest), node) = Box::pin(begun).await?;
+        Ok(DocumentReader { head, rest: Some(rest), node, timeout })
+    }
+}
+
+/// Whether a node has refused to send a document in one message, or has made one that is too long: text can be much longer than
+/// what is stored of it.
+fn is_too_large(status: &Status) -> bool {
+    status.code() == tonic::Code::OutOfRange && status.details().is_empty()
+        || PublicError::from(status).code == Code::TooLarge
+}
+
+/// Says what it means that a node does not know the call.
+fn without_streams(status: Status) -> Status {
+    if status.code() != tonic::Code::Unimplemented {
+        return status;
+    }
+    let message =
+        format!("the node runs a release without streams, and takes documents of up to {DOCUMENT_BYTES_MAX} bytes");
+    PublicError::new(Code::TooLarge, message).help("upgrade it, or divide the document").into()
+}

@@ -1,0 +1,38 @@
+//! Stores a document that has been encoded, under the conditions of its put.
+
+use crate::coordinator::Coordinator;
+use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
+use crate::documents::write::SingleWrite;
+use crate::error::CoordinatorError;
+use crate::shards::transport::Stored;
+use phoenixmldb_shard::{Change, Precondition};
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::Timestamp;
+use tokio::time::Instant;
+
+impl Coordinator {
+    pub(crate) async fn put_encoded(
+        &self,
+        document: DocumentRef<'_>,
+        encoded: EncodedDocument,
+        request: &PutRequest<'_>,
+        deadline: Instant,
+    ) -> Result<DocumentInfo, CoordinatorError> {
+        let precondition = match (request.if_version, request.overwrite) {
+            (Some(version), _) => Precondition::Version(Timestamp(version)),
+            (None, true) => Precondition::Any,
+            (None, false) => Precondition::Absent,
+        };
+        let write = SingleWrite { document, precondition, stamp: request.stamp };
+        if let Some(to) = encoded.placement {
+            return self.put_keyed(write, encoded, to, deadline).await;
+        }
+        let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
+        let (version, written) = self.write_document(write, Change::Put(encoded), deadline).await?;
+        let (container, name) = (document.container.name.clone(), document.name.clone());
+        let shard = self.router().locate(&container, &name)?.id;
+        let (created, placed_by) = (written.created_ts, None);
+        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by };
+        Ok(DocumentInfo { container, stored, shard })
+    }
+}

@@ -1,0 +1,266 @@
+//! Puts a document that comes as a stream, in memory that does not grow with the document.
+//!
+//! ```text
+//!  pieces of text ─► parser ─► blocks ─┬─► values for indexes, shard key
+//!                                      └─► the shard's log, some megabytes at a time ─► at the end: one write that refers to them
+//! ```
+//!
+//! Only that last write is seen, so the document appears as a whole or not at all. A short stream ends before any block is sent, and
+//! is an ordinary put.
+
+use crate::blocking::{catch_panic, run_at_process_priority};
+use crate::coordinator::Coordinator;
+use crate::documents::blocks::BlockSupport;
+use crate::documents::encode::bounded_metadata;
+use crate::documents::index_values::{ValueCollector, unreadable};
+use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
+use crate::documents::shard_key::KeyFinder;
+use crate::error::CoordinatorError;
+use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use phoenixmldb_shard::uploads::UploadCommand;
+use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_store::references::{BlockReferences, BlockSource};
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
+use phoenixmldb_types::{ContainerName, DocumentName, Metadata, ShardId, Timestamp};
+use phoenixmldb_xdm::ParseOptions;
+use phoenixmldb_xdm::pieces::PieceParser;
+use std::cell::OnceCell;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+/// The text of a document. An error says why it is incomplete.
+pub type Pieces = BoxStream<'static, Result<Vec<u8>, CoordinatorError>>;
+
+const UPLOADING: &str = "storing a stream";
+
+/// The shard that has blocks of an upload, and the timestamp that names it.
+type Begun = (ShardId, Timestamp);
+
+impl Coordinator {
+    /// As [`Coordinator::put_document`], with the text from `pieces` instead of the request.
+    pub async fn put_document_stream(
+        &self,
+        request: PutRequest<'_>,
+        pieces: Pieces,
+        limit: Duration,
+    ) -> Result<DocumentInfo, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let container = self.find_container(&ContainerName::parse(request.container)?).await?;
+        self.check_names([&DocumentName::parse(request.name)?], deadline).await?;
+        let name = self.meant_name(&container, request.name, deadline).await?;
+        let metadata = request.metadata.clone().map(bounded_metadata).transpose()?;
+        let (this, runtime, owned) = (self.clone(), Handle::current(), (container.clone(), name.clone()));
+        // The parser asks for the next piece when it needs one, so it has a thread of its own. That thread also cleans up, because
+        // the caller may be gone by then.
+        let encoded = tokio::task::spawn_blocking(move || {
+            let document = DocumentRef { container: &owned.0, name: &owned.1 };
+            let mut upload = Upload::new(&this, &runtime, document, metadata.as_ref(), deadline);
+            let encoded =
+                run_at_process_priority(|| catch_panic(UPLOADING, || upload.encode(pieces, metadata))).flatten();
+            if let (Err(_), Some(begun)) = (&encoded, upload.begun) {
+                runtime.block_on(this.cancel_upload(begun));
+            }
+            encoded.map(|encoded| (encoded, upload.begun))
+        });
+        let (encoded, begun) = encoded.await.map_err(internal)??;
+        let put =
+            self.put_encoded(DocumentRef { container: &container, name: &name }, encoded, &request, deadline).await;
+        // Also after a success, which may be that of an earlier attempt with blocks of its own. Not while the write may still happen.
+        let is_open = matches!(put, Err(CoordinatorError::ShardUnavailable { .. } | CoordinatorError::Deadline { .. }));
+        if let Some(begun) = begun.filter(|_| !is_open) {
+            self.cancel_upload(begun).await;
+        }
+        put
+    }
+
+    async fn cancel_upload(&self, (shard, begun): Begun) {
+        let (command, limit) =
+            (ShardCommand::Upload(UploadCommand::Cancel { begun }), Duration::from_millis(UPLOAD_CANCEL_MS_MAX));
+        if let Err(error) = self.send_idempotent(shard, &command, Instant::now() + limit).await {
+            tracing::debug!(%shard, %error, "the blocks of an upload are removed later");
+        }
+    }
+}
+
+fn internal(reason: impl std::fmt::Display) -> CoordinatorError {
+    CoordinatorError::Internal { what: UPLOADING, reason: reason.to_string() }
+}
+
+/// The blocks of one document on their way. Its methods block the thread.
+struct Upload<'a> {
+    coordinator: &'a Coordinator,
+    runtime: &'a Handle,
+    document: DocumentRef<'a>,
+    deadline: Instant,
+    /// `None` once the document is complete.
+    values: Option<ValueCollector>,
+    key: Option<KeyFinder<'a>>,
+    /// It stays here for the last write.
+    first: Option<Vec<u8>>,
+    waiting: VecDeque<Vec<u8>>,
+    waiting_bytes: usize,
+    encoded_bytes: usize,
+    begun: Option<Begun>,
+    sent: u32,
+    /// One entry is replicated while the next one is parsed.
+    in_flight: Option<JoinHandle<Result<Outcome, CoordinatorError>>>,
+}
+
+impl<'a> Upload<'a> {
+    fn new(
+        coordinator: &'a Coordinator,
+        runtime: &'a Handle,
+        document: DocumentRef<'a>,
+        metadata: Option<&Metadata>,
+        deadline: Instant,
+    ) -> Self {
+        let values = Some(ValueCollector::new(document.container, metadata));
+        let key = document.container.shard_key_path.as_ref().map(KeyFinder::new);
+        let (first, waiting, waiting_bytes, encoded_bytes, begun, sent, in_flight) = Default::default();
+        Self {
+            coordinator,
+            runtime,
+            document,
+            deadline,
+            values,
+            key,
+            first,
+            waiting,
+            waiting_bytes,
+            encoded_bytes,
+            begun,
+            sent,
+            in_flight,
+        }
+    }
+
+    /// Parses the text, and sends most of its blocks. Returns what the last write has to carry.
+    fn encode(&mut self, mut pieces: Pieces, metadata: Option<Metadata>) -> Result<EncodedDocument, CoordinatorError> {
+        // After a failure the text ends, and so does the parser. Its own error is only a consequence then.
+        let (failure, runtime, mut text_bytes) = (OnceCell::new(), self.runtime, 0);
+        let fail = |error| drop(failure.set(error));
+        let mut next = || {
+            let piece = if failure.get().is_some() { None } else { runtime.block_on(pieces.next()) };
+            let piece = piece?.map_err(fail).ok()?;
+            text_bytes += piece.len();
+            bounded("what has arrived of the document", text_bytes, STREAMED_DOCUMENT_BYTES_MAX).map_err(fail).ok()?;
+            Some(piece)
+        };
+        let options =
+            ParseOptions { strip_whitespace: self.document.container.strip_whitespace, ..ParseOptions::default() };
+        let mut json = false;
+        let parsed = PieceParser::open(&mut next, &options).and_then(|parser| {
+            json = parser.is_json();
+            let mut take = |block| {
+                if failure.get().is_none() {
+                    self.take(block).unwrap_or_else(fail);
+                }
+            };
+            EncodedDocument::from_pieces(parser, &mut take)
+        });
+        let sent = self.wait_for_shard();
+        failure.into_inner().map_or(sent, Err)?;
+        let (container, document) = self.document.names();
+        let parsed = parsed.map_err(|error| CoordinatorError::Malformed { container, document, json, error })?;
+        let placement = self.key.as_ref().map(|key| key.placement(self.document)).transpose()?;
+        let postings = self.values.take().map(ValueCollector::finish).unwrap_or_default();
+        let referred = std::iter::repeat_n(Vec::new(), self.sent as usize);
+        let blocks: Vec<Vec<u8>> =
+            self.first.take().into_iter().chain(referred).chain(self.waiting.drain(..)).collect();
+        let references = self.begun.map(|(_, begun)| {
+            let places = [None].into_iter().chain((0..self.sent).map(Some)).chain(std::iter::repeat(None));
+            BlockReferences { source: BlockSource::Upload(begun), places: places.take(blocks.len()).collect() }
+        });
+        Ok(EncodedDocument { blocks, references, placement, metadata, postings, ..parsed })
+    }
+
+    fn take(&mut self, block: Vec<u8>) -> Result<(), CoordinatorError> {
+        self.encoded_bytes += block.len();
+        bounded("the document, as it is stored,", self.encoded_bytes, STREAMED_DOCUMENT_BYTES_MAX)?;
+        bounded("a single value of the document", block.len(), DOCUMENT_BYTES_MAX)?;
+        if let Some(values) = self.values.as_mut().filter(|values| values.has_indexes()) {
+            decode_block(&block, values).map_err(unreadable)?;
+        }
+        if let Some(key) = &mut self.key {
+            decode_block(&block, key).map_err(unreadable)?;
+        }
+        if self.first.is_none() {
+            self.first = Some(block);
+            return Ok(());
+        }
+        self.waiting_bytes += block.len();
+        self.waiting.push_back(block);
+        while self.waiting_bytes >= UPLOAD_ENTRY_BYTES {
+            // Nobody knows the shard before the key has come.
+            if self.key.as_ref().is_some_and(|key| !key.has_key()) {
+                return bounded(
+                    "the part of the document before its shard key",
+                    self.waiting_bytes,
+                    DOCUMENT_BYTES_MAX,
+                );
+            }
+            self.send()?;
+        }
+        Ok(())
+    }
+
+    /// Sends one entry with waiting blocks.
+    fn send(&mut self) -> Result<(), CoordinatorError> {
+        let (shard, begun) = match self.begun {
+            Some(begun) => begun,
+            None => self.runtime.block_on(self.begin())?,
+        };
+        self.begun = Some((shard, begun));
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        while bytes < UPLOAD_ENTRY_BYTES
+            && let Some(block) = self.waiting.pop_front()
+        {
+            bytes += block.len();
+            blocks.push(block);
+        }
+        self.waiting_bytes -= bytes;
+        self.wait_for_shard()?;
+        let (container, name, first) = (self.document.container.id, self.document.name.clone(), self.sent);
+        self.sent += u32::try_from(blocks.len()).map_err(internal)?;
+        let command = ShardCommand::Upload(UploadCommand::Add { begun, container, name, first, blocks });
+        let (coordinator, deadline) = (self.coordinator.clone(), self.deadline);
+        self.in_flight =
+            Some(self.runtime.spawn(async move { coordinator.send_idempotent(shard, &command, deadline).await }));
+        Ok(())
+    }
+
+    async fn begin(&self) -> Result<Begun, CoordinatorError> {
+        if let BlockSupport::Older(node) = self.coordinator.block_support(self.document.name).await? {
+            let rule = format!("{node} cannot store a stream yet, because it runs an older release: upgrade it first");
+            return Err(CoordinatorError::Field { field: "content", rule });
+        }
+        let hash = match &self.key {
+            Some(key) => key.placement(self.document)?.hash,
+            None => self.document.name_hash(),
+        };
+        let shard = self.coordinator.router().locate_hash(hash)?.id;
+        Ok((shard, self.coordinator.now(self.deadline.saturating_duration_since(Instant::now())).await?))
+    }
+
+    fn wait_for_shard(&mut self) -> Result<(), CoordinatorError> {
+        let Some(in_flight) = self.in_flight.take() else { return Ok(()) };
+        match self.runtime.block_on(in_flight).map_err(internal)?? {
+            Outcome::Done => Ok(()),
+            Outcome::Refused(Refusal::ContainerDropped(container)) => {
+                Err(CoordinatorError::ContainerDropped { container })
+            }
+            other => Err(internal(format!("the shard has answered {other:?} to its blocks"))),
+        }
+    }
+}
+
+fn bounded(what: &'static str, bytes: usize, max: usize) -> Result<(), CoordinatorError> {
+    if bytes <= max { Ok(()) } else { Err(CoordinatorError::TooLarge { what, bytes, max }) }
+}

@@ -1,0 +1,100 @@
+//! Replaces a damaged block by that of another copy, when a read has found it.
+//!
+//! The block is written without the log: every copy has, or had, the same bytes under the same key, so the copies only become equal
+//! again.
+
+use crate::error::failed;
+use crate::metrics::counters::{NodeCounters, increment};
+use crate::snapshot::InstallGuard;
+use phoenixmldb_coordinator::Coordinator;
+use phoenixmldb_coordinator::transport::{BlocksRequest, TransportError};
+use phoenixmldb_raft::blocking;
+use phoenixmldb_store::content::{self, DamagedBlock};
+use phoenixmldb_store::mvcc::{self, VersionInfo};
+use phoenixmldb_store::{Batch, Cf, Kv, KvError, Snapshot, keyspace};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
+
+/// A version of a document in a replica of this node.
+pub(crate) struct StoredVersion<'a> {
+    pub(crate) kv: &'a dyn Kv,
+    pub(crate) guard: &'a InstallGuard,
+    pub(crate) counters: &'a NodeCounters,
+    /// The way to the other copies; `None`: they are not to be asked.
+    pub(crate) coordinator: Option<&'a Coordinator>,
+    pub(crate) shard: ShardId,
+    pub(crate) container: ContainerId,
+    pub(crate) name: &'a DocumentName,
+    pub(crate) info: &'a VersionInfo,
+}
+
+impl StoredVersion<'_> {
+    /// Goes on with a read that has found a damaged block: repairs it and reads again, as often as it takes.
+    pub(crate) async fn repair_and_read<T>(
+        &self,
+        mut damaged: DamagedBlock,
+        read: impl Fn(&dyn Snapshot) -> Result<T, DamagedBlock>,
+    ) -> Result<T, TransportError> {
+        loop {
+            // A snapshot that is being installed, or the collection of an old version, leaves blocks missing that are not damaged.
+            self.guard.check()?;
+            if !self.exists().map_err(|error| failed(&error))? {
+                return Err(TransportError::Unreachable("the version was removed while it was read".to_owned()));
+            }
+            increment(&self.counters.damaged_blocks);
+            self.repair(&damaged).await?;
+            match read(&*self.kv.snapshot()) {
+                Ok(found) => return Ok(found),
+                Err(again) if again.place == damaged.place => {
+                    return Err(self.beyond_repair(&again, "so is its replacement"));
+                }
+                Err(next) => damaged = next,
+            }
+        }
+    }
+
+    fn document(&self) -> Vec<u8> {
+        keyspace::document(self.shard, self.container, self.name)
+    }
+
+    fn exists(&self) -> Result<bool, KvError> {
+        Ok(mvcc::version(&*self.kv.snapshot(), &self.document(), self.info.commit_ts)?.is_some())
+    }
+
+    async fn repair(&self, damaged: &DamagedBlock) -> Result<(), TransportError> {
+        let coordinator = self.coordinator.ok_or_else(|| self.beyond_repair(damaged, "no other copy was asked"))?;
+        let (container, name, version) = (self.container, self.name.clone(), self.info.commit_ts);
+        let places = u32::try_from(damaged.place).into_iter().collect();
+        let request = BlocksRequest { container, name, version, places, is_repair: true };
+        let block = coordinator.block_of_another_copy(self.shard, &request).await;
+        let block = block.map_err(|tried| self.beyond_repair(damaged, &tried))?;
+        let key = content::key(&self.document(), self.info, damaged.place).ok_or_else(|| failed(&damaged.error))?;
+        // The answer may have taken a while. A block of a version that is gone would stay for ever.
+        self.guard.check()?;
+        if self.exists().map_err(|error| failed(&error))? {
+            let mut batch = Batch::default();
+            batch.put(Cf::Block, key, block);
+            blocking(|| self.kv.write(batch)).map_err(|error| failed(&error))?;
+            increment(&self.counters.repaired_blocks);
+            tracing::warn!(
+                "{}; it was replaced by that of another copy. Have this node's disk checked",
+                self.describe(damaged)
+            );
+        }
+        Ok(())
+    }
+
+    fn describe(&self, DamagedBlock { place, error }: &DamagedBlock) -> String {
+        let map = self.coordinator.and_then(|coordinator| coordinator.router().map().ok());
+        let container = map.iter().flat_map(|map| &map.containers).find(|known| known.id == self.container.base());
+        let container =
+            container.map_or_else(|| format!("container {}", self.container.0), |known| known.name.to_string());
+        format!("block {place} of {container}/{} in shard {} cannot be read: {error}", self.name, self.shard)
+    }
+
+    fn beyond_repair(&self, damaged: &DamagedBlock, why: &str) -> TransportError {
+        let next = "put the document again, or restore it from a backup";
+        let message = format!("{}; it was not repaired ({why}): {next}", self.describe(damaged));
+        tracing::error!("{message}");
+        TransportError::Failed(message)
+    }
+}

@@ -1,0 +1,158 @@
+//! Documents that no single message holds, and blocks that a disk has damaged.
+
+use phoenixmldb_cli::demo::local::LocalCluster;
+use phoenixmldb_client::documents::{MetadataChange, PutOptions};
+use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, PutDocumentRequest};
+use phoenixmldb_client::{Client, Code};
+use phoenixmldb_cluster_tests::metrics::scrape;
+use phoenixmldb_cluster_tests::secrets::refusal;
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, single, stored};
+use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
+use phoenixmldb_types::ShardId;
+use std::fmt::Write;
+use std::path::Path;
+
+/// A document of so many items of about 1 KB, as the server writes it.
+fn catalog(items: u32) -> String {
+    let mut text = "<catalog>".to_owned();
+    (0..items).for_each(|n| write!(text, "<item id=\"{n}\"><v>{n}</v><t>{}</t></item>", "äb ".repeat(250)).unwrap());
+    text + "</catalog>"
+}
+
+async fn answer(client: &Client, query: &str) -> String {
+    client.query(query).await.unwrap().items.into_iter().map(|item| item.text).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_document_beyond_one_message_goes_in_and_out_whole() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let client = formed(&mut cluster).await;
+    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
+    let (text, at) = (catalog(72_000), cluster.endpoints());
+    assert!(text.len() > 70 << 20);
+    let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
+    std::fs::write(file("big.xml"), &text).unwrap();
+    run(&["put", "shop", "big.xml", &file("big.xml")]);
+    let first = client.get_document("shop", "big.xml", Consistency::Strong).await.unwrap();
+    assert!(first.content == text, "the text differs");
+
+    // Neither change writes the document again, and the version before stays readable.
+    let set = [("by".to_owned(), "ann".to_owned())].into();
+    client.set_metadata("shop", "big.xml", MetadataChange { set, ..MetadataChange::default() }).await.unwrap();
+    run(&["query", "replace value of node doc('shop/big.xml')/catalog/item[@id = '40000']/v with 'new'"]);
+    let changed = text.replace("<v>40000</v>", "<v>new</v>");
+    let old =
+        client.get_document_at("shop", "big.xml", first.document.unwrap().version, Consistency::Strong).await.unwrap();
+    assert!(old.content == text, "the old version differs");
+    assert_eq!(answer(&client, "count(collection('shop')//item[v = 'new'])").await, "1");
+
+    cluster.nodes[0].kill().unwrap();
+    assert!(run(&["get", "shop", "big.xml"]).trim_end() == changed, "the text differs");
+    cluster.nodes[0].start().unwrap();
+    healthy(&client).await;
+    run(&["export", "shop", &file("out")]);
+    assert!(std::fs::read_to_string(file("out/big.xml")).unwrap().trim_end() == changed, "the export differs");
+    run(&["backup", "--to", &file("backup")]);
+    drop(cluster);
+    let (_node, restored) = single(folder.path()).await;
+    ok(&tokio::task::block_in_place(|| cli(&restored.nodes(), &["restore", "--from", &file("backup")]))).clear();
+    let back = restored.get_document("shop", "big.xml", Consistency::Strong).await.unwrap();
+    assert!(back.content == changed && back.metadata.unwrap().values["by"] == "ann", "the restored document differs");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, client) = single(folder.path()).await;
+    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
+    let (before, text) = (catalog(200), catalog(20_000));
+    client.put_document("shop", "a.xml", before.clone()).await.unwrap();
+
+    let broken = text.replace("<v>19000</v>", "<v>19000</w>");
+    let error =
+        refusal(client.put_document_from("shop", "a.xml", || Ok(broken.as_bytes()), PutOptions::default()).await);
+    assert!(error.code == Code::MalformedDocument && error.message.contains("</w>"), "{error:?}");
+    let only_new = PutOptions { no_overwrite: true, ..PutOptions::default() };
+    let error = refusal(client.put_document_from("shop", "a.xml", || Ok(text.as_bytes()), only_new).await);
+    assert_eq!(error.code, Code::DocumentExists);
+    // The text is complete, but nobody has said so.
+    let mut put = Some(PutDocumentRequest { container: "shop".into(), name: "a.xml".into(), ..Default::default() });
+    let piece = |content: &[u8]| PutDocumentPiece { put: put.take(), content: content.to_vec().into(), is_last: false };
+    let pieces: Vec<_> = text.as_bytes().chunks(1 << 20).map(piece).collect();
+    let mut documents = DocumentServiceClient::connect(format!("http://{}", node.client)).await.unwrap();
+    for (pieces, why) in [(pieces, "nothing was stored"), (vec![PutDocumentPiece::default()], "put")] {
+        let status = documents.put_document_stream(tokio_stream::iter(pieces)).await.unwrap_err();
+        assert!(status.code() == tonic::Code::InvalidArgument && status.message().contains(why), "{status}");
+    }
+    assert!(stored(&client, "shop", "a.xml").await == Some(before));
+
+    // The node keeps the tree of a document that queries read, and never answers from that of another version.
+    let count = "count(doc('shop/a.xml')//item)";
+    assert_eq!([answer(&client, count).await, answer(&client, count).await], ["200", "200"]);
+    client.put_document_from("shop", "a.xml", || Ok(text.as_bytes()), PutOptions::default()).await.unwrap();
+    assert_eq!([answer(&client, count).await, answer(&client, count).await], ["20000", "20000"]);
+    ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "delete node doc('shop/a.xml')//item[1]"])))
+        .clear();
+    assert_eq!(answer(&client, count).await, "19999");
+}
+
+/// Changes one byte in the fourth block that a stopped node has of a shard.
+fn damage(data: &Path, shard: u32) {
+    let engine = RocksEngine::open(&data.join("datadb")).unwrap();
+    let (key, block) =
+        engine.snapshot().scan(Cf::Block, keyspace::shard_range(ShardId(shard))).nth(3).unwrap().unwrap();
+    let (mut block, mut batch) = (block.to_vec(), Batch::default());
+    block[100] ^= 1;
+    batch.put(Cf::Block, key.to_vec(), block);
+    engine.write(batch).unwrap();
+    engine.flush().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let client = formed(&mut cluster).await;
+    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
+    let (text, at) = (catalog(200), cluster.endpoints());
+    let shard = client.put_document("shop", "a.xml", text.clone()).await.unwrap().document.unwrap().shard;
+    let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
+    // The comparison also waits until every copy has the document.
+    assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
+
+    for is_query in [false, true] {
+        cluster.nodes[2].stop().unwrap();
+        damage(&folder.path().join("node3"), shard);
+        cluster.nodes[2].start().unwrap();
+        healthy(&client).await;
+        run(&["transfer-leadership", "--to", "node3", "--shard", &shard.to_string()]);
+        if is_query {
+            assert_eq!(answer(&client, "sum(collection('shop')//v)").await, "19900");
+        } else {
+            assert!(stored(&client, "shop", "a.xml").await.as_ref() == Some(&text));
+        }
+        let counted = scrape(&at[2], "/metrics").await;
+        let counts =
+            ["phoenixmldb_damaged_blocks_total", "phoenixmldb_repaired_blocks_total"].map(|name| counted.sum(name));
+        assert_eq!(counts.map(|count| count as u64), [1, 1]);
+        assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
+    }
+
+    cluster.stop().unwrap();
+    cluster.nodes.iter().for_each(|node| damage(&folder.path().join(&node.name), shard));
+    cluster.start().unwrap();
+    healthy(&client).await;
+    let got = refusal(client.get_document("shop", "a.xml", Consistency::Strong).await);
+    for error in [got, refusal(client.query("sum(collection('shop')//v)").await)] {
+        assert!(error.message.contains(&format!("block 3 of shop/a.xml in shard {shard} cannot be read")), "{error:?}");
+    }
+    client.put_document("shop", "a.xml", text.clone()).await.unwrap();
+    assert!(stored(&client, "shop", "a.xml").await == Some(text));
+}
