@@ -17,6 +17,7 @@ mod auction;
 mod own;
 mod peer;
 mod report;
+mod server;
 
 use clap::Parser;
 use std::path::PathBuf;
@@ -40,6 +41,9 @@ struct Arguments {
     /// Leaves the other engines out.
     #[arg(long)]
     alone: bool,
+    /// Compares with the same queries through this node, instead of with the other engines.
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "alone")]
+    server: Option<String>,
     /// Time per query and engine, in milliseconds, half of it to warm up.
     #[arg(long, default_value_t = 2000)]
     budget_ms: u64,
@@ -120,7 +124,9 @@ fn measure(arguments: &Arguments) -> Result<(), String> {
     let bytes = document.len();
     drop(document);
     let mut engines = vec![own::measure(&path, &cases, arguments.budget_ms)?];
-    if !arguments.alone {
+    if let Some(address) = &arguments.server {
+        engines.push(server::measure(address, &path, &cases, arguments.budget_ms)?);
+    } else if !arguments.alone {
         let place = peer::Place { folder: folder.path(), document: &path, jars: &arguments.jars };
         for engine in peer::PEERS {
             match engine.measure(&place, &cases, arguments.budget_ms, arguments.cap_ms)? {

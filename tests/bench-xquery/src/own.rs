@@ -99,7 +99,7 @@ fn time(case: &Case, context: &DynamicContext, budget_ms: u64) -> Result<Timing,
     })
 }
 
-fn median(values: &mut [f64]) -> f64 {
+pub(crate) fn median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }

@@ -1,10 +1,12 @@
-//! Measures queries over a collection of small documents on one node, beside BaseX when it is installed.
+//! Measures queries over a collection of small documents on one node, beside BaseX and PostgreSQL when they are installed.
 //!
-//! Both systems hold the same documents. A query runs again and again to warm up, then the median of a few runs counts. Ours
+//! All systems hold the same documents. A query runs again and again to warm up, then the median of a few runs counts. Ours
 //! come over gRPC from another process; BaseX runs them in the process that asks. Results have to be equal.
 
 use crate::machine::{self, Machine};
+use crate::measured::{Measured, size_of_files};
 use crate::phoenixmldb::{CONTAINER, failed, formed};
+use crate::postgresql;
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_cli::demo::local::LocalNode;
@@ -20,22 +22,54 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Name and text of each query.
-const QUERIES: [(&str, &str); 8] = [
-    ("count documents", "count(collection('orders'))"),
-    ("find by a value", "count(collection('orders')//order[customerId = 'C00026'])"),
-    ("find a value that nobody has", "collection('orders')//order[customerId = 'nobody']"),
-    ("find by a number", "count(collection('orders')//order[total > 1000])"),
+/// Each query: its name, in XQuery, and in SQL.
+const QUERIES: [(&str, &str, &str); 10] = [
+    ("count documents", "count(collection('orders'))", "select count(*) from orders"),
+    (
+        "count elements",
+        "count(collection('orders')//line)",
+        "select sum(cardinality(xpath('//line', doc))) from orders",
+    ),
+    (
+        "find by a value",
+        "count(collection('orders')//order[customerId = 'C00026'])",
+        "select count(*) from orders where xpath_exists('//order[customerId = \"C00026\"]', doc)",
+    ),
+    (
+        "find a value that nobody has",
+        "collection('orders')//order[customerId = 'nobody']",
+        "select doc from orders where xpath_exists('//order[customerId = \"nobody\"]', doc)",
+    ),
+    (
+        "find by a number",
+        "count(collection('orders')//order[total > 1000])",
+        "select count(*) from orders where xpath_exists('//order[total > 1000]', doc)",
+    ),
     (
         "five largest",
         "subsequence(for $o in collection('orders')//order order by xs:decimal($o/total) descending, $o/@id return string($o/@id), 1, 5)",
+        "select id from orders, xmltable('//order' passing doc columns id text path '@id', total numeric) order by total desc, id limit 5",
     ),
     (
-        "groups, counted",
+        "groups by country, counted",
         "for $o in collection('orders')//order group by $c := string($o/shipTo/@country) order by $c return $c || ' ' || count($o)",
+        "select c || ' ' || count(*) from orders, xmltable('//order' passing doc columns c text path 'shipTo/@country') group by c order by c",
     ),
-    ("different values", "count(distinct-values(collection('orders')//order/customerId))"),
-    ("average", "round(avg(collection('orders')//order/total), 2)"),
+    (
+        "groups by customer, counted",
+        "max(for $o in collection('orders')//order group by $c := string($o/customerId) return count($o))",
+        "select max(count(*)) over () from orders, xmltable('//order' passing doc columns c text path 'customerId') group by c limit 1",
+    ),
+    (
+        "different values",
+        "count(distinct-values(collection('orders')//order/customerId))",
+        "select count(distinct c) from orders, xmltable('//order' passing doc columns c text path 'customerId')",
+    ),
+    (
+        "average",
+        "round(avg(collection('orders')//order/total), 2)",
+        "select trim_scale(round(avg(total), 2)) from orders, xmltable('//order' passing doc columns total numeric)",
+    ),
 ];
 
 /// How long a query runs before it is measured.
@@ -52,21 +86,6 @@ pub(crate) const PEER: &str = "basex";
 
 const JAR: &str = "/usr/share/java/basex.jar";
 
-/// What one system needed.
-#[derive(Clone, Debug, Default, Serialize)]
-struct Measured {
-    load_ms: f64,
-    /// Files of the database, logs included, in bytes.
-    disk_bytes: u64,
-    /// The most memory that the system's process has used, in bytes.
-    memory_bytes: u64,
-    /// The first run of each query, and the median of later ones.
-    first_ms: Vec<f64>,
-    query_ms: Vec<f64>,
-    #[serde(skip)]
-    results: Vec<String>,
-}
-
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     machine: Machine,
@@ -75,16 +94,8 @@ pub(crate) struct Report {
     phoenixmldb: Measured,
     #[serde(skip_serializing_if = "Option::is_none")]
     basex: Option<Measured>,
-}
-
-fn size_of_files(folder: &Path) -> Result<u64> {
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
-        let entry = entry?;
-        let about = entry.metadata()?;
-        bytes += if about.is_dir() { size_of_files(&entry.path())? } else { about.len() };
-    }
-    Ok(bytes)
+    #[serde(skip_serializing_if = "Option::is_none")]
+    postgresql: Option<Measured>,
 }
 
 /// Stores orders, and returns the milliseconds that it took.
@@ -131,7 +142,7 @@ async fn ours(folder: &Path, documents: u32, say: fn(&str)) -> Result<Measured> 
     client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
     let mut measured = Measured { load_ms: load(&client, CONTAINER, documents).await?, ..Measured::default() };
     say(&format!("{documents} documents stored in {:.0} ms", measured.load_ms));
-    for (name, query) in QUERIES {
+    for (name, query, _) in QUERIES {
         let ((first_ms, took_ms), result) = run(&client, query).await.with_context(|| name.to_owned())?;
         say(&format!("{name}: {took_ms:.2} ms, {first_ms:.2} ms the first time"));
         measured.first_ms.push(first_ms);
@@ -170,7 +181,7 @@ fn basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
         .stderr(Stdio::null())
         .spawn()?;
     let mut questions = peer.stdin.take().context("its input")?;
-    for (_, query) in QUERIES {
+    for (_, query, _) in QUERIES {
         writeln!(questions, "{query}")?;
     }
     drop(questions);
@@ -192,23 +203,29 @@ fn basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
     Ok(Some(measured))
 }
 
-/// Stores so many orders, and measures all queries, also in BaseX if `beside` is set.
-pub(crate) async fn measure(folder: &Path, documents: u32, beside: bool, say: fn(&str)) -> Result<Report> {
+/// Stores so many orders, and measures all queries, also in the other `systems`.
+pub(crate) async fn measure(folder: &Path, documents: u32, systems: &[String], say: fn(&str)) -> Result<Report> {
     let own = folder.join("own");
     std::fs::create_dir(&own)?;
     let phoenixmldb = Box::pin(ours(&own, documents, say)).await?;
-    let basex = if beside { basex(folder, documents)? } else { None };
-    match &basex {
-        None if !beside => {}
-        None => say("basex is not installed (Debian: basex, default-jdk-headless); measured without it"),
-        Some(basex) => {
-            for ((name, _), (own, other)) in QUERIES.iter().zip(phoenixmldb.results.iter().zip(&basex.results)) {
-                ensure!(own == other, "{name}: the results differ: {own:.200} and {other:.200}");
-            }
+    let beside = |system: &str, packages: &str, measure: &dyn Fn() -> Result<Option<Measured>>| {
+        if !systems.iter().any(|wanted| wanted == system) {
+            return Ok(None);
         }
-    }
-    let queries = QUERIES.map(|(name, _)| name).to_vec();
-    Ok(Report { machine: machine::describe(folder)?, documents, queries, phoenixmldb, basex })
+        let Some(measured) = measure()? else {
+            say(&format!("{system} is not installed (Debian: {packages}); measured without it"));
+            return Ok(None);
+        };
+        for ((name, ..), (own, other)) in QUERIES.iter().zip(phoenixmldb.results.iter().zip(&measured.results)) {
+            ensure!(own == other, "{name}: the result of {system} differs: {own:.200} and {other:.200}");
+        }
+        Ok(Some(measured))
+    };
+    let basex = beside(PEER, "basex, default-jdk-headless", &|| basex(folder, documents))?;
+    let in_sql = || postgresql::measure(folder, documents, &QUERIES.map(|(.., sql)| sql));
+    let postgresql = beside(postgresql::NAME, "postgresql", &in_sql)?;
+    let queries = QUERIES.map(|(name, ..)| name).to_vec();
+    Ok(Report { machine: machine::describe(folder)?, documents, queries, phoenixmldb, basex, postgresql })
 }
 
 impl Report {
@@ -216,34 +233,30 @@ impl Report {
         Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
+    /// Our figure, and of each other system its figure and its ratio to ours.
     pub(crate) fn table(&self) -> String {
-        let mut text = format!("{}\n{} orders of about 1 KB on one node\n\n", self.machine, self.documents);
-        let of = |figure: fn(&Measured) -> f64| (figure(&self.phoenixmldb), self.basex.as_ref().map(figure));
-        row(&mut text, "store all, ms", of(|measured| measured.load_ms));
-        row(&mut text, "on disk, MB", of(|measured| measured.disk_bytes as f64 / 1e6));
-        row(&mut text, "most memory, MB", of(|measured| measured.memory_bytes as f64 / 1e6));
-        for (which, times) in [("", warm as Times), (", first run", first)] {
-            for (place, name) in self.queries.iter().enumerate() {
-                let other = self.basex.as_ref().map(|basex| times(basex)[place]);
-                row(&mut text, &format!("{name}{which}, ms"), (times(&self.phoenixmldb)[place], other));
-            }
+        let mut text = format!(
+            "{}\n{} orders of about 1 KB on one node\n\n{:<46}{:>12}",
+            self.machine, self.documents, "", "ours"
+        );
+        let others = [(PEER, &self.basex), (postgresql::NAME, &self.postgresql)];
+        let others: Vec<_> = others.iter().filter_map(|(name, measured)| Some((name, measured.as_ref()?))).collect();
+        text.extend(others.iter().map(|(name, _)| format!("{name:>12}{:>9}", "ratio")));
+        let mut row = |what: &str, figure: &dyn Fn(&Measured) -> f64| {
+            let own = figure(&self.phoenixmldb);
+            write!(text, "\n{what:<46}{own:>12.2}").expect("a string takes everything");
+            let figures = others.iter().map(|(_, other)| figure(other)).take_while(|other| *other > 0.0);
+            text.extend(figures.map(|other| format!("{other:>12.2}{:>9.2}", other / own)));
+        };
+        row("store all, ms", &|measured| measured.load_ms);
+        row("on disk, MB", &|measured| measured.disk_bytes as f64 / 1e6);
+        row("most memory, MB", &|measured| measured.memory_bytes as f64 / 1e6);
+        for (place, name) in self.queries.iter().enumerate() {
+            row(&format!("{name}, ms"), &|measured| measured.query_ms[place]);
         }
-        text
+        for (place, name) in self.queries.iter().enumerate() {
+            row(&format!("{name}, first run, ms"), &|measured| measured.first_ms[place]);
+        }
+        text + "\n"
     }
-}
-
-type Times = fn(&Measured) -> &[f64];
-
-fn warm(measured: &Measured) -> &[f64] {
-    &measured.query_ms
-}
-
-fn first(measured: &Measured) -> &[f64] {
-    &measured.first_ms
-}
-
-/// A line of the table: our figure, that of the system beside, and theirs over ours.
-fn row(text: &mut String, what: &str, (own, other): (f64, Option<f64>)) {
-    let other = other.map_or(String::new(), |other| format!("{other:>12.2}{:>8.2}", other / own));
-    writeln!(text, "{what:<42}{own:>12.2}{other}").expect("a string takes everything");
 }

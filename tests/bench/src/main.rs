@@ -12,7 +12,8 @@
 //! | [`phoenixmldb`], [`encrypted`], [`etcd`] | start a system, put and get documents |
 //! | [`machine`] | describes the machine, and measures CPU time |
 //! | [`report`] | medians and ratios, as a table and as JSON |
-//! | [`collection`] | `--collection`: queries over many documents, beside BaseX |
+//! | [`collection`] | `--collection`: queries over many documents, beside BaseX and [`postgresql`] |
+//! | [`large_document`] | `--large`: one large document is put, got and updated |
 //! | [`busy_machine`] | `--busy`: performance on a busy machine |
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
 //! | [`logins`] | `--logins`: what a login costs |
@@ -24,10 +25,13 @@ mod encrypted;
 mod etcd;
 mod growth;
 mod index_costs;
+mod large_document;
 mod load;
 mod logins;
 mod machine;
+mod measured;
 mod phoenixmldb;
+mod postgresql;
 mod report;
 mod transactions;
 
@@ -48,6 +52,7 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
   phoenixmldb-bench --grow 1000 --nodes 3,5
   phoenixmldb-bench --collection 60000
+  phoenixmldb-bench --large 1000
   phoenixmldb-bench --indexes 60000";
 
 /// Measures a cluster, and etcd beside it when it is installed.
@@ -63,9 +68,9 @@ struct Args {
     /// Measurements of each kind; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Which systems; etcd and BaseX are left out when they are not installed; tls is phoenixmldb with encrypted
+    /// Which systems; etcd, BaseX and PostgreSQL are left out when they are not installed; tls is phoenixmldb with encrypted
     /// connections
-    #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex")]
+    #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex,postgresql")]
     systems: Vec<String>,
     /// Folder for the data, on the disk to measure [default: a temporary one]
     #[arg(long)]
@@ -82,12 +87,15 @@ struct Args {
     /// Store so many megabytes, let the cluster grow and shrink, and back it up
     #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy"])]
     grow: Option<u32>,
-    /// Store so many orders on one node, and query them, beside BaseX when it is installed
+    /// Store so many orders on one node, and query them, beside BaseX and PostgreSQL
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow"])]
     collection: Option<u32>,
     /// Store so many orders on one node with and without indexes, and build indexes over them
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow", "collection"])]
     indexes: Option<u32>,
+    /// Put, get and update one document of so many megabytes on one node
+    #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
+    large: Option<u32>,
     /// For --grow: the number of nodes before and after
     #[arg(long, value_delimiter = ',', num_args = 1..=2, default_value = "3,5")]
     nodes: Vec<usize>,
@@ -117,8 +125,14 @@ async fn main() -> Result<()> {
     ensure!(args.rounds > 0 && args.clients.iter().all(|&clients| clients > 0), "--rounds and --clients begin at 1");
     for system in &args.systems {
         ensure!(
-            [phoenixmldb::PhoenixmlDb::NAME, encrypted::Encrypted::NAME, etcd::Etcd::NAME, collection::PEER]
-                .contains(&system.as_str()),
+            [
+                phoenixmldb::PhoenixmlDb::NAME,
+                encrypted::Encrypted::NAME,
+                etcd::Etcd::NAME,
+                collection::PEER,
+                postgresql::NAME
+            ]
+            .contains(&system.as_str()),
             "{system} is not a known system"
         );
     }
@@ -147,13 +161,17 @@ async fn main() -> Result<()> {
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
     if let Some(documents) = args.collection {
-        let beside = args.systems.iter().any(|system| system == collection::PEER);
-        let report = Box::pin(collection::measure(folder.path(), documents, beside, say)).await?;
+        let report = Box::pin(collection::measure(folder.path(), documents, &args.systems, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
     if let Some(documents) = args.indexes {
         let report = Box::pin(index_costs::measure(folder.path(), documents, say)).await?;
+        let text = if args.json { report.json()? } else { report.table() };
+        return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
+    }
+    if let Some(megabytes) = args.large {
+        let report = Box::pin(large_document::measure(folder.path(), megabytes)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }

@@ -1,0 +1,99 @@
+//! Measures one large document on one node: a put and a get as streams, the memory that they take, and the update of one value.
+
+use crate::machine::{self, Machine};
+use crate::phoenixmldb::{CONTAINER, formed};
+use anyhow::{Result, ensure};
+use phoenixmldb_cli::demo::local::LocalNode;
+use phoenixmldb_cli::demo::orders;
+use phoenixmldb_client::documents::{PutOptions, ReadOptions};
+use phoenixmldb_client::v1::ContainerOptions;
+use serde::Serialize;
+use std::hash::{DefaultHasher, Hasher};
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use tokio::time::Instant;
+
+/// Updates of which the median counts.
+const UPDATES: usize = 5;
+
+/// The largest document that is updated, in megabytes: a query has all of it in memory.
+const UPDATED_MEGABYTES_MAX: u32 = 200;
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Report {
+    machine: Machine,
+    text_bytes: usize,
+    put_ms: f64,
+    get_ms: f64,
+    /// The most memory that the server has used until the end of the get, in bytes.
+    memory_bytes: u64,
+    update_ms: Option<f64>,
+}
+
+/// Writes orders into one document. Returns its length and the hash of its text.
+fn write_document(file: &Path, megabytes: u32) -> Result<(usize, u64)> {
+    let (mut file, mut hash, mut bytes) = (BufWriter::new(std::fs::File::create(file)?), DefaultHasher::new(), 0);
+    let mut write = |text: &str| {
+        hash.write(text.as_bytes());
+        bytes += text.len();
+        file.write_all(text.as_bytes()).map(|()| bytes)
+    };
+    write("<orders>")?;
+    for number in 0.. {
+        if write(orders::order(number).0.trim_end())? >= megabytes as usize * 1_000_000 {
+            break;
+        }
+    }
+    let bytes = write("</orders>")?;
+    file.flush()?;
+    Ok((bytes, hash.finish()))
+}
+
+pub(crate) async fn measure(folder: &Path, megabytes: u32) -> Result<Report> {
+    let file = folder.join("large.xml");
+    let (text_bytes, written) = write_document(&file, megabytes)?;
+    let (cluster, client) = formed(folder, 1).await?;
+    client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
+    let ms_since = |begun: Instant| begun.elapsed().as_secs_f64() * 1e3;
+
+    let (begun, open) = (Instant::now(), || std::fs::File::open(&file).map(tokio::fs::File::from_std));
+    client.put_document_from(CONTAINER, "large.xml", open, PutOptions::default()).await?;
+    let put_ms = ms_since(begun);
+
+    let (begun, mut read) = (Instant::now(), DefaultHasher::new());
+    let mut document = client.read_document(CONTAINER, "large.xml", ReadOptions::default()).await?;
+    while let Some(piece) = document.next().await? {
+        read.write(&piece);
+    }
+    let get_ms = ms_since(begun);
+    ensure!(read.finish() == written, "the text that came back differs");
+    let memory_bytes = machine::memory_bytes(cluster.nodes.iter().filter_map(LocalNode::pid));
+
+    let mut took = Vec::new();
+    for total in (0..UPDATES).filter(|_| megabytes <= UPDATED_MEGABYTES_MAX) {
+        let (begun, value) =
+            (Instant::now(), format!("doc('{CONTAINER}/large.xml')/orders/order[last() idiv 2]/total"));
+        let update = &format!("replace value of node {value} with {total}");
+        client.transaction(|txn| async move { txn.execute(update).await }).await?;
+        took.push(ms_since(begun));
+    }
+    took.sort_unstable_by(f64::total_cmp);
+    let update_ms = took.get(UPDATES / 2).copied();
+    Ok(Report { machine: machine::describe(folder)?, text_bytes, put_ms, get_ms, memory_bytes, update_ms })
+}
+
+impl Report {
+    pub(crate) fn json(&self) -> Result<String> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
+    }
+
+    pub(crate) fn table(&self) -> String {
+        let Self { machine, text_bytes, put_ms, get_ms, memory_bytes, update_ms } = self;
+        let update = update_ms.map_or(String::new(), |ms| format!("one value replaced, ms {ms:>10.0}\n"));
+        format!(
+            "{machine}\none document of {text_bytes} bytes on one node\n\nput, ms {put_ms:>25.0}\nget, ms {get_ms:>25.0}\n\
+             most memory, MB {:>17}\n{update}",
+            memory_bytes / 1_000_000
+        )
+    }
+}
