@@ -131,8 +131,9 @@ impl Client {
     /// As [`Client::put_document_with`], with the text from a reader. `open` is called for each attempt, and has to give the same
     /// text from its beginning. The document appears as a whole, or not at all.
     ///
-    /// Further refusals: `INVALID_ARGUMENT` if the text cannot be read, or a node runs a release without streams; `TOO_LARGE` for a
-    /// shard key behind the first 64 MiB; `MALFORMED_DOCUMENT` for a single text, comment or tag of more than 64 MiB.
+    /// Further refusals: `INVALID_ARGUMENT` if the text cannot be read, or another data node runs a release without streams;
+    /// `TOO_LARGE` if the node that was asked does, or for a shard key behind the first 64 MiB; `MALFORMED_DOCUMENT` for a single
+    /// text, comment or tag of more than 64 MiB.
     pub async fn put_document_from<R: AsyncRead + Unpin>(
         &self,
         container: &str,
