@@ -78,14 +78,14 @@ impl DocumentService for Node {
         &self,
         _: Request<tonic::Streaming<crate::v1::PutDocumentPiece>>,
     ) -> Result<Response<PutDocumentResponse>, Status> {
-        Err(Status::unimplemented("this node has no large documents"))
+        unused()
     }
 
     async fn get_document_stream(
         &self,
         _: Request<GetDocumentRequest>,
     ) -> Result<Response<Self::GetDocumentStreamStream>, Status> {
-        Err(Status::unimplemented("this node has no large documents"))
+        unused()
     }
 
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Result<Response<PutDocumentResponse>, Status> {

@@ -50,7 +50,7 @@ mod transactions;
 
 pub use blocking::{catch_panic, catch_panic_async, run_at_process_priority, run_blocking};
 pub use coordinator::Coordinator;
-pub use documents::index_values::{ValueCollector, indexed_conditions, postings};
+pub use documents::index_values::{ValueCollector, indexed_conditions};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;

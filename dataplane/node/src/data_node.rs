@@ -49,6 +49,8 @@ pub struct DataNodeConfig {
     pub transaction_bytes_max: u64,
     /// Time from which a query is logged as slow. `None`: none is.
     pub slow_query: Option<Duration>,
+    /// Whether queries keep values, parts and paths of documents for later ones.
+    pub auto_index: bool,
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -87,6 +89,7 @@ impl DataNode {
             counters: counters.clone(),
             spool,
             history_ms: HISTORY_MS,
+            auto_index: config.auto_index,
         });
         let document_counts = Arc::new(DocumentCounts::default());
         let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));

@@ -136,6 +136,7 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
         counters: Arc::default(),
         spool: spool.to_owned(),
         history_ms: HISTORY_MS,
+        auto_index: true,
     })
 }
 

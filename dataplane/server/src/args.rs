@@ -1,5 +1,6 @@
 //! The command line of `phoenixmldb-server`, and the configuration that it gives together with environment and file.
 
+use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args, Parser, Subcommand};
 use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
 use phoenixmldb_process::config::{
@@ -78,6 +79,9 @@ pub(crate) struct Flags {
     /// Log queries that take so long, such as 500ms; off: none [default: 1s]
     #[arg(long, env = "PHOENIXMLDB_SLOW_QUERY", hide_env_values = true, value_name = "TIME", value_parser = slow_query_ms)]
     slow_query: Option<u64>,
+    /// Keep no values, parts or paths that queries have found; only declared indexes spare them documents
+    #[arg(long, env = "PHOENIXMLDB_NO_AUTO_INDEX", hide_env_values = true, value_parser = BoolishValueParser::new())]
+    no_auto_index: bool,
     #[command(flatten)]
     node: NodeFlags,
 }
@@ -92,6 +96,7 @@ pub(crate) struct Configured {
     /// Most bytes that one transaction may change through this node.
     pub(crate) txn_max_bytes: u64,
     pub(crate) slow_query: Option<Duration>,
+    pub(crate) auto_index: bool,
     /// Warnings for the log.
     pub(crate) notes: Vec<String>,
 }
@@ -112,6 +117,7 @@ struct Resolved {
     controllers: Vec<String>,
     txn_max_bytes: u64,
     slow_query: Option<Duration>,
+    auto_index: bool,
     tls: TlsConfig,
 }
 
@@ -163,6 +169,7 @@ impl Flags {
         let txn_max_bytes = self.txn_max_bytes.or(file.txn_max_bytes).unwrap_or(TRANSACTION_BYTES_MAX);
         let slow_query_ms = self.slow_query.or(file.slow_query_ms).unwrap_or(SLOW_QUERY_MS_DEFAULT);
         let slow_query = (slow_query_ms > 0).then(|| Duration::from_millis(slow_query_ms));
+        let auto_index = !self.no_auto_index && file.auto_index.unwrap_or(true);
         let tls = self.node.tls(&file)?;
         Ok(Resolved {
             file,
@@ -177,6 +184,7 @@ impl Flags {
             controllers,
             txn_max_bytes,
             slow_query,
+            auto_index,
             tls,
         })
     }
@@ -226,6 +234,7 @@ impl Flags {
             process,
             txn_max_bytes: resolved.txn_max_bytes,
             slow_query: resolved.slow_query,
+            auto_index: resolved.auto_index,
             notes: resolved.notes,
         })
     }
@@ -268,6 +277,7 @@ impl Flags {
                 "slow_query",
                 resolved.slow_query.map_or_else(|| "off".to_owned(), |time| format!("{}ms", time.as_millis())),
             ),
+            ("server.autoIndex", "no_auto_index", resolved.auto_index.to_string()),
             ("txn.maxBytes", "txn_max_bytes", resolved.txn_max_bytes.to_string()),
         ];
         let mut rows =

@@ -100,6 +100,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         control: Arc::new(control_plane::Control(link.clone())),
         transaction_bytes_max: config.txn_max_bytes,
         slow_query: config.slow_query,
+        auto_index: config.auto_index,
         on_fatal,
     })
     .map_err(|fault| StartError::Fault(fault.to_string()))?;

@@ -202,6 +202,11 @@ pub trait Resolver: Send + Sync {
         let _ = name;
         None
     }
+    /// Whether a text is the name of a collection. Such a name means the same under every base URI.
+    fn is_collection_name(&self, text: &str) -> bool {
+        let _ = text;
+        false
+    }
     /// The items of a collection; `None` asks for the default one. Error: FODC0002.
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
         Err(fail("FODC0002", format!("there is no collection {}", uri.unwrap_or("by default"))))

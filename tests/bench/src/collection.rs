@@ -4,9 +4,9 @@
 //! come over gRPC from another process; BaseX runs them in the process that asks. Results have to be equal.
 
 use crate::machine::{self, Machine};
-use crate::measured::{Measured, size_of_files};
+use crate::measured::{Measured, RUNS, WARM, size_of_files};
 use crate::phoenixmldb::{CONTAINER, failed, formed};
-use crate::postgresql;
+use crate::{basex, postgresql};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_cli::demo::local::LocalNode;
@@ -16,10 +16,7 @@ use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::ContainerOptions;
 use serde::Serialize;
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// Each query: its name, in XQuery, and in SQL.
@@ -72,19 +69,8 @@ const QUERIES: [(&str, &str, &str); 10] = [
     ),
 ];
 
-/// How long a query runs before it is measured.
-const WARM: Duration = Duration::from_secs(1);
-
-/// Runs of which the median counts.
-const RUNS: usize = 9;
-
 /// Documents in one call, and calls at once, while the documents are stored.
 const LOAD: (u32, usize) = (256, 4);
-
-/// What `--systems` calls BaseX.
-pub(crate) const PEER: &str = "basex";
-
-const JAR: &str = "/usr/share/java/basex.jar";
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
@@ -155,9 +141,9 @@ async fn ours(folder: &Path, documents: u32, say: fn(&str)) -> Result<Measured> 
     Ok(measured)
 }
 
-/// `None`: BaseX or a Java compiler is not installed.
-fn basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
-    if !Path::new(JAR).exists() || Command::new("javac").arg("-version").output().is_err() {
+/// `None`: BaseX is not installed.
+fn in_basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
+    if !basex::is_installed() {
         return Ok(None);
     }
     let files = folder.join("files");
@@ -165,42 +151,7 @@ fn basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
     for number in 0..documents {
         std::fs::write(files.join(orders::name(number)), orders::order(number).0)?;
     }
-    let source = folder.join("CollectionPeer.java");
-    std::fs::write(&source, include_str!("../peers/CollectionPeer.java"))?;
-    let compiled = Command::new("javac").args(["-cp", JAR, "-d"]).arg(folder).arg(&source).status()?;
-    ensure!(compiled.success(), "the driver does not compile against {JAR}");
-    let home = folder.join("basex");
-    std::fs::create_dir(&home)?;
-    let mut peer = Command::new("java")
-        .arg(format!("-Dorg.basex.path={}", home.display()))
-        .args(["-cp", &format!("{}:{JAR}", folder.display()), "CollectionPeer"])
-        .arg(&files)
-        .args([WARM.as_millis().to_string(), RUNS.to_string()])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let mut questions = peer.stdin.take().context("its input")?;
-    for (_, query, _) in QUERIES {
-        writeln!(questions, "{query}")?;
-    }
-    drop(questions);
-    let mut lines = BufReader::new(peer.stdout.take().context("its output")?).lines();
-    let load_ms = lines.next().context("BaseX has stored nothing")??.parse()?;
-    let mut measured = Measured { load_ms, ..Measured::default() };
-    for line in lines {
-        let line = line?;
-        let mut fields = line.splitn(3, '\t');
-        let mut field = || fields.next().with_context(|| line.clone());
-        measured.first_ms.push(field()?.parse()?);
-        measured.query_ms.push(field()?.parse()?);
-        let result = field()?;
-        measured.memory_bytes = measured.memory_bytes.max(machine::memory_bytes([peer.id()].into_iter()));
-        measured.results.push(result.to_owned());
-    }
-    ensure!(peer.wait()?.success() && measured.results.len() == QUERIES.len(), "BaseX has not answered every query");
-    measured.disk_bytes = size_of_files(&home)?;
-    Ok(Some(measured))
+    basex::measure(folder, &files, &QUERIES.map(|(_, query, _)| query)).map(Some)
 }
 
 /// Stores so many orders, and measures all queries, also in the other `systems`.
@@ -221,7 +172,7 @@ pub(crate) async fn measure(folder: &Path, documents: u32, systems: &[String], s
         }
         Ok(Some(measured))
     };
-    let basex = beside(PEER, "basex, default-jdk-headless", &|| basex(folder, documents))?;
+    let basex = beside(basex::NAME, "basex, default-jdk-headless", &|| in_basex(folder, documents))?;
     let in_sql = || postgresql::measure(folder, documents, &QUERIES.map(|(.., sql)| sql));
     let postgresql = beside(postgresql::NAME, "postgresql", &in_sql)?;
     let queries = QUERIES.map(|(name, ..)| name).to_vec();
@@ -239,7 +190,7 @@ impl Report {
             "{}\n{} orders of about 1 KB on one node\n\n{:<46}{:>12}",
             self.machine, self.documents, "", "ours"
         );
-        let others = [(PEER, &self.basex), (postgresql::NAME, &self.postgresql)];
+        let others = [(basex::NAME, &self.basex), (postgresql::NAME, &self.postgresql)];
         let others: Vec<_> = others.iter().filter_map(|(name, measured)| Some((name, measured.as_ref()?))).collect();
         text.extend(others.iter().map(|(name, _)| format!("{name:>12}{:>9}", "ratio")));
         let mut row = |what: &str, figure: &dyn Fn(&Measured) -> f64| {

@@ -1,6 +1,8 @@
 //! Measures one large document on one node: a put and a get as streams, the memory that they take, and the update of one value.
 
+use crate::basex;
 use crate::machine::{self, Machine};
+use crate::measured::Measured;
 use crate::phoenixmldb::{CONTAINER, formed};
 use anyhow::{Result, ensure};
 use phoenixmldb_cli::demo::local::LocalNode;
@@ -16,6 +18,9 @@ use tokio::time::Instant;
 /// Updates of which the median counts.
 const UPDATES: usize = 5;
 
+/// The path of the value that they replace.
+const VALUE: &str = "/orders/order[last() idiv 2]/total";
+
 /// The largest document that is updated, in megabytes: a query has all of it in memory.
 const UPDATED_MEGABYTES_MAX: u32 = 200;
 
@@ -28,6 +33,9 @@ pub(crate) struct Report {
     /// The most memory that the server has used until the end of the get, in bytes.
     memory_bytes: u64,
     update_ms: Option<f64>,
+    /// Its only query is the update.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    basex: Option<Measured>,
 }
 
 /// Writes orders into one document. Returns its length and the hash of its text.
@@ -49,7 +57,7 @@ fn write_document(file: &Path, megabytes: u32) -> Result<(usize, u64)> {
     Ok((bytes, hash.finish()))
 }
 
-pub(crate) async fn measure(folder: &Path, megabytes: u32) -> Result<Report> {
+pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String]) -> Result<Report> {
     let file = folder.join("large.xml");
     let (text_bytes, written) = write_document(&file, megabytes)?;
     let (cluster, client) = formed(folder, 1).await?;
@@ -71,15 +79,20 @@ pub(crate) async fn measure(folder: &Path, megabytes: u32) -> Result<Report> {
 
     let mut took = Vec::new();
     for total in (0..UPDATES).filter(|_| megabytes <= UPDATED_MEGABYTES_MAX) {
-        let (begun, value) =
-            (Instant::now(), format!("doc('{CONTAINER}/large.xml')/orders/order[last() idiv 2]/total"));
-        let update = &format!("replace value of node {value} with {total}");
+        let begun = Instant::now();
+        let update = &format!("replace value of node doc('{CONTAINER}/large.xml'){VALUE} with {total}");
         client.transaction(|txn| async move { txn.execute(update).await }).await?;
         took.push(ms_since(begun));
     }
     took.sort_unstable_by(f64::total_cmp);
     let update_ms = took.get(UPDATES / 2).copied();
-    Ok(Report { machine: machine::describe(folder)?, text_bytes, put_ms, get_ms, memory_bytes, update_ms })
+    drop(cluster);
+    let is_compared =
+        update_ms.is_some() && systems.iter().any(|system| system == basex::NAME) && basex::is_installed();
+    // Another value each time, as above.
+    let update = format!("replace value of node collection('orders'){VALUE} with random:integer()");
+    let basex = is_compared.then(|| basex::measure(folder, &file, &[&update])).transpose()?;
+    Ok(Report { machine: machine::describe(folder)?, text_bytes, put_ms, get_ms, memory_bytes, update_ms, basex })
 }
 
 impl Report {
@@ -88,11 +101,14 @@ impl Report {
     }
 
     pub(crate) fn table(&self) -> String {
-        let Self { machine, text_bytes, put_ms, get_ms, memory_bytes, update_ms } = self;
+        let Self { machine, text_bytes, put_ms, get_ms, memory_bytes, update_ms, basex } = self;
         let update = update_ms.map_or(String::new(), |ms| format!("one value replaced, ms {ms:>10.0}\n"));
+        let beside = basex.as_ref().map_or(String::new(), |Measured { load_ms, query_ms, .. }| {
+            format!("\nbasex\nput, ms {load_ms:>25.0}\none value replaced, ms {:>10.1}\n", query_ms[0])
+        });
         format!(
             "{machine}\none document of {text_bytes} bytes on one node\n\nput, ms {put_ms:>25.0}\nget, ms {get_ms:>25.0}\n\
-             most memory, MB {:>17}\n{update}",
+             most memory, MB {:>17}\n{update}{beside}",
             memory_bytes / 1_000_000
         )
     }

@@ -19,6 +19,7 @@
 //! | [`logins`] | `--logins`: what a login costs |
 //! | [`transactions`] | `--transactions`: transactions over one shard and over two |
 
+mod basex;
 mod busy_machine;
 mod collection;
 mod encrypted;
@@ -93,7 +94,7 @@ struct Args {
     /// Store so many orders on one node with and without indexes, and build indexes over them
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow", "collection"])]
     indexes: Option<u32>,
-    /// Put, get and update one document of so many megabytes on one node
+    /// Put, get and update one document of so many megabytes on one node, beside BaseX
     #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
     large: Option<u32>,
     /// For --grow: the number of nodes before and after
@@ -129,7 +130,7 @@ async fn main() -> Result<()> {
                 phoenixmldb::PhoenixmlDb::NAME,
                 encrypted::Encrypted::NAME,
                 etcd::Etcd::NAME,
-                collection::PEER,
+                basex::NAME,
                 postgresql::NAME
             ]
             .contains(&system.as_str()),
@@ -171,7 +172,7 @@ async fn main() -> Result<()> {
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
     if let Some(megabytes) = args.large {
-        let report = Box::pin(large_document::measure(folder.path(), megabytes)).await?;
+        let report = Box::pin(large_document::measure(folder.path(), megabytes, &args.systems)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }

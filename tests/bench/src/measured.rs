@@ -3,6 +3,13 @@
 use anyhow::Result;
 use serde::Serialize;
 use std::path::Path;
+use std::time::Duration;
+
+/// How long a query runs before it is measured.
+pub(crate) const WARM: Duration = Duration::from_secs(1);
+
+/// Runs of which the median counts.
+pub(crate) const RUNS: usize = 9;
 
 /// What one system needed.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -103,12 +103,18 @@ pub async fn single_with(folder: &Path, flags: &[&str]) -> (LocalNode, Client) {
 /// Runs `phoenixmldb-cluster` against these nodes.
 #[must_use]
 pub fn cli(endpoints: &[String], args: &[&str]) -> Output {
+    cli_command(endpoints, args).output().unwrap()
+}
+
+/// The command that [`cli`] runs.
+#[must_use]
+pub fn cli_command(endpoints: &[String], args: &[&str]) -> Command {
     let program = phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap();
     let mut command = Command::new(program);
     // Keeps the contexts of the person who runs the tests out of them.
     let contexts = std::env::temp_dir().join(format!("phoenixmldb-tests-{}.toml", std::process::id()));
     command.args(args).env("PHOENIXMLDB_ENDPOINTS", endpoints.join(",")).env("PHOENIXMLDB_CONTEXTS", contexts);
-    command.output().unwrap()
+    command
 }
 
 /// Returns the standard output of a command that has to succeed.

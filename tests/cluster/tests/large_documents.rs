@@ -7,12 +7,13 @@ use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, Pu
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, single, stored};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, cli_command, formed, healthy, ok, single, stored};
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
 use phoenixmldb_types::ShardId;
 use std::fmt::Write;
 use std::path::Path;
+use std::process::Stdio;
 
 /// A document of so many items of about 1 KB, as the server writes it.
 fn catalog(items: u32) -> String {
@@ -63,6 +64,26 @@ async fn a_document_beyond_one_message_goes_in_and_out_whole() {
     ok(&tokio::task::block_in_place(|| cli(&restored.nodes(), &["restore", "--from", &file("backup")]))).clear();
     let back = restored.get_document("shop", "big.xml", Consistency::Strong).await.unwrap();
     assert!(back.content == changed && back.metadata.unwrap().values["by"] == "ann", "the restored document differs");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_document_beyond_one_message_comes_from_a_pipe_or_an_import() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = single(folder.path()).await;
+    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
+    let (text, file) = (catalog(72_000), folder.path().join("imported.xml"));
+    std::fs::write(&file, &text).unwrap();
+    tokio::task::block_in_place(|| {
+        ok(&cli(&client.nodes(), &["import", "shop", file.to_str().unwrap()])).clear();
+        let mut put =
+            cli_command(&client.nodes(), &["put", "shop", "piped.xml"]).stdin(Stdio::piped()).spawn().unwrap();
+        std::io::copy(&mut text.as_bytes(), &mut put.stdin.take().unwrap()).unwrap();
+        assert!(put.wait().unwrap().success());
+    });
+    for name in ["imported.xml", "piped.xml"] {
+        assert!(stored(&client, "shop", name).await.as_ref() == Some(&text), "{name} differs");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,16 +148,16 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
     // The comparison also waits until every copy has the document.
     assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
 
-    for is_query in [false, true] {
+    for reader in ["get", "query", "index"] {
         cluster.nodes[2].stop().unwrap();
         damage(&folder.path().join("node3"), shard);
         cluster.nodes[2].start().unwrap();
         healthy(&client).await;
         run(&["transfer-leadership", "--to", "node3", "--shard", &shard.to_string()]);
-        if is_query {
-            assert_eq!(answer(&client, "sum(collection('shop')//v)").await, "19900");
-        } else {
-            assert!(stored(&client, "shop", "a.xml").await.as_ref() == Some(&text));
+        match reader {
+            "get" => assert!(stored(&client, "shop", "a.xml").await.as_ref() == Some(&text)),
+            "query" => assert_eq!(answer(&client, "sum(collection('shop')//v)").await, "19900"),
+            _ => run(&["index", "create", "shop", "v"]).clear(),
         }
         let counted = scrape(&at[2], "/metrics").await;
         let counts =

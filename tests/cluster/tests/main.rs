@@ -12,6 +12,7 @@ mod batch;
 mod client;
 mod closed;
 mod compose;
+mod conformance_equivalence;
 mod consistency_check;
 mod crash_points;
 mod dashboard;

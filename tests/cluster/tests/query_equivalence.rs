@@ -37,6 +37,10 @@ const QUERIES: &[(&str, &str)] = &[
     ),
     ("for $o in\r\n  collection('odds')/odd\r\nreturn string($o/@n)", "0"),
     ("collection()/odd/@n/string()", "0"),
+    ("declare base-uri 'phoenixmldb:///site/2026/'; collection('odds')/odd/@n/string()", "0"),
+    ("declare base-uri 'phoenixmldb:///odds/'; count(collection('.'))", "12"),
+    ("count(collection('/odds/'))", "12"),
+    ("count(collection('od%64s'))", "12"),
     // Over all documents.
     ("(collection('orders')//line)[position() = (3, 30, 300)]/sku", "<sku>"),
     ("collection('orders')[7]/order/@id/string()", "O0000006"),
@@ -155,6 +159,12 @@ const QUERIES: &[(&str, &str)] = &[
     ),
     ("for $o in collection('odds')/odd group by $x := $o/x return ($x, count($o), max($o/s/string()))", "4"),
     ("for $o in collection('odds')/odd group by $x := $o/x return string-join($o/s, '')", "a"),
+    (
+        "for $o in collection('odds')/odd group by $k := $o/@kind \
+         return (avg($o/x), avg($o/time/xs:dayTimeDuration(.)), distinct-values($o/x))",
+        "2",
+    ),
+    ("for $o in collection('odds')/odd group by $k := $o/@kind return avg($o/x ! xs:yearMonthDuration('P1Y'))", "P1Y"),
     ("for $o in collection('odds')/odd group by $x := $o/x return $o[1]", "<odd"),
     ("for $o in collection('odds')/odd group by $k := node-name($o/*[2]) return count($o)", ""),
     ("for $o in collection('odds')/odd group by $k := $o/* return 1", "XPTY0004"),

@@ -54,3 +54,28 @@ async fn each_shard_says_how_it_found_its_documents() {
     let log = std::fs::read_to_string(folder.path().join("local.log")).unwrap();
     assert_eq!(log.matches(r#"shape="count((? to ?)[string(.) = ?])""#).count(), 1, "{log}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_auto_index_only_declared_indexes_spare_documents() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = single_with(folder.path(), &["--no-auto-index"]).await;
+    let options = ContainerOptions { indexes: vec!["total".into()], ..ContainerOptions::default() };
+    client.create_container("orders", options, false).await.unwrap();
+    for n in 0..40 {
+        let order = format!("<o id='c{n}'><total>{n}</total></o>");
+        client.put_document("orders", &format!("o{n}.xml"), order).await.unwrap();
+    }
+    for (query, result, looked_at) in [
+        ("collection('orders')/o[total = 7]/@id/string()", "c7", 1),
+        ("collection('orders')/o[@id = 'c7']/total/string()", "7", 40),
+        ("max(collection('orders')/o/total)", "39", 40),
+        ("count(collection('orders')//total)", "40", 40),
+    ] {
+        for run in ["first", "second"] {
+            let found = client.query(query).await.unwrap();
+            let documents: u64 = found.summary.shards.iter().map(|shard| shard.documents).sum();
+            assert_eq!((found.items[0].text.as_str(), documents), (result, looked_at), "{run} run of {query}");
+        }
+    }
+}

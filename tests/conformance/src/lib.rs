@@ -14,6 +14,7 @@ pub mod assertion;
 pub mod catalog;
 pub mod judge;
 pub mod lists;
+pub mod locate;
 pub mod run;
 pub mod setting;
 pub mod workers;

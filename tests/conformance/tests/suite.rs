@@ -1,69 +1,20 @@
 //! Runs all cases that apply to the engine. They have to pass, except for those in `known-failures.txt`, which have to
 //! fail.
 //!
-//! ```text
-//!  PHOENIXMLDB_QT3 = folder of catalog.xml ─────────────────────────────┐
-//!  shared/qt3/catalog.xml beside the checkout ──────────────────────────┼─► run ─► as the list says?
-//!  shared/qt3/qt3-dev.tar.xz beside the checkout ─► unpacked once ──────┘
-//!                                                    └─ none of them: SKIPPED, said loudly
-//! ```
-//!
-//! Unpacking takes the `tar` command with xz; a machine without them skips the suite. The list may only shrink.
+//! The list may only shrink. Without the suite the test is skipped, and says so loudly.
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_conformance::lists;
+use phoenixmldb_conformance::locate::{suite, unpacked};
 use phoenixmldb_conformance::workers::{Plan, Settings, Totals, Verdict, run_all};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::UNIX_EPOCH;
 
 /// Time limit for one case, in seconds. No case needs more than a second or two of work, but the machine may be busy.
 const SECONDS: u64 = 60;
 /// Time limit for a case that is known to fail, in seconds. Some of them fail because they take minutes.
 const SECONDS_KNOWN: u64 = 5;
-
-/// The folder with the catalog of the suite, or the reason why there is none.
-fn suite() -> Result<PathBuf, String> {
-    if let Some(folder) = std::env::var_os("PHOENIXMLDB_QT3").map(PathBuf::from) {
-        let there = folder.join("catalog.xml").is_file();
-        return if there { Ok(folder) } else { Err("PHOENIXMLDB_QT3 names a folder without catalog.xml".to_owned()) };
-    }
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/qt3");
-    if beside.join("catalog.xml").is_file() {
-        return Ok(beside);
-    }
-    unpacked(&beside.join("qt3-dev.tar.xz"), Path::new(env!("CARGO_TARGET_TMPDIR")))
-}
-
-/// Unpacks the suite into a folder below `home`, where later runs find it.
-fn unpacked(archive: &Path, home: &Path) -> Result<PathBuf, String> {
-    let about = std::fs::metadata(archive)
-        .map_err(|_| "neither PHOENIXMLDB_QT3 nor shared/qt3 beside the checkout has one".to_owned())?;
-    // Another archive has another length or time, so it gets a folder of its own.
-    let written = about.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    let name = format!("qt3-{}-{}", about.len(), written.unwrap_or_default().as_secs());
-    let done = home.join(&name);
-    if done.join("catalog.xml").is_file() {
-        return Ok(done);
-    }
-    // Unpacks under another name and moves the complete folder, so that an interrupted run leaves no half of a suite.
-    let aside = home.join(format!("{name}.{}", std::process::id()));
-    std::fs::create_dir_all(&aside).map_err(|error| format!("no room to unpack it: {error}"))?;
-    let mut tar = Command::new("tar");
-    tar.arg("-xJf").arg(archive).arg("-C").arg(&aside);
-    let ended = tar.output().map_err(|error| format!("it is packed, and tar cannot be started: {error}"))?;
-    if !ended.status.success() {
-        let _ = std::fs::remove_dir_all(&aside); // The leftovers do no harm.
-        return Err(format!("it is packed, and tar failed: {}", String::from_utf8_lossy(&ended.stderr).trim()));
-    }
-    if std::fs::rename(&aside, &done).is_err() {
-        let _ = std::fs::remove_dir_all(&aside); // Another run was faster.
-    }
-    let there = done.join("catalog.xml").is_file();
-    if there { Ok(done) } else { Err("the packed suite has no catalog.xml".to_owned()) }
-}
 
 /// Writes directly to the terminal, because the test harness hides the output of tests that pass.
 fn loud(text: &str) {
@@ -72,7 +23,7 @@ fn loud(text: &str) {
 
 #[test]
 fn cases_pass_unless_they_are_known_to_fail() {
-    let suite = match suite() {
+    let suite = match suite(Path::new(env!("CARGO_TARGET_TMPDIR"))) {
         Ok(suite) => suite,
         Err(reason) => {
             loud(&format!(

@@ -44,6 +44,7 @@ pub struct FileConfig {
     pub txn_max_bytes: Option<u64>,
     /// 0: no query is logged as slow.
     pub slow_query_ms: Option<u64>,
+    pub auto_index: Option<bool>,
     /// The `raft` and `sharding` sections over the defaults.
     pub settings: Settings,
     /// What is allowed and may surprise.
@@ -131,6 +132,7 @@ impl FileConfig {
             config.advertise_raft = section.text("advertiseRaft", address)?;
             config.zone = section.text("zone", |text| Ok(text.to_owned()))?;
             config.slow_query_ms = section.text("slowQuery", slow_query_ms)?;
+            config.auto_index = section.get("autoIndex", "true or false", Value::as_bool)?;
             config.callers.read_server(&mut section)?;
             config.ignore(&mut section, &["connectionTimeout"]);
             config.read_tls(&mut section)?;

@@ -33,7 +33,7 @@ pub(crate) fn with_postings(
 }
 
 /// The entries of a document in the indexes of its container.
-pub fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
+fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
     let mut collector = ValueCollector::new(container, document.metadata.as_ref());
     if collector.has_indexes() {
         document.replay(&mut collector).map_err(unreadable)?;

@@ -7,11 +7,10 @@ use crate::query::request::QueryRequest;
 use crate::shards::items::{ResultItem, serialize};
 use crate::time::utc;
 use phoenixmldb_xdm::atomic::Atomic;
-use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{Item, QName, QueryBudget, Sequence};
-use phoenixmldb_xquery::distribute::joins::fragment_variables;
+use phoenixmldb_xquery::distribute::joins::{compile_fragment, fragment_variables};
 use phoenixmldb_xquery::distribute::{Plan, SortKeys};
-use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
+use phoenixmldb_xquery::{DynamicContext, NoResolver};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -71,9 +70,7 @@ pub(crate) fn combine_partial_results(
     let Plan::Aggregate { combine, of_nothing, .. } = &compiled.plan else { return Ok(Vec::new()) };
     let current = utc(request.now_ms);
     let result = if partial.is_empty() {
-        let variables = fragment_variables().into_iter().map(|name| (name, SequenceType::ANY)).collect();
-        let options = Options { variables, ..Options::default() };
-        Query::compile(&of_nothing.text, &options, &NoResolver).and_then(|query| {
+        compile_fragment(&of_nothing.text).and_then(|query| {
             let mut context = DynamicContext::new(current, Arc::new(NoResolver));
             context.variables = bindings(&request.variables);
             context.variables.extend(fragment_variables().into_iter().map(|name| (name, Sequence::Empty)));

@@ -86,8 +86,8 @@ pub(crate) fn compile(
         style = Style { method: parameters.method.name().to_owned(), indent: parameters.indent };
         form = OutputForm::of(&parameters);
         match split(&source) {
-            plan if plan.fragment().is_some_and(|part| part.container.contains(':')) => {
-                Plan::Here("it names its collection by a URI")
+            plan if plan.fragment().is_some_and(|part| ContainerName::parse(&part.container).is_err()) => {
+                Plan::Here("it names its collection by a URI, or by a name that no container can have")
             }
             plan @ Plan::Here(_) => {
                 joins = join_plans(&source, &path_of);

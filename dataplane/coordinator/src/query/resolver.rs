@@ -615,6 +615,11 @@ impl Resolver for ClusterResolver {
         Some(name.to_owned())
     }
 
+    /// The shards take such a name as it is, too.
+    fn is_collection_name(&self, text: &str) -> bool {
+        ContainerName::parse(text).is_ok()
+    }
+
     fn accepts_put(&self, uri: &str) -> Result<()> {
         self.target(uri).map(drop)
     }

@@ -5,14 +5,13 @@ use super::projection_plan::{OverProjection, Results};
 use crate::limits::{FRAGMENT_KEPT_BYTES_MAX, FRAGMENTS_KEPT_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{Atomic, QName};
+use phoenixmldb_xquery::Query;
 use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
-use phoenixmldb_xquery::distribute::joins::{for_each_document, fragment_variables};
+use phoenixmldb_xquery::distribute::joins::{compile_fragment, for_each_document};
 use phoenixmldb_xquery::distribute::leading_path::{LeadingPath, leading_path};
 use phoenixmldb_xquery::distribute::projection::{Run, projected};
 use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, combine, needs, reduction};
-use phoenixmldb_xquery::{NoResolver, Options, Query};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -50,12 +49,6 @@ impl CompiledFragment {
     }
 }
 
-fn compile(text: &str) -> phoenixmldb_xdm::error::Result<Query> {
-    let variables = fragment_variables().into_iter().map(|name| (name, SequenceType::ANY)).collect();
-    let options = Options { variables, ..Options::default() };
-    Query::compile(text, &options, &NoResolver)
-}
-
 /// How a fragment can run over a projection of its documents.
 fn over_projection(text: &str, combine: Option<Combine>, reduction: &Reduction) -> Option<OverProjection> {
     let projected = projected(text)?;
@@ -68,7 +61,7 @@ fn over_projection(text: &str, combine: Option<Combine>, reduction: &Reduction) 
         }
         _ => return None,
     };
-    let query = query.map(|text| compile(&text)).transpose().ok()?;
+    let query = query.map(|text| compile_fragment(&text)).transpose().ok()?;
     Some(OverProjection { parts: projected.parts, query, results })
 }
 
@@ -84,14 +77,14 @@ impl CompiledFragments {
         if let Some(found) = self.known(text) {
             return Ok(found);
         }
-        let query = compile(text).map_err(|error| query_error(&error))?;
+        let query = compile_fragment(text).map_err(|error| query_error(&error))?;
         let (combine, needs, reduction) = (combine(text), needs(text), reduction(text));
         let over_projection = match needs {
             Needs::Content => over_projection(text, combine, &reduction),
             Needs::Number(_) | Needs::Uri => None,
         };
         let conditions = conditions(text, &[]);
-        let for_each_document = for_each_document(text).map(|text| compile(&text)).transpose();
+        let for_each_document = for_each_document(text).map(|text| compile_fragment(&text)).transpose();
         let (for_each_document, leading_path) =
             (for_each_document.map_err(|error| query_error(&error))?, leading_path(text));
         let compiled = Arc::new(CompiledFragment {

@@ -144,6 +144,12 @@ impl Documents {
         Self { memory: coordinator.as_ref().map(Coordinator::query_memory), coordinator, ..self }
     }
 
+    /// Whether the reader may use what earlier queries have learned, and keep what it learns. At the end of time, nobody knows which
+    /// commits are still missing.
+    pub(super) fn may_learn(&self) -> bool {
+        self.host.auto_index && self.read_ts != Timestamp::MAX
+    }
+
     /// A document in a view of the database.
     pub(super) fn found<'a>(&'a self, view: &'a dyn Snapshot, name: DocumentName, info: VersionInfo) -> Found<'a> {
         Found { documents: self, view, name, info }

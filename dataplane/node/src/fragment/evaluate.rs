@@ -370,7 +370,9 @@ impl<'a> PartWriter<'a> {
             summary.items += 1;
             return self.add_item(found);
         }
-        let (keys, items) = tuple(found, sort_keys)?;
+        let (mut keys, items) = tuple(found, sort_keys)?;
+        // A key with two values is an error already, which the coordinator raises.
+        keys.iter_mut().for_each(|key| key.truncate(2));
         self.part.tuples.push(Tuple { first: self.part.items.len(), keys, document: String::new() });
         for item in items.iter() {
             summary.items += 1;
@@ -448,7 +450,7 @@ pub(super) mod tests {
             kv.write(batch).unwrap();
         }
         let counter = Arc::new(StateChanges::default());
-        let host = Arc::new(FragmentHost::new(Arc::default()));
+        let host = Arc::new(FragmentHost::new(Arc::default(), true));
         Documents::new(Arc::new(kv), host, counter.guard(), (SHARD, CONTAINER, Timestamp::MAX))
     }
 

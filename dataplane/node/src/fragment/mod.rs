@@ -79,6 +79,8 @@ use value_index::NamedNodes;
 pub(crate) struct FragmentHost {
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) slots: FragmentSlots,
+    /// Whether queries keep values, parts and paths of documents for later ones.
+    auto_index: bool,
     compiled: CompiledFragments,
     pub(crate) counts: KeptCounts,
     values: Kept<NamedNodes, NotedValues>,
@@ -90,14 +92,14 @@ pub(crate) struct FragmentHost {
 }
 
 impl FragmentHost {
-    pub(crate) fn new(counters: Arc<NodeCounters>) -> Self {
+    pub(crate) fn new(counters: Arc<NodeCounters>, auto_index: bool) -> Self {
         let (slots, compiled, counts, names, joined) = Default::default();
         let trees = TreeCache::new(decoded_bytes_max());
         let part = |part: u64| usize::try_from(decoded_bytes_max() / part).unwrap_or(usize::MAX);
         let (values, projections) =
             (Kept::new(part(DECODED_PER_VALUE_BYTES)), Kept::new(part(DECODED_PER_PROJECTION_BYTES)));
         let paths = Kept::new(part(DECODED_PER_SUMMARY_BYTES));
-        Self { counters, slots, compiled, counts, values, projections, paths, joined, names, trees }
+        Self { counters, slots, auto_index, compiled, counts, values, projections, paths, joined, names, trees }
     }
 }
 
@@ -203,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_fails_the_query_and_frees_its_slot() {
-        let host = Arc::new(FragmentHost::new(Arc::default()));
+        let host = Arc::new(FragmentHost::new(Arc::default(), true));
         let slots = &host.slots;
         let documents = || {
             let guard = Arc::new(StateChanges::default()).guard();

@@ -22,7 +22,7 @@ use crate::maintenance::version_gc::check_view;
 use phoenixmldb_coordinator::transport::{FragmentSummary, TransportError};
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::keyspace::MetaTag;
-use phoenixmldb_types::{DocumentName, Timestamp};
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::{Item, Node, Sequence, Str};
 use phoenixmldb_xquery::Query;
@@ -93,8 +93,7 @@ impl Evaluation<'_> {
         summary: &mut FragmentSummary,
     ) -> Result<Result<Arc<KeptProjection>, Selection>, TransportError> {
         let documents = self.documents;
-        // At the end of time, nobody knows which commits are still missing.
-        if documents.read_ts == Timestamp::MAX {
+        if !documents.may_learn() {
             return self.select().map(Err);
         }
         let (place, kept) = ((documents.shard, documents.container), &documents.host.projections);

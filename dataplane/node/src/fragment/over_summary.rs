@@ -20,7 +20,6 @@ use phoenixmldb_coordinator::transport::{FragmentSummary, TransportError};
 use phoenixmldb_shard::{meta, read, safe_point};
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::keyspace::MetaTag;
-use phoenixmldb_types::Timestamp;
 use std::sync::Arc;
 
 /// What a summary says of a fragment that was answered here.
@@ -32,8 +31,7 @@ impl Evaluation<'_> {
         let (documents, path) = (self.documents, self.compiled.leading_path.as_ref());
         let conditions = self.compiled.conditions(&self.request.query, &self.request.variables);
         let counted = path.and_then(|path| Some((path, path.counting.filter(|_| self.request.aggregate)?)));
-        // At the end of time, nobody knows which commits are still missing.
-        if documents.read_ts == Timestamp::MAX || path.is_none() && conditions.is_empty() {
+        if !documents.may_learn() || path.is_none() && conditions.is_empty() {
             return Ok(None);
         }
         let rules_out = |paths: &PathSummary| paths.documents() > 0 && paths.documents_with(path, &conditions) == 0;

@@ -19,7 +19,7 @@ use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, posting};
-use phoenixmldb_types::{DocumentName, Timestamp};
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{Node, Tree};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use std::collections::BTreeSet;
@@ -110,7 +110,7 @@ impl Selection {
 impl Documents {
     /// Chooses the documents that may fulfil all conditions.
     pub(super) fn select(&self, conditions: &[Condition]) -> Result<Selection, TransportError> {
-        let has_no_paths = self.read_ts != Timestamp::MAX && self.known_paths().is_none();
+        let has_no_paths = self.may_learn() && self.known_paths().is_none();
         let mut selection = Selection { paths: has_no_paths.then(PathSummary::default), ..Selection::default() };
         if conditions.is_empty() {
             return Ok(selection);
@@ -119,8 +119,7 @@ impl Documents {
         let view = self.kv.snapshot();
         check_view(&*view, &self.guard, (self.shard, self.container), self.read_ts)?;
         let mut best = self.by_declared_indexes(&*view, conditions).map_err(|error| failed(&error))?;
-        // At the end of time, nobody knows which commits are still missing.
-        if self.read_ts != Timestamp::MAX {
+        if self.may_learn() {
             let found = self.by_known_values(&*view, conditions, &mut selection).map_err(|error| failed(&error))?;
             best = best.into_iter().chain(found).min_by_key(|(names, _)| names.len());
         }
@@ -236,6 +235,7 @@ pub(super) mod tests {
     use crate::snapshot::StateChanges;
     use phoenixmldb_shard::Change;
     use phoenixmldb_store::{EncodedDocument, MemoryKv};
+    use phoenixmldb_types::Timestamp;
     use phoenixmldb_xdm::ParseOptions;
     use proptest::prelude::*;
     use std::time::Duration;
@@ -251,7 +251,7 @@ pub(super) mod tests {
 
     impl Replica {
         pub(in crate::fragment) fn new() -> Self {
-            let host = Arc::new(FragmentHost::new(Arc::default()));
+            let host = Arc::new(FragmentHost::new(Arc::default(), true));
             Self { kv: Arc::default(), changes: Arc::default(), host, now: 0 }
         }
 
@@ -360,7 +360,7 @@ pub(super) mod tests {
                     "count($D//o[v]/..)",
                     "sum($D//o[v > 7]/v, ())",
                 ] {
-                    let fresh = Arc::new(FragmentHost::new(Arc::default()));
+                    let fresh = Arc::new(FragmentHost::new(Arc::default(), true));
                     let (expected, _) = replica.ask(&fresh, query, at);
                     let (found, _) = replica.ask(&replica.host, query, at);
                     // Documents that add nothing leave out a zero.

@@ -13,18 +13,45 @@ use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
+use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::encode::decode_block;
-use phoenixmldb_store::{KvError, Snapshot, content, index_state, keyspace, mvcc};
-use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp};
+use phoenixmldb_store::mvcc::{self, VersionInfo};
+use phoenixmldb_store::posting::Postings;
+use phoenixmldb_store::{KvError, Snapshot, index_state, keyspace};
+use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId, Timestamp};
+
+/// Why a page could not be read.
+#[derive(Debug)]
+enum PageError {
+    /// It can be read once this block is repaired.
+    Damaged(Box<(DocumentName, VersionInfo, DamagedBlock)>),
+    Failed(TransportError),
+}
+
+/// The index entries of a version, and the bytes of its blocks. Reads block by block, because a document may be larger than the memory.
+fn postings_of(
+    view: &dyn Snapshot,
+    document: &[u8],
+    info: &VersionInfo,
+    container: &MapContainer,
+) -> Result<(Postings, usize), DamagedBlock> {
+    let head = content::load(view, document, info, INDEXED_PAGE_BYTES)?;
+    let (mut values, mut bytes) = (ValueCollector::new(container, head.metadata.as_ref()), 0);
+    for (place, mut block) in head.blocks.into_iter().enumerate() {
+        if block.is_empty() {
+            block = content::block(view, document, info, place)?;
+        }
+        bytes += block.len();
+        decode_block(&block, &mut values)
+            .map_err(|error| DamagedBlock { place, error: KvError::damaged("block", error.to_string()) })?;
+    }
+    Ok((values.finish(), bytes))
+}
 
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
 /// indexes of the map yet.
-fn next_page(
-    view: &dyn Snapshot,
-    shard: ShardId,
-    container: &MapContainer,
-) -> Result<Option<IndexPage>, TransportError> {
-    let broken = |error: KvError| failed(&error);
+fn next_page(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> Result<Option<IndexPage>, PageError> {
+    let broken = |error: KvError| PageError::Failed(failed(&error));
     let version = container.index_changes.version;
     let known = index_state::get(view, shard, container.id).map_err(broken)?;
     let Some(known) = known.filter(|known| known.version == version && !known.is_complete()) else { return Ok(None) };
@@ -42,18 +69,11 @@ fn next_page(
         page.last = Some(name.clone());
         let document = keyspace::document(shard, container.id, &name);
         if !index_state::is_indexed(view, &document, &info, version).map_err(broken)? {
-            // Block by block, because a document may be larger than the memory.
-            let head =
-                content::load(view, &document, &info, INDEXED_PAGE_BYTES).map_err(|damaged| broken(damaged.error))?;
-            let mut values = ValueCollector::new(container, head.metadata.as_ref());
-            for (place, mut block) in head.blocks.into_iter().enumerate() {
-                if block.is_empty() {
-                    block = content::block(view, &document, &info, place).map_err(|damaged| broken(damaged.error))?;
-                }
-                bytes += block.len();
-                decode_block(&block, &mut values).map_err(|error| failed(&error))?;
-            }
-            let postings = values.finish();
+            let (postings, read_bytes) = match postings_of(view, &document, &info, container) {
+                Ok(found) => found,
+                Err(damaged) => return Err(PageError::Damaged(Box::new((name, info, damaged)))),
+            };
+            bytes += read_bytes;
             page.documents.push(IndexedDocument { name, commit_ts: info.commit_ts, postings });
         }
     }
@@ -89,12 +109,22 @@ impl Replicas {
             if group.is_disk_full() {
                 return Err(TransportError::ReadOnly("the disk is full".to_owned()));
             }
-            let read = || {
-                let guard = self.state_changes(shard).guard();
-                let page = next_page(&*self.kv().snapshot(), shard, &container)?;
-                guard.check().map(|()| page)
+            let guard = self.state_changes(shard).guard();
+            let page = blocking(|| run_at_process_priority(|| next_page(&*self.kv().snapshot(), shard, &container)));
+            guard.check()?;
+            let page = match page {
+                Ok(Some(page)) => page,
+                Ok(None) => return Ok(()),
+                Err(PageError::Failed(error)) => return Err(error),
+                Err(PageError::Damaged(found)) => {
+                    let (name, info, damaged) = *found;
+                    let document = keyspace::document(shard, container.id, &name);
+                    let read = |view: &dyn Snapshot| blocking(|| postings_of(view, &document, &info, &container));
+                    let version = self.stored_version(&guard, (shard, container.id, &name), &info);
+                    Box::pin(version.repair_and_read(damaged, read)).await?;
+                    continue;
+                }
             };
-            let Some(page) = blocking(|| run_at_process_priority(read))? else { return Ok(()) };
             let command = ShardCommand::IndexDocuments(page);
             let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
             proposed.map_err(|error| self.group_error(group, &error))?;
@@ -143,9 +173,7 @@ mod tests {
     use phoenixmldb_shard::{Change, Precondition, WriteOp, apply};
     use phoenixmldb_store::kv::Overlay;
     use phoenixmldb_store::{Cf, EncodedDocument, Kv, MemoryKv, posting};
-    use phoenixmldb_types::{
-        ContainerName, DeclaredIndex, DocumentName, Epoch, IndexChanges, IndexDefinition, IndexKey,
-    };
+    use phoenixmldb_types::{ContainerName, DeclaredIndex, Epoch, IndexChanges, IndexDefinition, IndexKey};
     use phoenixmldb_xdm::{ParseOptions, ValueRange};
 
     const SHARD: ShardId = ShardId(2);

@@ -60,6 +60,8 @@ pub struct ReplicasConfig {
     /// How far back reads at a timestamp go, in milliseconds; [`phoenixmldb_shard::limits::HISTORY_MS`] except in
     /// tests.
     pub history_ms: u64,
+    /// Whether queries keep values, parts and paths of documents for later ones.
+    pub auto_index: bool,
 }
 
 pub struct Replicas {
@@ -110,7 +112,7 @@ impl Replicas {
     /// Opens no replica yet; [`Replicas::run`] does.
     #[must_use]
     pub fn new(config: ReplicasConfig) -> Arc<Self> {
-        let ReplicasConfig { own, groups, kv, clock, map, counters, spool, history_ms } = config;
+        let ReplicasConfig { own, groups, kv, clock, map, counters, spool, history_ms, auto_index } = config;
         Arc::new(Self {
             own,
             groups,
@@ -120,7 +122,7 @@ impl Replicas {
             history_ms,
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
-            fragments: Arc::new(FragmentHost::new(counters.clone())),
+            fragments: Arc::new(FragmentHost::new(counters.clone(), auto_index)),
             counters,
             state_changes: Mutex::default(),
             spool,

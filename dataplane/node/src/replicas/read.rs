@@ -128,7 +128,7 @@ impl Replicas {
         Ok((Some((stored(name.clone(), &info), content)), served))
     }
 
-    fn stored_version<'a>(
+    pub(crate) fn stored_version<'a>(
         &'a self,
         guard: &'a InstallGuard,
         (shard, container, name): (ShardId, ContainerId, &'a DocumentName),

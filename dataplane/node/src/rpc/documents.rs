@@ -3,8 +3,8 @@
 use super::document_streams::{next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
-    consistency_from_wire, document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire,
-    note_document, read_info, session_stamp, text_format,
+    consistency_from_wire, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, note_document,
+    read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
 use crate::limits::UPLOADS_MAX;
@@ -128,7 +128,7 @@ impl DocumentRpc {
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
         let (head, (info, content)) = self.find(request).await?;
-        let (text, _) = document_text(&content, &format!("{}/{}", info.container, info.stored.name), head.format())?;
+        let text = text_as(&content, &format!("{}/{}", info.container, info.stored.name), head.format())?;
         Ok(Response::new(GetDocumentResponse { content: text.into(), ..head }))
     }
 

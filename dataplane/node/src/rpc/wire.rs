@@ -101,14 +101,19 @@ pub(super) fn document_text(
     name: &str,
     wanted: DocumentFormat,
 ) -> Result<(String, DocumentFormat), Status> {
+    let format = text_format(document, name, wanted)?;
+    Ok((text_as(document, name, format)?, format))
+}
+
+/// The text of a document in the format that [`text_format`] has chosen.
+pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFormat) -> Result<String, Status> {
     if !document.is_whole() {
         let message = format!("{name} has {} bytes, which is too many for one message", document.text_bytes);
         let help = "get it outside of transactions, where it comes as a stream: GetDocumentStream";
         return Err(PublicError::new(Code::TooLarge, message).help(help).into());
     }
-    let format = text_format(document, name, wanted)?;
     let write = || if format == DocumentFormat::Json { document.to_text() } else { document.to_xml() };
-    Ok((run_blocking(document.encoded_bytes(), write).map_err(unwritable)?, format))
+    run_blocking(document.encoded_bytes(), write).map_err(unwritable)
 }
 
 pub(super) fn unwritable(error: DecodeError) -> Status {

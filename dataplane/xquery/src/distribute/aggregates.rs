@@ -49,7 +49,7 @@ impl Aggregate {
             Self::Sum => ("sum((", "), ())"),
             Self::Min => ("min((", "))"),
             Self::Max => ("max((", "))"),
-            Self::Average => ("let $v := data((", ")) return (count($v), sum($v, ()))"),
+            Self::Average => ("let $v := data((", ")) return (count($v), sum($v))"),
             Self::Exists => ("exists((", "))"),
             Self::Empty => ("empty((", "))"),
             Self::Distinct => ("distinct-values((", "))"),
@@ -63,7 +63,11 @@ impl Aggregate {
             Self::Count | Self::Sum => format!("sum({all})"),
             Self::Min => format!("min({all})"),
             Self::Max => format!("max({all})"),
-            Self::Average => format!("(let $n := sum({all}[1]) return if ($n = 0) then () else sum({all}[2]) div $n)"),
+            // Pairs of a count and a sum. The 0 of a part without items could not be added to durations.
+            Self::Average => format!(
+                "(let $p := {all} let $n := sum($p[position() mod 2 = 1]) return if ($n = 0) then () else \
+                 sum(for $i in 1 to count($p) idiv 2 where $p[2 * $i - 1] > 0 return $p[2 * $i]) div $n)"
+            ),
             Self::Exists => format!("exists(({all})[.])"),
             Self::Empty => format!("empty(({all})[not(.)])"),
             Self::Distinct => format!("distinct-values({all})"),
@@ -88,6 +92,8 @@ pub(super) struct Part {
     pub(super) columns: usize,
     /// Of equal arrays, the coordinator needs only the first.
     pub(super) is_distinct: bool,
+    /// See [`super::Finish::group_keys`].
+    pub(super) group_keys: usize,
 }
 
 impl Source<'_> {
@@ -174,7 +180,18 @@ impl Source<'_> {
         };
         let copied = inner(over).span;
         let is_distinct = aggregate == Aggregate::Distinct;
-        Some(Part { container, collection, span: expr.span, before, copied, after, whole, columns: 1, is_distinct })
+        Some(Part {
+            container,
+            collection,
+            span: expr.span,
+            before,
+            copied,
+            after,
+            whole,
+            columns: 1,
+            is_distinct,
+            group_keys: 0,
+        })
     }
 }
 

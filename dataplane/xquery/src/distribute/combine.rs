@@ -10,6 +10,7 @@
 //! a query that runs in one place.
 
 use super::FRAGMENT_NAMESPACE;
+use super::partial_groups::merged;
 use crate::context::{DynamicContext, NoResolver, Options};
 use crate::query::Query;
 use crate::syntax::ast::{DeclarationKind, EmptyOrder, OrderSpec};
@@ -212,6 +213,9 @@ pub struct Finish {
     pub columns: usize,
     /// Of equal partial results, only the first is needed.
     pub is_distinct: bool,
+    /// Number of columns at the beginning that are the keys of a group. Partial groups with the same texts there become one before the
+    /// query runs. 0: none do.
+    pub group_keys: usize,
     /// The query, in which the partial results stand for what the shards have computed.
     pub text: String,
 }
@@ -227,7 +231,7 @@ impl Finish {
             let members = columns.into_iter().map(|values| values.into_iter().map(Item::Atomic).collect());
             Item::Function(Function::Array(Arc::new(Array::new(members.collect()))))
         };
-        context.variables.insert(parts, partial.into_iter().map(array).collect());
+        context.variables.insert(parts, merged(partial, self.group_keys).into_iter().map(array).collect());
         query.run(&context).map_err(without_place)
     }
 }

@@ -119,7 +119,10 @@ impl Source<'_> {
         // Everything up to the `$` of the first key stays as it is.
         let copied = Span::new(expr.span.start, specs.first()?.variable.span.start);
         let before = super::reduction::opening("merge");
-        Some(Part { container, collection, span: expr.span, before, copied, after, whole, columns, is_distinct: false })
+        // A collation makes different texts equal, and only the engine knows which.
+        let group_keys = if self.text.contains("collation") { 0 } else { specs.len() };
+        let (span, is_distinct) = (expr.span, false);
+        Some(Part { container, collection, span, before, copied, after, whole, columns, is_distinct, group_keys })
     }
 
     /// Whether an expression gives nothing but nodes of the documents; `known` has variables that do.

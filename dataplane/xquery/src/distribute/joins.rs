@@ -18,7 +18,9 @@ use super::{FRAGMENT_NAMESPACE, Plan, Source, documents, split_rewritten};
 use crate::limits::JOINED_CONTAINERS_MAX;
 use crate::syntax::ast::{Argument, Axis, BinaryOp, Clause, Expr, ExprKind, ForBinding, NameTest, NodeTest, Span};
 use crate::syntax::parse_module;
+use crate::{NoResolver, Options, Query};
 use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::types::SequenceType;
 
 /// What the local names of [`joined_variable`] begin with.
 const JOINED: &str = "joined";
@@ -33,6 +35,12 @@ pub fn joined_variable(place: usize) -> QName {
 #[must_use]
 pub fn fragment_variables() -> Vec<QName> {
     [super::documents_variable()].into_iter().chain((0..JOINED_CONTAINERS_MAX).map(joined_variable)).collect()
+}
+
+/// Compiles the text of a fragment, which may read the [`fragment_variables`].
+pub fn compile_fragment(text: &str) -> phoenixmldb_xdm::error::Result<Query> {
+    let variables = fragment_variables().into_iter().map(|name| (name, SequenceType::ANY)).collect();
+    Query::compile(text, &Options { variables, ..Options::default() }, &NoResolver)
 }
 
 /// How often a text has a variable with joined documents.

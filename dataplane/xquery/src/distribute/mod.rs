@@ -28,6 +28,7 @@ pub mod joins;
 pub mod leading_path;
 mod locality;
 mod needs;
+mod partial_groups;
 pub mod pragmas;
 pub mod projection;
 mod prolog;
@@ -243,8 +244,8 @@ fn partial(source: &Source<'_>, part: &Part) -> Plan {
     let whole = Fragment::new(&part.container, source.text, &[(part.span, part.whole.clone())]);
     match (Fragment::new(&part.container, source.text, &splices), whole) {
         (Some(fragment), Some(whole)) => {
-            let (columns, is_distinct) = (part.columns, part.is_distinct);
-            Plan::Partial(fragment, Finish { columns, is_distinct, text: whole.text })
+            let Part { columns, is_distinct, group_keys, .. } = *part;
+            Plan::Partial(fragment, Finish { columns, is_distinct, group_keys, text: whole.text })
         }
         _ => Plan::Here("its text cannot be split"),
     }
@@ -532,8 +533,9 @@ mod tests {
         for (query, fragment, finish) in [
             (
                 "avg(collection('c')//a)",
-                "(# merge #) { [(let $v := data(($D//a)) return (count($v), sum($v, ()))), ()] }",
-                "(let $n := sum($parts ! .(1)[1]) return if ($n = 0) then () else sum($parts ! .(1)[2]) div $n)",
+                "(# merge #) { [(let $v := data(($D//a)) return (count($v), sum($v))), ()] }",
+                "(let $p := $parts ! .(1) let $n := sum($p[position() mod 2 = 1]) return if ($n = 0) then () else \
+                 sum(for $i in 1 to count($p) idiv 2 where $p[2 * $i - 1] > 0 return $p[2 * $i]) div $n)",
             ),
             (
                 "distinct-values(collection('c')//a)",
@@ -581,14 +583,15 @@ mod tests {
             fragment,
             "(# merge #) { for $o in $D//o let $t := $o/total/number() where $t > 1 \
              group by $c := ($o/customer), $s := (string($o/@s)) collation \"urn:c\" \
-             return [($c), ($s), (count(($o))), (let $v := data(($t)) return (count($v), sum($v, ()))), (sum(($t), ())), \
+             return [($c), ($s), (count(($o))), (let $v := data(($t)) return (count($v), sum($v))), (sum(($t), ())), \
              (max(($o/line/@price))), head($o)] }"
         );
         assert_eq!(
             finish,
             "(for $group in $parts group by $c := $group(1), $s := $group(2) collation \"urn:c\" \
              let $n := (sum($group ! .(3))) order by ($n) descending, \
-             ((let $n := sum($group ! .(4)[1]) return if ($n = 0) then () else sum($group ! .(4)[2]) div $n)) \
+             ((let $p := $group ! .(4) let $n := sum($p[position() mod 2 = 1]) return if ($n = 0) then () else \
+             sum(for $i in 1 to count($p) idiv 2 where $p[2 * $i - 1] > 0 return $p[2 * $i]) div $n)) \
              return (<g c='{$c}' n='{$n}'>{sum($group ! .(5)), max($group ! .(6))}</g>))"
         );
         for query in [

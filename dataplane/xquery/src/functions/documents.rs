@@ -84,7 +84,10 @@ fn doc_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seque
 }
 
 fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Result<Option<String>> {
-    Args::new(args).text(0)?.map(|text| absolute(ctx, &text, "FODC0004")).transpose()
+    match Args::new(args).text(0)? {
+        Some(name) if ctx.dynamic().resolver.is_collection_name(&name) => Ok(Some(name.to_string())),
+        text => text.map(|text| absolute(ctx, &text, "FODC0004")).transpose(),
+    }
 }
 
 fn collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

@@ -1,0 +1,154 @@
+//! The queries of the W3C suite QT3 give the same result on sixteen shards of three nodes as in one place over fetched documents.
+//!
+//! The suite has few queries over collections, so each query is made into some:
+//!
+//! - One that has a document gets a container with copies of it, and its paths begin there.
+//! - Every one is put into the [`SHAPES`] that the planner splits. So values of all types, and all errors, cross the network as items,
+//!   sort keys, groups and partial results.
+//!
+//! The results that the suite expects do not matter here. `PHOENIXMLDB_LONG=1` runs all cases instead of a sample.
+
+use futures::StreamExt;
+use phoenixmldb_cli::demo::local::LocalCluster;
+use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, is_long_run, skipped};
+use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
+use phoenixmldb_conformance::{lists, locate};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// This comment mentions `collection()`, which makes the planner fetch the documents and evaluate the query in one place.
+const FETCHED: &str = " (: collection() :)";
+
+/// Documents in each container. They fall on several shards.
+const COPIES: u32 = 3;
+
+/// Of so many queries one runs, unless the run is a long one. It shares no factor with the number of shapes.
+const SAMPLE: usize = 61;
+
+/// `DOCUMENTS` is the collection, and `QUERY` the body of a query of the suite.
+const SHAPES: [&str; 8] = [
+    "DOCUMENTS ! (QUERY)",
+    "distinct-values(DOCUMENTS ! (QUERY))",
+    "max(DOCUMENTS ! (QUERY))",
+    "count(DOCUMENTS[QUERY])",
+    "for $the-document in DOCUMENTS for $the-item in $the-document ! (QUERY) order by $the-item descending return $the-item",
+    "(for $the-document in DOCUMENTS order by $the-document ! (QUERY) return document-uri($the-document))[2]",
+    "for $the-document in DOCUMENTS group by $the-key := $the-document ! (QUERY) return ($the-key, count($the-document))",
+    "subsequence(DOCUMENTS ! (QUERY), 2, 3)",
+];
+
+/// A query with one of these gives another result each time.
+const UNREPEATABLE: [&str; 5] =
+    ["current-date", "current-time", "generate-id", "random-number", "environment-variable"];
+
+/// Whether a case works for seconds, as those do that fill maps with hundreds of thousands of keys.
+fn is_slow(name: &str, text: &str) -> bool {
+    name.starts_with("same-key-02") || text.contains(" to ") && text.contains("0000")
+}
+
+/// The same query, whose paths begin at `documents` instead of at the document of `source`.
+fn over(documents: &str, source: &Source, body: &str) -> String {
+    if let Some(variable) = source.role.as_deref().filter(|role| role.starts_with('$')) {
+        return body.replace(variable, documents);
+    }
+    let mut query = String::new();
+    for character in body.replace("(/)", documents).chars() {
+        let before = query.trim_end();
+        let begins_path = || before.is_empty() || ["(", ",", "{", ":=", " in"].iter().any(|end| before.ends_with(end));
+        if character == '/' && begins_path() {
+            query.push_str(documents);
+        }
+        query.push(character);
+    }
+    query
+}
+
+/// The queries with the names of their cases, and the container of each file that they read.
+fn queries(suite: &Path) -> (Vec<(String, String)>, BTreeMap<PathBuf, String>) {
+    // Some of these take minutes.
+    let known_failures = lists::read_known(include_str!("../../conformance/known-failures.txt"));
+    let (catalog, mut queries, mut containers) = (Catalog::read(suite).unwrap(), Vec::new(), BTreeMap::new());
+    for (name, file) in &catalog.sets {
+        let Ok(set) = TestSet::read(file) else { continue };
+        for case in set.cases.iter().filter(|case| !known_failures.contains_key(&(name.clone(), case.name.clone()))) {
+            let Ok(text) = &case.test else { continue };
+            if is_slow(&case.name, text) || UNREPEATABLE.iter().any(|function| text.contains(function)) {
+                continue;
+            }
+            let environment = match &case.environment {
+                EnvironmentRef::None => None,
+                EnvironmentRef::Named(name) => set.environments.get(name).or_else(|| catalog.environments.get(name)),
+                EnvironmentRef::Inline(environment) => Some(&**environment),
+            };
+            let source = environment.iter().flat_map(|known| &known.sources).find(|source| source.role.is_some());
+            let is_small = |source: &&Source| source.file.metadata().is_ok_and(|about| about.len() < 50_000);
+            let source = source.filter(is_small);
+            let next = format!("c{}", containers.len());
+            let container = source.map_or("plain", |source| containers.entry(source.file.clone()).or_insert(next));
+            let documents = format!("collection('{container}')");
+            let (prolog, body) = text.split_at(text.rfind(";\n").map_or(0, |end| end + 1));
+            let shaped = SHAPES.iter().map(|shape| shape.replace("DOCUMENTS", &documents).replace("QUERY", body));
+            let bodies = shaped.chain(source.map(|source| over(&documents, source, body)));
+            queries.extend(bodies.map(|body| (case.name.clone(), format!("{prolog} {body}"))));
+        }
+    }
+    (queries, containers)
+}
+
+/// Text and kind of each item, or the code of the error.
+type Answer = Result<Vec<(String, String)>, (Code, String)>;
+
+/// The answer, and whether the shards have computed it.
+async fn answer(client: &Client, query: &str) -> (Answer, bool) {
+    match client.query(query).await {
+        Ok(result) => {
+            let is_split = result.summary.shards.iter().any(|shard| !shard.found_by.contains("sent to the node"));
+            (Ok(result.items.into_iter().map(|item| (item.text, item.kind)).collect()), is_split)
+        }
+        Err(ClientError::Refused { error, .. }) => {
+            (Err((error.code, error.get("xquery_code").unwrap_or_default().to_owned())), false)
+        }
+        Err(other) => (Err((Code::Internal, format!("{other} to {query}"))), false),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
+    let suite = match locate::suite(Path::new(env!("CARGO_TARGET_TMPDIR"))) {
+        Ok(suite) => suite,
+        Err(reason) => return skipped(&format!("there is no QT3 suite: {reason}")),
+    };
+    let _alone = alone().await;
+    let (queries, containers) = queries(&suite);
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let client = &formed(&mut cluster).await;
+    let texts = containers.iter().map(|(file, container)| (container.as_str(), std::fs::read(file).unwrap()));
+    for (container, text) in texts.chain([("plain", b"<a>1</a>".to_vec())]) {
+        client.create_container(container, ContainerOptions::default(), false).await.unwrap();
+        for copy in 0..COPIES {
+            // A few files of the suite need other files, and leave their container empty.
+            let put = client.put_document(container, &format!("{copy}.xml"), text.clone()).await;
+            assert!(put.as_ref().err().is_none_or(|error| error.code() == Some(Code::MalformedDocument)), "{put:?}");
+        }
+    }
+
+    let step = if is_long_run() { 1 } else { SAMPLE };
+    let compared = futures::stream::iter(queries.iter().step_by(step)).map(|(case, query)| async move {
+        let (expected, _) = answer(client, &format!("{query}{FETCHED}")).await;
+        let (found, is_split) = answer(client, query).await;
+        let difference = (found != expected).then(|| {
+            let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
+            format!("{case}: {query:.400}\n  on the shards: {found:.300}\n  in one place:  {expected:.300}")
+        });
+        (difference, is_split)
+    });
+    let compared: Vec<_> = compared.buffered(4).collect().await;
+    let differences: Vec<_> = compared.iter().filter_map(|(difference, _)| difference.as_deref()).collect();
+    let split = compared.iter().filter(|(_, is_split)| *is_split).count();
+    println!("{} queries, {split} of them answered by the shards", compared.len());
+    assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
+    assert!(split * 4 > compared.len(), "only {split} of {} were answered by the shards", compared.len());
+}
