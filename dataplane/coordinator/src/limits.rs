@@ -50,8 +50,8 @@ pub const MAX_RESULTS_DEFAULT: u64 = 10_000;
 /// the shards wait as well.
 pub const RESULT_PIECES_BUFFERED: usize = 2;
 
-/// Items in one piece of a result that is whole in memory, in items.
-pub const RESULT_ITEMS_PER_PIECE: usize = 64;
+/// Items in one piece of a result that is whole in memory, in items: so many that a message costs little beside them.
+pub const RESULT_ITEMS_PER_PIECE: usize = 1_024;
 
 /// Text of the items in one such piece, in bytes: far below the longest message. A single item may be larger.
 pub const RESULT_PIECE_BYTES: usize = 128 << 10;

@@ -32,6 +32,15 @@ pub struct Query {
     program: Arc<Program>,
 }
 
+/// A part of a result, see [`Query::produce`].
+#[derive(Clone, Debug)]
+pub enum Produced {
+    /// Items that are still to be serialized.
+    Items(Sequence),
+    /// The serialized text of an element that the query has constructed.
+    Element(String),
+}
+
 impl Query {
     /// Compiles a main module together with the modules that it imports. The resolver finds those.
     ///
@@ -85,6 +94,15 @@ impl Query {
         guarded(|| eval::serialize(&self.program, context, parameters))
     }
 
+    /// Runs a query whose items the caller serializes one by one, with these parameters. Gives the items of [`Self::run`] in their
+    /// order, but builds no trees for elements that are only written.
+    ///
+    /// Errors: those of [`Self::run`].
+    pub fn produce(&self, context: &DynamicContext, parameters: &Parameters) -> Result<Vec<Produced>> {
+        self.refuse_updates()?;
+        guarded(|| eval::produce(&self.program, context, parameters))
+    }
+
     /// Describes the plan as an indented tree, with the rewrites that were applied.
     #[must_use]
     pub fn explain(&self) -> String {
@@ -111,6 +129,22 @@ mod tests {
         fn document(&self, uri: &str) -> Result<Node> {
             panic!("no place for {uri}")
         }
+    }
+
+    #[test]
+    fn constructed_elements_are_produced_as_text_and_all_else_as_items() {
+        let produced = |text: &str, parameters: &Parameters| {
+            let query = Query::compile(text, &Options::default(), &Faulty).unwrap();
+            let parts = query.produce(&DynamicContext::new(Moment::DEFAULT, Arc::new(Faulty)), parameters).unwrap();
+            let shown = |part| match part {
+                Produced::Element(text) => text,
+                Produced::Items(items) => items.len().to_string(),
+            };
+            parts.into_iter().map(shown).collect::<Vec<_>>().join(" ")
+        };
+        let query = "for $n in 1 to 2 return (<a n='{$n}'>&lt;</a>, text { $n }, 1 to $n * 2)";
+        assert_eq!(produced(query, &Parameters::default()), r#"<a n="1">&lt;</a> 1 2 <a n="2">&lt;</a> 1 4"#);
+        assert_eq!(produced(query, &Parameters { indent: true, ..Parameters::default() }), "10");
     }
 
     #[test]

@@ -125,7 +125,7 @@ fn measure(arguments: &Arguments) -> Result<(), String> {
     drop(document);
     let mut engines = vec![own::measure(&path, &cases, arguments.budget_ms)?];
     if let Some(address) = &arguments.server {
-        engines.push(server::measure(address, &path, &cases, arguments.budget_ms)?);
+        engines.extend(server::measure(address, &path, &cases, arguments.budget_ms)?);
     } else if !arguments.alone {
         let place = peer::Place { folder: folder.path(), document: &path, jars: &arguments.jars };
         for engine in peer::PEERS {

@@ -78,7 +78,7 @@ struct Trees {
     /// By the serial numbers of the trees.
     origins: HashMap<u64, Origin>,
     /// The highest of these numbers.
-    last_serial: u64,
+    last_serial: Option<u64>,
 }
 
 /// The shards that the query has asked.
@@ -241,7 +241,7 @@ impl ClusterResolver {
     /// the blocks too.
     fn kept_tree(&self, key: &DocumentKey) -> Option<(Timestamp, Arc<Tree>)> {
         let trees = self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)?;
-        trees.get(key.container, &key.name).filter(|(_, tree)| tree.serial() > self.trees.lock().last_serial)
+        trees.get(key.container, &key.name).filter(|(_, tree)| Some(tree.serial()) > self.trees.lock().last_serial)
     }
 
     /// The metadata that a document keeps when the query's transaction has put it without metadata.
@@ -398,7 +398,7 @@ impl ClusterResolver {
         let origin =
             Origin { key: key.clone(), container: container.name.clone(), is_json, content: content.map(Arc::new) };
         let mut trees = self.trees.lock();
-        trees.last_serial = trees.last_serial.max(tree.serial());
+        trees.last_serial = trees.last_serial.max(Some(tree.serial()));
         trees.origins.insert(tree.serial(), origin);
         trees.by_key.insert(key, root.clone());
         root

@@ -17,8 +17,8 @@ use crate::time::utc;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
 use futures::StreamExt;
 use phoenixmldb_types::{ContainerName, ShardId};
-use phoenixmldb_xquery::DynamicContext;
 use phoenixmldb_xquery::distribute::{Fragment, Kinds, Plan, Slice};
+use phoenixmldb_xquery::{DynamicContext, Produced};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -281,13 +281,27 @@ impl QueryRun<'_> {
         let (query, style) = (self.compiled.query.clone(), request.style.clone());
         let source = resolver.clone();
         let evaluated = run_engine(move || {
-            let (sequence, updates) = query.update(&context)?;
-            let changes = source.changes(&updates, query.static_context().copy_namespaces.1)?;
             let parameters = style.parameters(&query, &*source)?;
-            let items = sequence
-                .iter()
-                .map(|item| Ok(ResultItem { document: source.document_of(&item), ..serialize(&item, &parameters)? }));
-            let items = items.collect::<phoenixmldb_xdm::error::Result<Vec<_>>>()?;
+            let (parts, changes) = if query.is_updating() {
+                let (sequence, updates) = query.update(&context)?;
+                (vec![Produced::Items(sequence)], source.changes(&updates, query.static_context().copy_namespaces.1)?)
+            } else {
+                (query.produce(&context, &parameters)?, Vec::new())
+            };
+            let mut items = Vec::with_capacity(parts.len());
+            for part in parts {
+                match part {
+                    Produced::Element(text) => items.push(ResultItem::element(text)),
+                    Produced::Items(sequence) => {
+                        for item in sequence.iter() {
+                            items.push(ResultItem {
+                                document: source.document_of(&item),
+                                ..serialize(&item, &parameters)?
+                            });
+                        }
+                    }
+                }
+            }
             Ok::<_, Box<phoenixmldb_xdm::Error>>((items, changes, OutputForm::of(&parameters)))
         });
         let evaluated = evaluated.await?;

@@ -19,6 +19,13 @@ pub struct ResultItem {
     pub form: Option<Box<OutputForm>>,
 }
 
+impl ResultItem {
+    /// An element of no document, which is serialized already.
+    pub(crate) fn element(text: String) -> Self {
+        Self { text, kind: "element".to_owned(), ..Self::default() }
+    }
+}
+
 /// How the items of a result become one output. The reader of the result writes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OutputForm {

@@ -43,7 +43,7 @@ mod optimize_test;
 pub(crate) use context::{CallContext, Evaluator, Focus};
 pub(crate) use merge_sort::merge_sort;
 pub(crate) use modules::ModuleRequest;
-pub(crate) use stream::serialize;
+pub(crate) use stream::{produce, serialize};
 
 use crate::compile::plan::{Op, Plan, Predicate, Program};
 use crate::context::DynamicContext;

@@ -8,6 +8,8 @@ use super::Evaluator;
 use super::builder::Builder;
 use super::context::Env;
 use crate::compile::plan::{Op, Plan, Program};
+use crate::context::DynamicContext;
+use crate::query::Produced;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::serialize::{self, Method, Parameters};
@@ -15,9 +17,12 @@ use phoenixmldb_xdm::{EventSink, Flattened, Function, Item, Node, NodeKind, Quer
 use std::sync::Arc;
 
 /// The text that a result is written to.
+#[derive(Default)]
 pub(super) struct Output {
     writer: XmlWriter,
     after_atomic: bool,
+    /// Set if the reader wants each item by itself. Then the writer stays empty.
+    items: Option<Vec<Produced>>,
 }
 
 /// Whether the parameters need nothing but the markup itself.
@@ -38,24 +43,36 @@ fn is_plain(parameters: &Parameters) -> bool {
 }
 
 /// Runs a program and serializes its result.
-pub(crate) fn serialize(
-    program: &Arc<Program>,
-    dynamic: &crate::context::DynamicContext,
-    parameters: &Parameters,
-) -> Result<String> {
+pub(crate) fn serialize(program: &Arc<Program>, dynamic: &DynamicContext, parameters: &Parameters) -> Result<String> {
     if !is_plain(parameters) {
         return serialize::sequence_within(&super::run(program, dynamic)?.0, parameters, &dynamic.budget);
     }
     parameters.check()?;
+    Ok(write(program, dynamic, Output::default())?.writer.into_text())
+}
+
+/// Runs a program whose items are serialized one by one.
+pub(crate) fn produce(
+    program: &Arc<Program>,
+    dynamic: &DynamicContext,
+    parameters: &Parameters,
+) -> Result<Vec<Produced>> {
+    if !is_plain(parameters) || parameters.check().is_err() {
+        return Ok(vec![Produced::Items(super::run(program, dynamic)?.0)]);
+    }
+    let out = write(program, dynamic, Output { items: Some(Vec::new()), ..Output::default() })?;
+    Ok(out.items.unwrap_or_default())
+}
+
+fn write(program: &Arc<Program>, dynamic: &DynamicContext, mut out: Output) -> Result<Output> {
     let mut evaluator = Evaluator::new(Arc::new(dynamic.clone()), program.clone());
-    let mut out = Output { writer: XmlWriter::default(), after_atomic: false };
     let result = evaluator.set_context_item(program).and_then(|()| {
         let mut env = Env::new(program.slots, evaluator.initial.clone());
         evaluator.push(&program.body, &mut env, &mut out)?;
         evaluator.flush()
     });
     result.map_err(|error| super::errors::with_document_in_message(evaluator.placed(error, 0)))?;
-    Ok(out.writer.into_text())
+    Ok(out)
 }
 
 impl Evaluator {
@@ -94,7 +111,18 @@ impl Evaluator {
                 let mut builder = Builder::over(std::mem::take(&mut out.writer), context);
                 let result = self.emit(construct, context, &mut builder, env);
                 out.writer = builder.finish();
-                result
+                result?;
+                let Some(items) = &mut out.items else { return Ok(()) };
+                items.push(Produced::Element(out.writer.take_text()));
+                self.hold_written(size_of::<Produced>() as u64)
+            }
+            _ if let Some(items) = &mut out.items => {
+                let value = self.eval(plan, env)?;
+                if value.is_empty() {
+                    return Ok(());
+                }
+                items.push(Produced::Items(value));
+                self.hold_written(size_of::<Produced>() as u64)
             }
             _ => {
                 let held = self.dynamic.budget.held_bytes();
