@@ -216,6 +216,20 @@ async fn a_lost_answer_is_never_reported_as_a_refusal() {
 }
 
 #[tokio::test]
+async fn a_lost_quorum_is_told_although_the_last_node_is_down() {
+    let down = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    for down_first in [false, true] {
+        let (up, _) = Node::start(vec![refusal(Code::NoQuorum); 8]).await;
+        let nodes = if down_first { [down.as_str(), &up] } else { [up.as_str(), &down] };
+        let error = client(&nodes, LoadBalancing::RoundRobin).put_document("c", "d", "<a/>").await.unwrap_err();
+        assert_eq!((error.code(), error.leaves_open()), (Some(Code::NoQuorum), false), "{error}");
+    }
+    // The write may have reached a node that can still commit it.
+    let no_quorum = || Status::from(refusal(Code::NoQuorum));
+    assert!(ends(true, &[no_quorum(), no_quorum(), no_quorum(), broken()]).await.leaves_open());
+}
+
+#[tokio::test]
 async fn every_attempt_sends_the_age_of_the_write() {
     let (address, node) = Node::start([refusal(Code::NoQuorum)]).await;
     client(&[&address], LoadBalancing::RoundRobin).put_document("c", "d", "<a/>").await.unwrap();

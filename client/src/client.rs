@@ -164,6 +164,8 @@ impl Client {
         let mut tried: Vec<(String, String)> = Vec::new();
         let mut hint = preferred.map(str::to_owned);
         let (mut open, mut mute) = (false, false);
+        // What a node has said of the cluster. That tells more than a node after it that is down.
+        let mut outage: Option<(PublicError, String)> = None;
         loop {
             let node = pool.pick(hint.take().as_deref(), &tried);
             let attempt = tokio::time::timeout_at(deadline, pool.ask(node, asks_others, &call)).await;
@@ -190,6 +192,9 @@ impl Client {
             let is_first = tried.iter().all(|(address, _)| *address != node.address);
             tried.push((node.address.clone(), if unreachable { error::root(&status) } else { error.message.clone() }));
             hint = error.get("leader_address").map(str::to_owned);
+            if !unreachable && !status.details().is_empty() && retry::is_outage(error.code) {
+                outage = Some((error.clone(), node.address.clone()));
+            }
             // A node that names the leader has not failed: the leader is asked at once. Each node may do so once, or
             // two nodes that name each other would be asked without a pause.
             if error.code == Code::NotLeader && hint.is_some() && is_first {
@@ -220,7 +225,12 @@ impl Client {
                     return Err(ClientError::Timeout { after: begun.elapsed(), tried });
                 }
                 if unreachable {
-                    return Err(ClientError::Unreachable { tried });
+                    return Err(match outage.filter(|_| !open) {
+                        Some((error, node)) => {
+                            ClientError::Refused { error: Box::new(error), node, attempts: tried.len() }
+                        }
+                        None => ClientError::Unreachable { tried },
+                    });
                 }
                 let settles = retry::settles(error.code) || leaves_open(error.code);
                 let is_told = match effect {

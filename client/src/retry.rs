@@ -85,6 +85,11 @@ pub(crate) fn passes(error: &PublicError) -> bool {
         || matches!(error.code, Code::ShardUnavailable | Code::ClockUnavailable | Code::Overloaded | Code::ShuttingDown)
 }
 
+/// Whether a refusal is about a part of the cluster that does not work, and not about the node that was asked.
+pub(crate) const fn is_outage(code: Code) -> bool {
+    matches!(code, Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable)
+}
+
 /// Whether the same request may succeed when it is sent again, now or later, to this node or another one. Transactions
 /// that have lost, and writes with an unknown outcome, need more than that: see [`Code::retry`].
 #[must_use]

@@ -6,7 +6,7 @@
 use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, healthy, two_with_common_shards, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, two_with_common_shards, until};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -161,9 +161,21 @@ async fn queries_over_lost_shards_are_stale_or_marked_partial() {
 
     let ([a, b], lost) = two_with_common_shards(&client.get_cluster().await.unwrap());
     println!("{a} and {b} are killed; shards {lost:?} have one copy of three left");
+    // The last copy of one such shard leads it, and takes a write that can never be decided. No reader may wait for that.
+    let seen = client.get_cluster().await.unwrap();
+    let copies = &seen.shards.iter().find(|shard| shard.id == lost[0]).unwrap().replicas;
+    let last = copies.iter().map(|copy| copy.node.clone()).find(|node| *node != a && *node != b).unwrap();
+    let mut number = 0;
+    while client.locate("orders", &format!("{number:03}.xml")).await.unwrap().shard != lost[0] {
+        number += 1;
+    }
+    let transfer = ["transfer-leadership", "--to", &last, "--shard", &lost[0].to_string()];
+    ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &transfer))).clear();
     for victim in [&a, &b] {
         cluster.node(victim).unwrap().kill().unwrap();
     }
+    let of_last = client_of(&cluster.node(&last).unwrap().client);
+    of_last.put_document("orders", &format!("{number:03}.xml"), format!("<o>{number}</o>")).await.unwrap_err();
     let names: Vec<String> = (1..=5).map(|number| format!("node{number}")).collect();
     let survivor = names.iter().find(|name| **name != a && **name != b).unwrap();
     let asked = client_of(&cluster.node(survivor).unwrap().client);

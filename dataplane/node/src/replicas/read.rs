@@ -18,7 +18,7 @@ use crate::transactions::locks::LockScope;
 use phoenixmldb_coordinator::transport::{
     BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored, TransportError,
 };
-use phoenixmldb_raft::{RaftGroup, blocking, position_index};
+use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, read, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
@@ -53,7 +53,7 @@ impl Replicas {
             Read::Newest | Read::At(_) => {
                 let at = match read {
                     Read::At(at) => {
-                        self.in_flight(shard).wait_decided(at).await;
+                        self.wait_decided(shard, &group, at).await?;
                         at
                     }
                     Read::Newest | Read::Stale | Read::StaleAt(_) => Timestamp::MAX,
@@ -75,6 +75,22 @@ impl Replicas {
         };
         self.counters.record_shard_request(shard);
         Ok(PreparedRead { at, served: self.served(&group, at, read.is_stale()), guard })
+    }
+
+    /// Waits until no write in flight can commit at or below `at`. Error: the replica has lost its quorum, without which a write that it
+    /// has proposed stays undecided.
+    pub(crate) async fn wait_decided(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        at: Timestamp,
+    ) -> Result<(), TransportError> {
+        let in_flight = self.in_flight(shard);
+        tokio::select! {
+            biased;
+            () = in_flight.wait_decided(at) => Ok(()),
+            () = self.wait_cut_off(shard) => Err(self.group_error(group, &GroupError::NoQuorum)),
+        }
     }
 
     fn served(&self, group: &RaftGroup, read_ts: Timestamp, stale: bool) -> Served {

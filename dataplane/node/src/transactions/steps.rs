@@ -188,7 +188,7 @@ impl Replicas {
         let group = self.group(shard)?;
         // Waits for writes that may commit below. A transaction that prepares later commits above. Leadership is
         // confirmed afterwards, as for any read.
-        self.in_flight(shard).wait_decided(commit_ts).await;
+        self.wait_decided(shard, &group, commit_ts).await?;
         group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
         if let Some(refusal) = self.resolve_locks_on_reads(shard, &group, txn, reads, timestamps).await? {
             return Ok(Some(refusal));
