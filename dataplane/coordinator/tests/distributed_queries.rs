@@ -384,7 +384,7 @@ async fn too_many_queries_are_refused_until_others_end() {
     let coordinator = coordinator(&Arc::default());
     // The result is longer than what is buffered for a slow reader, so the query stays open.
     let query = || {
-        let request = QueryRequest { text: "1 to 1000".to_owned(), ..QueryRequest::default() };
+        let request = QueryRequest { text: "1 to 10000".to_owned(), ..QueryRequest::default() };
         coordinator.query(request, Duration::from_secs(600))
     };
     let mut open = Vec::new();
@@ -402,7 +402,7 @@ async fn too_many_queries_are_refused_until_others_end() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_query_that_an_operator_ends_tells_its_caller_so() {
     let coordinator = coordinator(&Arc::default());
-    for text in ["1 to 1000", "sum(for $i in 1 to 10000000000 return $i mod 7)"] {
+    for text in ["1 to 10000", "sum(for $i in 1 to 10000000000 return $i mod 7)"] {
         let request = QueryRequest { text: text.to_owned(), ..QueryRequest::default() };
         // Nobody reads the result of the first one, which waits for its reader.
         let mut parts = coordinator.query(request, Duration::from_secs(600)).await.unwrap();

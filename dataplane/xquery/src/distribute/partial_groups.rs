@@ -7,9 +7,11 @@
 //! The query sees the same values in the same order, in fewer arrays. With many small groups, each shard has a part of most of them, and
 //! the arrays are most of the query's work.
 
-use super::SortKeys;
 use phoenixmldb_xdm::Atomic;
 use std::collections::HashMap;
+
+/// The columns of a partial group, each with its values.
+type Columns = Vec<Vec<Atomic>>;
 
 /// The text of a key, or `None` for an empty key. Error: it is something else, which may be equal to a key that looks different.
 fn text_of(key: &[Atomic]) -> Result<Option<&str>, ()> {
@@ -21,7 +23,7 @@ fn text_of(key: &[Atomic]) -> Result<Option<&str>, ()> {
 }
 
 /// The first `keys` columns are the keys. Unless all of them are texts or empty, the partial groups stay as they are.
-pub(super) fn merged(partial: Vec<SortKeys>, keys: usize) -> Vec<SortKeys> {
+pub(super) fn merged(partial: Vec<Columns>, keys: usize) -> Vec<Columns> {
     if keys == 0 || partial.iter().any(|columns| columns.len() < keys) {
         return partial;
     }
@@ -33,7 +35,7 @@ pub(super) fn merged(partial: Vec<SortKeys>, keys: usize) -> Vec<SortKeys> {
         *known.entry(texts).or_insert(next)
     };
     let places: Vec<usize> = texts.chunks(keys).map(place_of).collect();
-    let mut groups: Vec<SortKeys> = Vec::with_capacity(known.len());
+    let mut groups: Vec<Columns> = Vec::with_capacity(known.len());
     for (columns, place) in partial.into_iter().zip(places) {
         match groups.get_mut(place) {
             Some(group) => group.iter_mut().zip(columns).skip(keys).for_each(|(all, more)| all.extend(more)),
