@@ -31,6 +31,7 @@
 //! | `attempt` | one attempt, which also asks another node while the first one is silent |
 //! | [`retry`] | which failures are repeated, and after how long |
 //! | `encryption` | encrypted connections |
+//! | `packed_items` | items of a result whose texts travel side by side |
 //! | `pool` | a connection for each node, and which node is next |
 //! | `leader_cache` | which node leads the shard of a document |
 //! | `session` | numbers for writes |
@@ -53,6 +54,7 @@ pub mod indexes;
 mod leader_cache;
 mod limits;
 pub mod options;
+mod packed_items;
 pub mod peer;
 mod pool;
 pub mod query;

@@ -21,7 +21,8 @@ const REST_MS: u64 = 1500;
 /// How often [`REST_MS`] doubles for a node that has never answered: up to 48 s.
 const REST_DOUBLINGS_MAX: u32 = 5;
 
-/// How much of one answer a node may send before the caller reads it, in bytes: several messages of a result.
+/// How much of one answer a node may send before the caller reads it, in bytes: several messages of a result. A frame
+/// may be as long, because each takes a system call.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 
 /// The same for all answers on a connection together, in bytes: 256 results that the caller does not read yet leave
@@ -117,6 +118,7 @@ impl Pool {
                 .http2_keep_alive_interval(Duration::from_secs(2))
                 .keep_alive_timeout(Duration::from_secs(2))
                 .keep_alive_while_idle(true)
+                .max_frame_size(STREAM_WINDOW_BYTES)
                 .initial_stream_window_size(STREAM_WINDOW_BYTES)
                 .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
             let channel = encryption::channel(&endpoint, self.connector.as_ref());

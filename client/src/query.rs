@@ -4,6 +4,7 @@
 
 use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
+use crate::packed_items::unpack;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::PublicError;
@@ -40,10 +41,11 @@ impl QueryStream {
             if let Some(item) = self.ready.pop_front() {
                 return Ok(Some(item));
             }
-            match self.stream.message().await {
-                Ok(Some(message)) => {
-                    self.ready.extend(message.items);
-                    self.summary = message.summary.or_else(|| self.summary.take());
+            let (message, mut items) = (self.stream.message().await, Vec::new());
+            match message.and_then(|message| message.map(|message| unpack(message, &mut items)).transpose()) {
+                Ok(Some(summary)) => {
+                    self.ready = items.into();
+                    self.summary = summary.or_else(|| self.summary.take());
                 }
                 Ok(None) if self.summary.is_some() => return Ok(None),
                 // Without its summary the stream was cut off, and the result is incomplete.
@@ -89,7 +91,8 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryResult, ClientError> {
-        let message = ExecuteRequest { query: query.to_owned(), variables, options: Some(options) };
+        let message =
+            ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true };
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move {
@@ -97,8 +100,7 @@ impl Client {
                 let mut result = QueryResult::default();
                 let mut complete = false;
                 while let Some(message) = stream.message().await? {
-                    result.items.extend(message.items);
-                    if let Some(summary) = message.summary {
+                    if let Some(summary) = unpack(message, &mut result.items)? {
                         result.summary = summary;
                         complete = true;
                     }
@@ -120,7 +122,8 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryStream, ClientError> {
-        let message = ExecuteRequest { query: query.to_owned(), variables, options: Some(options) };
+        let message =
+            ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true };
         let started = self.run_on(|channel| {
             let request = self.request(message.clone());
             async move { Ok(queries(channel).execute(request).await?.into_inner()) }

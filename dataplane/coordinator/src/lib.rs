@@ -55,6 +55,7 @@ pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
 pub use kept_trees::KeptTrees;
+pub use query::batch::{ItemBatch, ItemRun};
 pub use query::joins::JoinedDocuments;
 pub use query::request::{QueryRequest, ResultPart, Summary};
 pub use query::trees;

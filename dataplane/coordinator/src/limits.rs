@@ -50,7 +50,7 @@ pub const MAX_RESULTS_DEFAULT: u64 = 10_000;
 /// the shards wait as well.
 pub const RESULT_PIECES_BUFFERED: usize = 2;
 
-/// Items in one piece of a result that is whole in memory, in items: so many that a message costs little beside them.
+/// Items in one piece of a result that this node has computed, in items: so many that a message costs little beside them.
 pub const RESULT_ITEMS_PER_PIECE: usize = 1_024;
 
 /// Text of the items in one such piece, in bytes: far below the longest message. A single item may be larger.

@@ -306,7 +306,7 @@ async fn ask(script: &Arc<Script>, text: &str) -> Result<(Vec<String>, u32), Coo
     loop {
         match parts.recv().await.expect("a summary or an error is the last piece")? {
             ResultPart::Summary(summary) => return Ok((texts, summary.shards_queried)),
-            ResultPart::Items(items) => texts.extend(items.into_iter().map(|item| item.text)),
+            ResultPart::Items(items) => texts.extend(items.items().map(|(text, _)| text.to_owned())),
         }
     }
 }
@@ -426,4 +426,49 @@ async fn a_query_that_an_operator_ends_tells_its_caller_so() {
     let unknown = coordinator.kill_query("ff@node1", Duration::from_secs(1)).await.unwrap_err();
     assert_eq!((unknown.code(), unknown.help().as_str()), (Code::QueryNotFound, "phoenixmldb-cluster queries"));
     assert_eq!(coordinator.kill_query("1", Duration::from_secs(1)).await.unwrap_err().code(), Code::InvalidArgument);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_leave_early_only_if_the_query_has_all_its_documents() {
+    let coordinator = coordinator(&Arc::default());
+    // The last item takes longer than the query may.
+    let items = "1 to 2000, sum(for $i in 1 to 100000000000 return $i mod 7)";
+    for (text, are_early) in [
+        (items.to_owned(), true),
+        (format!("count(collection('bank')), {items}"), true),
+        (format!("{items}, count(collection('bank'))"), false),
+        (format!("count(collection('bank')), {items}, doc('bank/a.xml')"), false),
+    ] {
+        let limit = Duration::from_millis(if are_early { 600_000 } else { 300 });
+        let mut parts =
+            coordinator.query(QueryRequest { text: text.clone(), ..QueryRequest::default() }, limit).await.unwrap();
+        let first = parts.recv().await.unwrap();
+        assert_eq!(matches!(first, Ok(ResultPart::Items(_))), are_early, "{text}: {first:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_query_ends_with_the_first_item_beyond_its_bound() {
+    let coordinator = coordinator(&Arc::default());
+    for (prolog, truncate) in [("", true), ("", false), ("declare option output:indent 'yes';", true)] {
+        let text = format!(
+            "declare namespace output = 'http://www.w3.org/2010/xslt-xquery-serialization'; {prolog} 1 to 1000000000000"
+        );
+        let request = QueryRequest { text, max_results: 1_500, truncate, ..QueryRequest::default() };
+        let (mut parts, mut items) = (coordinator.query(request, Duration::from_secs(600)).await.unwrap(), 0);
+        let last = loop {
+            match parts.recv().await.unwrap() {
+                Ok(ResultPart::Items(batch)) => items += batch.items().count(),
+                last => break last,
+            }
+        };
+        match last {
+            Ok(ResultPart::Summary(summary)) => {
+                assert!(truncate && summary.truncated && (items, summary.items) == (1_500, 1_500))
+            }
+            other => {
+                assert!(!truncate && matches!(other, Err(CoordinatorError::TooManyResults { max: 1_500 })), "{other:?}")
+            }
+        }
+    }
 }

@@ -21,4 +21,4 @@ mod stack;
 pub mod syntax;
 
 pub use context::{DynamicContext, NoResolver, Options, Resolver, StaticContext};
-pub use query::{ENGINE_FAULT, Produced, Query};
+pub use query::{ENGINE_FAULT, Produced, Query, Receiver};

@@ -4,10 +4,10 @@ use crate::compile::plan::Program;
 use crate::compile::{compile_program, explain};
 use crate::context::{DynamicContext, Options, Resolver, StaticContext};
 use crate::eval;
-use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::{Error, ErrorCode, Result, fail};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::update::PendingUpdates;
+use phoenixmldb_xdm::{Item, Sequence};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -32,14 +32,18 @@ pub struct Query {
     program: Arc<Program>,
 }
 
-/// A part of a result, see [`Query::produce`].
-#[derive(Clone, Debug)]
-pub enum Produced {
-    /// Items that are still to be serialized.
-    Items(Sequence),
-    /// The serialized text of an element that the query has constructed.
-    Element(String),
+/// An item of a result, see [`Query::produce`].
+#[derive(Debug)]
+pub enum Produced<'a> {
+    /// An item that is still to be serialized.
+    Item(&'a Item),
+    /// The serialized text of an item, which the receiver may take. Without an item it is an element that the query has constructed.
+    Written(&'a mut String, Option<&'a Item>),
 }
+
+/// Gets the items of a result. It returns the bytes that it keeps for the item, which count as memory of the query. Its error ends the
+/// query, and no `catch` sees it.
+pub type Receiver<'a> = &'a mut dyn FnMut(Produced<'_>) -> Result<u64>;
 
 impl Query {
     /// Compiles a main module together with the modules that it imports. The resolver finds those.
@@ -94,13 +98,13 @@ impl Query {
         guarded(|| eval::serialize(&self.program, context, parameters))
     }
 
-    /// Runs a query whose items the caller serializes one by one, with these parameters. Gives the items of [`Self::run`] in their
-    /// order, but builds no trees for elements that are only written.
+    /// Runs a query whose items are serialized one by one, with these parameters. Hands the items of [`Self::run`] to `receiver` as
+    /// soon as they are known, and builds no trees for elements that are only written.
     ///
-    /// Errors: those of [`Self::run`].
-    pub fn produce(&self, context: &DynamicContext, parameters: &Parameters) -> Result<Vec<Produced>> {
+    /// Errors: those of [`Self::run`] and of the receiver. Some items may have been handed on before.
+    pub fn produce(&self, context: &DynamicContext, parameters: &Parameters, receiver: Receiver<'_>) -> Result<()> {
         self.refuse_updates()?;
-        guarded(|| eval::produce(&self.program, context, parameters))
+        guarded(|| eval::produce(&self.program, context, parameters, receiver))
     }
 
     /// Describes the plan as an indented tree, with the rewrites that were applied.
@@ -131,20 +135,34 @@ mod tests {
         }
     }
 
+    /// The texts that a query hands on, with `?` for an item that is not serialized. The receiver refuses the tenth item.
+    fn produced(text: &str, parameters: &Parameters) -> String {
+        let (query, mut shown) = (Query::compile(text, &Options::default(), &Faulty).unwrap(), Vec::new());
+        let ended = query.produce(&DynamicContext::new(Moment::DEFAULT, Arc::new(Faulty)), parameters, &mut |item| {
+            shown.push(match item {
+                Produced::Written(text, _) => text.clone(),
+                Produced::Item(_) => "?".to_owned(),
+            });
+            if shown.len() < 10 { Ok(0) } else { Err(fail("FOER0000", "enough")) }
+        });
+        shown.extend(ended.err().map(|error| error.code.local.to_string()));
+        shown.join("|")
+    }
+
     #[test]
-    fn constructed_elements_are_produced_as_text_and_all_else_as_items() {
-        let produced = |text: &str, parameters: &Parameters| {
-            let query = Query::compile(text, &Options::default(), &Faulty).unwrap();
-            let parts = query.produce(&DynamicContext::new(Moment::DEFAULT, Arc::new(Faulty)), parameters).unwrap();
-            let shown = |part| match part {
-                Produced::Element(text) => text,
-                Produced::Items(items) => items.len().to_string(),
-            };
-            parts.into_iter().map(shown).collect::<Vec<_>>().join(" ")
-        };
-        let query = "for $n in 1 to 2 return (<a n='{$n}'>&lt;</a>, text { $n }, 1 to $n * 2)";
-        assert_eq!(produced(query, &Parameters::default()), r#"<a n="1">&lt;</a> 1 2 <a n="2">&lt;</a> 1 4"#);
-        assert_eq!(produced(query, &Parameters { indent: true, ..Parameters::default() }), "10");
+    fn items_are_produced_one_by_one_and_as_text_where_that_is_simple() {
+        let query = "for $n in 1 to 2 return (<a n='{$n}'>&lt;</a>, text { '&amp;' }, $n, attribute b {})";
+        let expected = r#"<a n="1">&lt;</a>|&amp;|1|?|<a n="2">&lt;</a>|&amp;|2|?"#;
+        assert_eq!(produced(query, &Parameters::default()), expected);
+        assert_eq!(produced(query, &Parameters { indent: true, ..Parameters::default() }), ["?"; 8].join("|"));
+    }
+
+    #[test]
+    fn items_come_before_an_error_and_the_receiver_can_end_a_query() {
+        let plain = Parameters::default();
+        assert_eq!(produced("for $n in (2, 1, 0) return 2 idiv $n", &plain), "1|2|FOAR0001");
+        let endless = "for $n in 1 to 1000000000000 return try { $n } catch * { 0 }";
+        assert_eq!(produced(endless, &plain), "1|2|3|4|5|6|7|8|9|10|FOER0000");
     }
 
     #[test]

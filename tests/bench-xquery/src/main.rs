@@ -123,10 +123,11 @@ fn measure(arguments: &Arguments) -> Result<(), String> {
     std::fs::write(&path, &document).map_err(failed)?;
     let bytes = document.len();
     drop(document);
-    let mut engines = vec![own::measure(&path, &cases, arguments.budget_ms)?];
-    if let Some(address) = &arguments.server {
-        engines.extend(server::measure(address, &path, &cases, arguments.budget_ms)?);
-    } else if !arguments.alone {
+    let mut engines = match &arguments.server {
+        Some(address) => server::measure(address, &path, &cases, arguments.budget_ms)?,
+        None => vec![own::measure(&path, &cases, arguments.budget_ms)?],
+    };
+    if arguments.server.is_none() && !arguments.alone {
         let place = peer::Place { folder: folder.path(), document: &path, jars: &arguments.jars };
         for engine in peer::PEERS {
             match engine.measure(&place, &cases, arguments.budget_ms, arguments.cap_ms)? {

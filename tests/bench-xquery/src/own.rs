@@ -28,7 +28,7 @@ fn resident_bytes() -> u64 {
     kib.unwrap_or(0) * 1024
 }
 
-fn run(text: &str, context: &DynamicContext) -> Result<String, String> {
+pub(crate) fn run(text: &str, context: &DynamicContext) -> Result<String, String> {
     let query = Query::compile(text, &Options::default(), &NoResolver).map_err(|error| error.to_string())?;
     // Every run is a separate query with its own budget.
     let context = DynamicContext { budget: Arc::default(), ..context.clone() };
@@ -43,6 +43,13 @@ pub(crate) fn explain(text: &str) -> Result<String, String> {
 
 /// Loads the document and measures the queries.
 pub(crate) fn measure(document: &Path, cases: &[&Case], budget_ms: u64) -> Result<Engine, String> {
+    let (mut engine, context) = load(document)?;
+    engine.timings = cases.iter().map(|case| time(case, &context, budget_ms)).collect::<Result<_, _>>()?;
+    Ok(engine)
+}
+
+/// Returns the figures of loading, and a context with the document.
+pub(crate) fn load(document: &Path) -> Result<(Engine, DynamicContext), String> {
     let (before, base) = (clocks(), resident_bytes());
     let bytes = std::fs::read(document).map_err(|error| error.to_string())?;
     let tree = parse_xml(&bytes, &ParseOptions::default()).map_err(|error| error.to_string())?;
@@ -52,18 +59,15 @@ pub(crate) fn measure(document: &Path, cases: &[&Case], budget_ms: u64) -> Resul
     let now = Moment { year: 2024, month: 2, day: 29, nanos: 0, zone: Some(0) };
     let mut context = DynamicContext::new(now, Arc::new(NoResolver));
     context.context_item = Some(Item::Node(Node::root_of(&tree)));
-    let mut timings = Vec::new();
-    for case in cases {
-        timings.push(time(case, &context, budget_ms)?);
-    }
-    Ok(Engine {
+    let engine = Engine {
         name: "phoenixmldb",
         version: env!("CARGO_PKG_VERSION").to_owned(),
         load_cpu_ms: after.0 - before.0,
         load_wall_ms: after.1 - before.1,
         memory_bytes,
-        timings,
-    })
+        timings: Vec::new(),
+    };
+    Ok((engine, context))
 }
 
 fn time(case: &Case, context: &DynamicContext, budget_ms: u64) -> Result<Timing, String> {

@@ -1,14 +1,14 @@
 //! Measures the queries through a running server, which stores the document. Times are those that a client sees.
 //!
-//! Each query runs in two ways. With an element around it, its result is one text, as that of the engine alone. As it is, every item
-//! travels by itself, with its kind.
+//! Runs on the engine alone and on the server take turns, because the speed of a virtual machine changes from second to second.
 
 use crate::Case;
-use crate::own::median;
+use crate::own::{self, median};
 use crate::report::{Engine, Timing};
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions, ResultItem};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions};
+use phoenixmldb_xquery::DynamicContext;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,49 +20,49 @@ fn ms_since(begun: Instant) -> f64 {
     begun.elapsed().as_secs_f64() * 1e3
 }
 
-/// Stores the document on the node at `address`, and measures the queries.
+/// Stores the document on the node at `address`, and measures the queries. Returns the engine alone, and the server.
 pub(crate) fn measure(address: &str, document: &Path, cases: &[&Case], budget_ms: u64) -> Result<Vec<Engine>, String> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
-    let measured = runtime.block_on(async {
-        let client = Client::new(ClusterClientOptions { nodes: vec![address.to_owned()], ..Default::default() })?;
-        client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
+    let failed = |error: ClientError| error.to_string();
+    let (mut alone, context) = own::load(document)?;
+    runtime.block_on(async {
+        let options = ClusterClientOptions { nodes: vec![address.to_owned()], ..Default::default() };
+        let client = Client::new(options).map_err(failed)?;
+        client.create_container(CONTAINER, ContainerOptions::default(), false).await.map_err(failed)?;
         let (begun, open) = (Instant::now(), || std::fs::File::open(document).map(tokio::fs::File::from_std));
-        client.put_document_from(CONTAINER, "auction.xml", open, PutOptions::default()).await?;
+        client.put_document_from(CONTAINER, "auction.xml", open, PutOptions::default()).await.map_err(failed)?;
         let load_ms = ms_since(begun);
-        let mut engines = Vec::new();
-        for (name, is_wrapped) in [("one text", true), ("items", false)] {
-            let mut engine = Engine { name, load_cpu_ms: load_ms, load_wall_ms: load_ms, ..Engine::default() };
-            for case in cases {
-                engine.timings.push(time(&client, case, is_wrapped, Duration::from_millis(budget_ms)).await?);
-            }
-            engines.push(engine);
+        let mut server = Engine { name: "server", load_cpu_ms: load_ms, load_wall_ms: load_ms, ..Engine::default() };
+        for case in cases {
+            let [own, served] = time(&client, &context, case, Duration::from_millis(budget_ms)).await?;
+            alone.timings.push(own);
+            server.timings.push(served);
         }
-        client.delete_container(CONTAINER, false).await?;
-        Ok::<_, ClientError>(engines)
-    });
-    measured.map_err(|error| error.to_string())
+        client.delete_container(CONTAINER, false).await.map_err(failed)?;
+        Ok(vec![alone, server])
+    })
 }
 
-/// The first half of the runs warms up.
-async fn time(client: &Client, case: &Case, is_wrapped: bool, budget: Duration) -> Result<Timing, ClientError> {
+/// The figures of the engine alone, and those of the server. The first half of the runs warms up.
+async fn time(client: &Client, context: &DynamicContext, case: &Case, budget: Duration) -> Result<[Timing; 2], String> {
     let (prolog, body) = case.text.split_at(case.text.rfind(";\n").map_or(0, |end| end + 1));
-    let body = if is_wrapped { format!("<all>{{ {body} }}</all>") } else { body.to_owned() };
     let query = format!("{prolog} declare context item := doc('{CONTAINER}/auction.xml'); {body}");
     let options = QueryOptions { max_results: u64::MAX, ..QueryOptions::default() };
-    let (begun, mut took) = (Instant::now(), Vec::new());
+    let (begun, mut own_ms, mut served_ms) = (Instant::now(), Vec::new(), Vec::new());
     loop {
         let before = Instant::now();
-        let found = client.query_with(&query, Vec::new(), options.clone()).await?;
-        took.push(ms_since(before));
-        if begun.elapsed() > budget && took.len() > 4 {
-            let (first_cpu_ms, warm) = (Some(took[0]), took.len() / 2);
-            let (ms, runs) = (Some(median(&mut took[warm..])), took.len() - warm);
-            let text = joined(&found.items);
-            let inside = text.strip_prefix("<all>").and_then(|text| text.strip_suffix("</all>"));
-            let inside = inside.or_else(|| text.strip_prefix("<all/>"));
-            let result = Some(inside.unwrap_or(&text).into());
-            return Ok(Timing { name: case.name.to_owned(), first_cpu_ms, cpu_ms: ms, wall_ms: ms, runs, result });
+        let text = own::run(case.text, context)?;
+        own_ms.push(ms_since(before));
+        let before = Instant::now();
+        let found = client.query_with(&query, Vec::new(), options.clone()).await.map_err(|error| error.to_string())?;
+        served_ms.push(ms_since(before));
+        if begun.elapsed() > 2 * budget && own_ms.len() > 4 {
+            return Ok([(own_ms, text), (served_ms, joined(&found.items))].map(|(mut took, text)| {
+                let (first_cpu_ms, warm) = (Some(took[0]), took.len() / 2);
+                let (ms, runs, result) = (Some(median(&mut took[warm..])), took.len() - warm, Some(text.into()));
+                Timing { name: case.name.to_owned(), first_cpu_ms, cpu_ms: ms, wall_ms: ms, runs, result }
+            }));
         }
     }
 }

@@ -118,6 +118,20 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
     let status = answer.message().await.unwrap_err();
     assert_eq!((status.code(), info(&status, "").0.as_str()), (Code::DeadlineExceeded, "DEADLINE_EXCEEDED"));
 
+    // Only a client that asks for it gets packed items.
+    for accepts_packed in [false, true] {
+        let request = ExecuteRequest { query: "1, 2, <a/>".into(), accepts_packed, ..ExecuteRequest::default() };
+        let mut answer = QueryServiceClient::new(channel.clone()).execute(request).await.unwrap().into_inner();
+        let first = answer.message().await.unwrap().unwrap();
+        let items: Vec<_> = first.items.iter().map(|item| format!("{} {}", item.kind, item.text)).collect();
+        let packed = first.packed.map(|packed| (packed.text, packed.lengths, packed.runs.len()));
+        let expected = match accepts_packed {
+            true => ("", Some(("12<a/>".into(), vec![1, 1, 4], 2))),
+            false => ("xs:integer 1, xs:integer 2, element <a/>", None),
+        };
+        assert_eq!((items.join(", ").as_str(), packed), expected);
+    }
+
     // A very long error arrives shortened, and the connection survives it.
     let query = "error(xs:QName('too-long'), string-join((1 to 50000) ! '<a b>'))".to_owned();
     let failing = ExecuteRequest { query, ..ExecuteRequest::default() };

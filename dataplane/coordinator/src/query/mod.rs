@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `start` | the calls of clients: query and explain, with or without a transaction |
 //! | `run` | runs a query, at a strong or a stale timestamp |
+//! | `here` | evaluates a query on this node |
 //! | `joins` | whether a join runs on the shards; the documents that they get for it |
 //! | `resolver` | fetches documents for queries that run on this node, and turns updates into writes |
 //! | `results` | merges the results of the shards, and hands them to the reader |
@@ -17,11 +18,13 @@
 //! | `explain_indexes` | says which indexes a query uses, and why not |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `modules` | library modules that are stored in the cluster |
-//! | `request` | what clients ask, and what they get |
+//! | `request`, `batch` | what clients ask, and what they get |
 //! | `running` | operators list and end the queries of all nodes |
 
+pub(crate) mod batch;
 pub(crate) mod evaluate;
 mod explain_indexes;
+mod here;
 pub(crate) mod joins;
 pub(crate) mod modules;
 pub(crate) mod plan;

@@ -14,6 +14,7 @@ use phoenixmldb_xdm::QName;
 use phoenixmldb_xquery::distribute::joins::join_plans;
 use phoenixmldb_xquery::distribute::projection::{Projected, projected};
 use phoenixmldb_xquery::distribute::shard_pruning::{KeyPath, only_value};
+use phoenixmldb_xquery::distribute::sources::{Sources, sources};
 use phoenixmldb_xquery::distribute::{Fragment, Plan, Source, split};
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use phoenixmldb_xquery::syntax::{normalize_lines, parse_module};
@@ -34,6 +35,8 @@ pub(crate) struct CompiledQuery {
     pub(crate) style: Style,
     /// How the whole result is written, as far as it is known before the query runs.
     pub(crate) form: Option<Box<OutputForm>>,
+    /// What the query reads if it runs on this node.
+    pub(crate) sources: Sources,
 }
 
 impl CompiledQuery {
@@ -76,6 +79,7 @@ pub(crate) fn compile(
         .filter_map(|known| Some((known.name.as_str(), (known.id, key_path(known.shard_key_path.as_ref()?)))))
         .collect();
     let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
+    let mut read = Sources::Unknown;
     let plan = if query.is_updating() {
         Plan::Here("it updates")
     } else if has_parameter_document(query.static_context()) {
@@ -84,7 +88,7 @@ pub(crate) fn compile(
         let parameters = style.parameters(&query, &NoResolver).map_err(fail)?;
         // Shards of the first releases look only at the style, and not at what the query declares.
         style = Style { method: parameters.method.name().to_owned(), indent: parameters.indent };
-        form = OutputForm::of(&parameters);
+        (form, read) = (OutputForm::of(&parameters), sources(&source));
         match split(&source) {
             plan if plan.fragment().is_some_and(|part| ContainerName::parse(&part.container).is_err()) => {
                 Plan::Here("it names its collection by a URI, or by a name that no container can have")
@@ -98,7 +102,7 @@ pub(crate) fn compile(
     };
     let only_key = (!keyed.is_empty()).then(|| only_value(&source, &path_of, &request.variables)).flatten();
     let only_key = only_key.and_then(|(container, key)| Some((keyed.get(container.as_str())?.0, key)));
-    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form })
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read })
 }
 
 /// A shard key path in the engine's type.

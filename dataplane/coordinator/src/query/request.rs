@@ -1,6 +1,7 @@
 //! What clients ask of a query, and what they get.
 
-use crate::shards::items::{ResultItem, Style};
+use crate::query::batch::ItemBatch;
+use crate::shards::items::Style;
 use crate::shards::transport::{FragmentSummary, ReadConsistency, Served};
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::QName;
@@ -61,7 +62,7 @@ pub struct Summary {
 #[derive(Clone, PartialEq, Debug)]
 pub enum ResultPart {
     /// Items, in result order.
-    Items(Vec<ResultItem>),
+    Items(ItemBatch),
     /// The last piece. Without it the result is not complete.
     Summary(Summary),
 }

@@ -133,6 +133,11 @@ impl ClusterResolver {
         self.failure.lock().clone()
     }
 
+    /// Whether the query has got a document or a collection that it has asked for.
+    pub(crate) fn has_fetched(&self) -> bool {
+        !self.documents.lock().is_empty() || !self.collections.lock().is_empty()
+    }
+
     /// Adds the shards that were asked to the summary.
     pub(crate) fn report_shards(&self, summary: &mut Summary) {
         let asked = self.asked.lock();

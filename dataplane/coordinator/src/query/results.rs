@@ -10,8 +10,9 @@
 //! result in memory.
 
 use crate::error::CoordinatorError;
-use crate::limits::{FETCHED_BYTES_MAX, RESULT_ITEMS_PER_PIECE, RESULT_PIECE_BYTES};
+use crate::limits::FETCHED_BYTES_MAX;
 use crate::memory_pool::MemoryReservation;
+use crate::query::batch::ItemBatch;
 use crate::query::request::{ResultPart, Summary};
 use crate::running_queries::Sent;
 use crate::shards::items::{OutputForm, ResultItem};
@@ -31,7 +32,7 @@ pub(crate) struct ResultSender {
     pub(crate) items_max: u64,
     /// Cut a longer result off, instead of failing.
     pub(crate) truncate: bool,
-    /// What the first item says about the whole result.
+    /// What the first piece says about the whole result.
     pub(crate) form: Option<Box<OutputForm>>,
     pub(crate) summary: Summary,
     /// What operators see of the result.
@@ -49,23 +50,20 @@ impl ResultSender {
     }
 
     /// Sends one piece. Error: the result is too long.
-    pub(crate) async fn send(
-        &mut self,
-        mut items: Vec<ResultItem>,
-    ) -> Result<Result<(), ReaderDone>, CoordinatorError> {
+    pub(crate) async fn send(&mut self, mut batch: ItemBatch) -> Result<Result<(), ReaderDone>, CoordinatorError> {
         let room = self.items_max - self.summary.items;
-        let full = items.len() as u64 > room;
+        let full = batch.lengths.len() as u64 > room;
         if full && !self.truncate {
             return Err(CoordinatorError::TooManyResults { max: self.items_max });
         }
-        items.truncate(usize::try_from(room).unwrap_or(usize::MAX));
-        if let Some(first) = items.first_mut() {
-            first.form = self.form.take();
+        if full {
+            batch.truncate(usize::try_from(room).unwrap_or(usize::MAX));
         }
-        self.summary.items += items.len() as u64;
+        let (count, bytes) = (batch.lengths.len() as u64, batch.text.len() as u64);
+        batch.form = self.form.take_if(|_| count > 0);
+        self.summary.items += count;
         self.summary.truncated |= full;
-        let (count, bytes) = (items.len() as u64, items.iter().map(|item| item.text.len() as u64).sum());
-        let gone = count > 0 && self.sender.send(Ok(ResultPart::Items(items))).await.is_err();
+        let gone = count > 0 && self.sender.send(Ok(ResultPart::Items(batch))).await.is_err();
         self.sent.add(count, bytes);
         Ok(if gone || full { Err(ReaderDone) } else { Ok(()) })
     }
@@ -75,18 +73,14 @@ impl ResultSender {
         &mut self,
         items: impl Iterator<Item = ResultItem> + Send,
     ) -> Result<(), CoordinatorError> {
-        let (mut piece, mut bytes) = (Vec::new(), 0);
+        let mut batch = ItemBatch::default();
         for item in items {
-            bytes += item.text.len();
-            piece.push(item);
-            if piece.len() == RESULT_ITEMS_PER_PIECE || bytes >= RESULT_PIECE_BYTES {
-                bytes = 0;
-                if self.send(std::mem::take(&mut piece)).await?.is_err() {
-                    return Ok(());
-                }
+            batch.push(item);
+            if batch.is_full() && self.send(std::mem::take(&mut batch)).await?.is_err() {
+                return Ok(());
             }
         }
-        self.send(piece).await.map(drop)
+        self.send(batch).await.map(drop)
     }
 }
 

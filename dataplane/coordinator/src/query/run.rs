@@ -6,19 +6,17 @@ use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::error::{CoordinatorError, engine_error};
 use crate::limits::FAN_OUT_MAX;
 use crate::memory_pool::EvaluationMemory;
-use crate::query::evaluate::{CancelOnDrop, bindings, combine_partial_results, finish_partial_results, run_engine};
+use crate::query::evaluate::{CancelOnDrop, combine_partial_results, finish_partial_results, run_engine};
+use crate::query::here::LocalRun;
 use crate::query::plan::{CompiledQuery, ShardRestriction};
 use crate::query::request::QueryRequest;
-use crate::query::resolver::{ClusterResolver, ReadScope};
 use crate::query::results::{Merge, ResultSender, cut_off};
-use crate::shards::items::{OutputForm, ResultItem, serialize};
 use crate::shards::transport::{FragmentRequest, FragmentStream, ReadConsistency};
 use crate::time::utc;
-use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
+use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use futures::StreamExt;
 use phoenixmldb_types::{ContainerName, ShardId};
 use phoenixmldb_xquery::distribute::{Fragment, Kinds, Plan, Slice};
-use phoenixmldb_xquery::{DynamicContext, Produced};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -85,7 +83,7 @@ impl QueryRun<'_> {
                 output.reset();
                 output.summary.served = point.served.clone();
                 output.summary.kind = "here";
-                Box::pin(self.run_here(&point, output)).await
+                self.run_here(&point, output).await
             }
             ended => ended,
         }
@@ -97,7 +95,7 @@ impl QueryRun<'_> {
             Plan::PerDocument(fragment) => {
                 let mut merge = Merge::new(self.start_fragments(fragment, point, output).await?, fragment, text);
                 while let Some(part) = merge.next(&mut output.summary).await? {
-                    if output.send(part.items).await?.is_err() {
+                    if output.send(part.items.into_iter().collect()).await?.is_err() {
                         break;
                     }
                 }
@@ -251,83 +249,11 @@ impl QueryRun<'_> {
         Ok(streams)
     }
 
-    /// Evaluates the query on this node, over documents fetched from the shards. The changes of an updating query
-    /// become writes of its transaction.
     async fn run_here(&self, point: &ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {
-        let (request, deadline) = (self.request, self.deadline);
-        let mut guard = self.guard.lock().await.take();
-        let writes = guard.as_ref().and_then(|guard| match guard.state() {
-            TransactionState::Open(buffer) => Some(buffer.writes.clone()),
-            TransactionState::Ended(_) => None,
-        });
-        let scope = ReadScope {
-            default_container: request.default_container.clone(),
-            read: point.read,
-            deadline,
-            restriction: self.restriction.clone(),
-            allow_partial: request.allow_partial,
-            transaction: self.transaction.clone(),
-            writes: writes.unwrap_or_default(),
-            is_updating: self.compiled.query.is_updating(),
-        };
-        let resolver = Arc::new(ClusterResolver::new(self.coordinator.clone(), scope));
-        let reservation = self.coordinator.queries().reservation();
-        let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
-        let mut context = DynamicContext::new(utc(request.now_ms), resolver.clone());
-        context.variables = bindings(&request.variables);
-        context.budget = budget.clone();
-        // If the caller drops this future, nobody wants the result any more.
-        let _cancel = CancelOnDrop(budget);
-        let (query, style) = (self.compiled.query.clone(), request.style.clone());
-        let source = resolver.clone();
-        let evaluated = run_engine(move || {
-            let parameters = style.parameters(&query, &*source)?;
-            let (parts, changes) = if query.is_updating() {
-                let (sequence, updates) = query.update(&context)?;
-                (vec![Produced::Items(sequence)], source.changes(&updates, query.static_context().copy_namespaces.1)?)
-            } else {
-                (query.produce(&context, &parameters)?, Vec::new())
-            };
-            let mut items = Vec::with_capacity(parts.len());
-            for part in parts {
-                match part {
-                    Produced::Element(text) => items.push(ResultItem::element(text)),
-                    Produced::Items(sequence) => {
-                        for item in sequence.iter() {
-                            items.push(ResultItem {
-                                document: source.document_of(&item),
-                                ..serialize(&item, &parameters)?
-                            });
-                        }
-                    }
-                }
-            }
-            Ok::<_, Box<phoenixmldb_xdm::Error>>((items, changes, OutputForm::of(&parameters)))
-        });
-        let evaluated = evaluated.await?;
-        // Also if the query fails, because the client may rely on the failure.
-        if let Some(guard) = &mut guard
-            && guard.transaction.is_serializable()
-        {
-            resolver.report_reads(&mut guard.buffer().reads);
-        }
-        if let Some(error) = resolver.failure() {
-            return Err(error);
-        }
-        if let Some(error) = memory.refusal() {
-            return Err(error);
-        }
-        let (items, changes, form) = evaluated.map_err(|error| engine_error(&error, &request.text, None))?;
-        output.form = form;
-        resolver.report_shards(&mut output.summary);
-        output.summary.documents_changed = changes.len() as u64;
-        if let Some(mut guard) = guard {
-            // Before the changes become writes: a query that is refused changes nothing.
-            if !output.truncate && items.len() as u64 > output.items_max {
-                return Err(CoordinatorError::TooManyResults { max: output.items_max });
-            }
-            self.coordinator.buffer_writes(&mut guard, changes)?;
-        }
-        output.send_all(items.into_iter()).await
+        let Self { coordinator, request, compiled, deadline, .. } = *self;
+        let (restriction, transaction) = (self.restriction.clone(), self.transaction.clone());
+        let guard = self.guard.lock().await.take();
+        let run = LocalRun { coordinator, request, compiled, restriction, deadline, transaction, guard };
+        Box::pin(run.run(point, output)).await
     }
 }

@@ -15,14 +15,37 @@ pub struct ResultItem {
     pub kind: String,
     /// Container and name of the document that contains the item; empty for an item that the query constructed.
     pub document: String,
-    /// How the result is written as a whole, if the query declares that. Only the first item of a result has it.
-    pub form: Option<Box<OutputForm>>,
 }
 
-impl ResultItem {
-    /// An element of no document, which is serialized already.
-    pub(crate) fn element(text: String) -> Self {
-        Self { text, kind: "element".to_owned(), ..Self::default() }
+/// What sort of item something is. Its text is [`ResultItem::kind`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ItemKind {
+    Node(NodeKind),
+    Atomic(AtomicType),
+    Function,
+}
+
+impl ItemKind {
+    pub(crate) fn of(item: &Item) -> Self {
+        match item {
+            Item::Node(node) => Self::Node(node.kind()),
+            Item::Atomic(value) => Self::Atomic(value.type_of()),
+            Item::Function(_) => Self::Function,
+        }
+    }
+
+    pub(crate) fn name(self) -> String {
+        match self {
+            Self::Node(NodeKind::Document) => "document-node",
+            Self::Node(NodeKind::Element) => "element",
+            Self::Node(NodeKind::Attribute) => "attribute",
+            Self::Node(NodeKind::Text) => "text",
+            Self::Node(NodeKind::Comment) => "comment",
+            Self::Node(NodeKind::ProcessingInstruction) => "processing-instruction",
+            Self::Atomic(type_of) => return format!("xs:{}", type_of.local_name()),
+            Self::Function => "function",
+        }
+        .to_owned()
     }
 }
 
@@ -71,19 +94,6 @@ impl Style {
 /// Serializes one item, without the separator of items. An attribute is written as in a tag, because no document can
 /// consist of an attribute. Errors: those of the output method, such as `SENR0001` for a function.
 pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
-    let kind = match item {
-        Item::Node(node) => match node.kind() {
-            NodeKind::Document => "document-node",
-            NodeKind::Element => "element",
-            NodeKind::Attribute => "attribute",
-            NodeKind::Text => "text",
-            NodeKind::Comment => "comment",
-            NodeKind::ProcessingInstruction => "processing-instruction",
-        }
-        .to_owned(),
-        Item::Atomic(value) => format!("xs:{}", value.type_of().local_name()),
-        Item::Function(_) => "function".to_owned(),
-    };
     let whole = Sequence::from(vec![item.clone()]);
     let is_attribute = item.as_node().is_some_and(|node| node.kind() == NodeKind::Attribute);
     let text = if is_attribute && parameters.method != Method::Json {
@@ -93,7 +103,7 @@ pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
     } else {
         sequence(&whole, parameters)?
     };
-    Ok(ResultItem { text, kind, ..ResultItem::default() })
+    Ok(ResultItem { text, kind: ItemKind::of(item).name(), document: String::new() })
 }
 
 /// Type and lexical form of an atomic value.

@@ -98,7 +98,7 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
     // Each item has the URI of its document, container and name. The message has them once.
     let container = part.items.iter().find_map(|item| item.document.strip_suffix(&part.document)).unwrap_or_default();
     let (container, whole) = (container.to_owned(), format!("{container}{}", part.document));
-    let item = |ResultItem { text, kind, document, .. }| {
+    let item = |ResultItem { text, kind, document }| {
         let stored = !document.is_empty() && document == whole;
         FragmentItem { text, kind, stored, other_document: if stored { String::new() } else { document } }
     };
@@ -119,7 +119,6 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         text: item.text,
         kind: item.kind,
         document: if item.stored { whole.clone() } else { item.other_document },
-        form: None,
     };
     let summary = |summary: wire::FragmentSummary| FragmentSummary {
         documents: summary.documents,

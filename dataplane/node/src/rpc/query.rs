@@ -12,9 +12,9 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::{
-    ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse, KillQueryRequest, KillQueryResponse,
-    ListQueriesRequest, ListQueriesResponse, OutputForm, QueryOptions, QuerySummary, ResultItem, RunningQuery,
-    ShardStats, Variable,
+    ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse, ItemRun, KillQueryRequest, KillQueryResponse,
+    ListQueriesRequest, ListQueriesResponse, OutputForm, PackedItems, QueryOptions, QuerySummary, ResultItem,
+    RunningQuery, ShardStats, Variable,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
@@ -45,8 +45,8 @@ impl QueryRpc {
         let (limit, peer_address) = (limit(&request), peer_address(&request));
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
-        let request = request.into_inner();
-        let query = self.request(request.query, request.variables, request.options)?;
+        let ExecuteRequest { query, variables, options, accepts_packed: is_packed } = request.into_inner();
+        let query = self.request(query, variables, options)?;
         let query = QueryRequest { peer_address, ..query };
         let parts = coordinator.query(query, limit).await.map_err(status)?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
@@ -56,7 +56,7 @@ impl QueryRpc {
                     counters.record_query(summary);
                     counters.record_answered(Method::Query, begun.elapsed());
                 }
-                Ok(result_to_wire(part, clock.wall_ms()))
+                Ok(result_to_wire(part, is_packed, clock.wall_ms()))
             }
             Err(error) => {
                 let status = status(error);
@@ -150,25 +150,33 @@ fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
     }
 }
 
-pub(super) fn result_to_wire(part: ResultPart, now_ms: u64) -> ExecuteResponse {
-    match part {
-        ResultPart::Items(items) => {
-            let item = |item: phoenixmldb_coordinator::items::ResultItem| ResultItem {
-                text: item.text,
-                kind: item.kind,
-                document: item.document,
-                form: item.form.map(|form| OutputForm {
-                    item_separator: form.item_separator,
-                    encoding: form.encoding,
-                    byte_order_mark: form.byte_order_mark,
-                }),
-            };
-            ExecuteResponse { items: items.into_iter().map(item).collect(), summary: None }
-        }
+/// `is_packed`: the client understands packed items.
+pub(super) fn result_to_wire(part: ResultPart, is_packed: bool, now_ms: u64) -> ExecuteResponse {
+    let mut batch = match part {
+        ResultPart::Items(batch) => batch,
         ResultPart::Summary(summary) => {
-            ExecuteResponse { items: Vec::new(), summary: Some(summary_to_wire(summary, now_ms)) }
+            return ExecuteResponse { summary: Some(summary_to_wire(summary, now_ms)), ..ExecuteResponse::default() };
         }
+    };
+    let mut form = batch.form.take().map(|form| OutputForm {
+        item_separator: form.item_separator,
+        encoding: form.encoding,
+        byte_order_mark: form.byte_order_mark,
+    });
+    if !is_packed {
+        let items = batch.items().map(|(text, run)| ResultItem {
+            text: text.to_owned(),
+            kind: run.kind.clone(),
+            document: run.document.clone(),
+            form: form.take(),
+        });
+        return ExecuteResponse { items: items.collect(), ..ExecuteResponse::default() };
     }
+    let runs =
+        batch.runs.into_iter().map(|run| ItemRun { items: run.items as u64, kind: run.kind, document: run.document });
+    let lengths = batch.lengths.into_iter().map(|length| length as u64).collect();
+    let packed = PackedItems { text: batch.text.into(), lengths, runs: runs.collect(), form };
+    ExecuteResponse { packed: Some(packed), ..ExecuteResponse::default() }
 }
 
 fn running_to_wire(query: QueryInfo, now_ms: u64) -> RunningQuery {

@@ -223,7 +223,7 @@ impl TransactionRpc {
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
-                let ExecuteResponse { items, summary } = result_to_wire(part, clock.wall_ms());
+                let ExecuteResponse { items, summary, .. } = result_to_wire(part, false, clock.wall_ms());
                 Ok(TransactionExecuteResponse { items, summary })
             }
             Err(error) => Err(status(error)),

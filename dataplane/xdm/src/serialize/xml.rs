@@ -35,6 +35,13 @@ impl XmlWriter {
         std::mem::take(&mut self.out)
     }
 
+    /// As [`Self::take_text`], for many short texts: the writer keeps its memory, unless `reader` takes the text.
+    pub fn lend_text<T>(&mut self, reader: impl FnOnce(&mut String) -> T) -> T {
+        let read = reader(&mut self.out);
+        self.out.clear();
+        read
+    }
+
     fn close_tag(&mut self) {
         if std::mem::take(&mut self.in_tag) {
             self.out.push('>');

@@ -199,10 +199,15 @@ pub(super) fn reads_other_documents(text: &str) -> bool {
 /// Whether a text may call a function of this name, or refer to it. Looks at words, so it also finds them in strings
 /// and comments. That makes a query run in one place without need, but never gives a wrong answer.
 fn calls(text: &str, function: &str) -> bool {
+    after_calls(text, function).next().is_some()
+}
+
+/// For each place that [`calls`] finds: the text behind the name.
+pub(super) fn after_calls<'a>(text: &'a str, function: &'a str) -> impl Iterator<Item = &'a str> {
     let is_part_of_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '$');
-    text.match_indices(function).any(|(at, _)| {
+    text.match_indices(function).filter_map(move |(at, _)| {
         let before = text[..at].chars().next_back();
         let after = text[at + function.len()..].trim_start();
-        !before.is_some_and(is_part_of_name) && after.starts_with(['(', '#'])
+        (!before.is_some_and(is_part_of_name) && after.starts_with(['(', '#'])).then_some(after)
     })
 }

@@ -16,8 +16,8 @@
 //! that every document can be looked at alone (`locality.rs`).
 //!
 //! More questions about a query save work: which shards it cannot concern (`shard_pruning.rs`), which documents an
-//! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), and whether it looks into
-//! documents at all (`needs.rs`).
+//! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), whether it looks into
+//! documents at all (`needs.rs`), and whether its items can leave before it has ended (`sources.rs`).
 
 mod aggregates;
 mod combine;
@@ -35,6 +35,7 @@ mod prolog;
 mod reduction;
 pub mod shard_pruning;
 mod slice;
+pub mod sources;
 pub mod typed_values;
 
 pub use combine::{Combine, Finish, Kinds, Slice, SortKeys, Sorting};

@@ -9,7 +9,7 @@ use super::builder::Builder;
 use super::context::Env;
 use crate::compile::plan::{Op, Plan, Program};
 use crate::context::DynamicContext;
-use crate::query::Produced;
+use crate::query::{Produced, Receiver};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::serialize::{self, Method, Parameters};
@@ -18,11 +18,11 @@ use std::sync::Arc;
 
 /// The text that a result is written to.
 #[derive(Default)]
-pub(super) struct Output {
+pub(super) struct Output<'a> {
     writer: XmlWriter,
     after_atomic: bool,
-    /// Set if the reader wants each item by itself. Then the writer stays empty.
-    items: Option<Vec<Produced>>,
+    /// Set if the reader wants each item by itself. Then the writer has one item at most.
+    receiver: Option<Receiver<'a>>,
 }
 
 /// Whether the parameters need nothing but the markup itself.
@@ -51,20 +51,24 @@ pub(crate) fn serialize(program: &Arc<Program>, dynamic: &DynamicContext, parame
     Ok(write(program, dynamic, Output::default())?.writer.into_text())
 }
 
-/// Runs a program whose items are serialized one by one.
+/// Runs a program, and hands its items on one by one.
 pub(crate) fn produce(
     program: &Arc<Program>,
     dynamic: &DynamicContext,
     parameters: &Parameters,
-) -> Result<Vec<Produced>> {
-    if !is_plain(parameters) || parameters.check().is_err() {
-        return Ok(vec![Produced::Items(super::run(program, dynamic)?.0)]);
+    receiver: Receiver<'_>,
+) -> Result<()> {
+    if is_plain(parameters) && parameters.check().is_ok() {
+        return write(program, dynamic, Output { receiver: Some(receiver), ..Output::default() }).map(drop);
     }
-    let out = write(program, dynamic, Output { items: Some(Vec::new()), ..Output::default() })?;
-    Ok(out.items.unwrap_or_default())
+    for item in &super::run(program, dynamic)?.0 {
+        dynamic.budget.charge(1)?;
+        dynamic.budget.hold(receiver(Produced::Item(&item))?)?;
+    }
+    Ok(())
 }
 
-fn write(program: &Arc<Program>, dynamic: &DynamicContext, mut out: Output) -> Result<Output> {
+fn write<'a>(program: &Arc<Program>, dynamic: &DynamicContext, mut out: Output<'a>) -> Result<Output<'a>> {
     let mut evaluator = Evaluator::new(Arc::new(dynamic.clone()), program.clone());
     let result = evaluator.set_context_item(program).and_then(|()| {
         let mut env = Env::new(program.slots, evaluator.initial.clone());
@@ -77,12 +81,12 @@ fn write(program: &Arc<Program>, dynamic: &DynamicContext, mut out: Output) -> R
 
 impl Evaluator {
     /// Evaluates an expression and writes its result.
-    fn push(&mut self, plan: &Plan, env: &mut Env, out: &mut Output) -> Result<()> {
+    fn push(&mut self, plan: &Plan, env: &mut Env, out: &mut Output<'_>) -> Result<()> {
         let result = self.on_stack(|this| this.push_op(plan, env, out));
         result.map_err(|error| super::at_plan(error, plan))
     }
 
-    fn push_op(&mut self, plan: &Plan, env: &mut Env, out: &mut Output) -> Result<()> {
+    fn push_op(&mut self, plan: &Plan, env: &mut Env, out: &mut Output<'_>) -> Result<()> {
         match &plan.op {
             Op::Sequence(parts) => parts.iter().try_for_each(|part| self.push(part, env, out)),
             Op::Let(slot, declared, value, body) => {
@@ -112,17 +116,16 @@ impl Evaluator {
                 let result = self.emit(construct, context, &mut builder, env);
                 out.writer = builder.finish();
                 result?;
-                let Some(items) = &mut out.items else { return Ok(()) };
-                items.push(Produced::Element(out.writer.take_text()));
-                self.hold_written(size_of::<Produced>() as u64)
+                // The builder has charged for the text itself.
+                let text_bytes = out.writer.held_bytes() as u64;
+                self.hold_written(out.hand_on(None)?.saturating_sub(text_bytes))
             }
-            _ if let Some(items) = &mut out.items => {
+            _ if out.receiver.is_some() => {
+                let held = self.dynamic.budget.held_bytes();
                 let value = self.eval(plan, env)?;
-                if value.is_empty() {
-                    return Ok(());
-                }
-                items.push(Produced::Items(value));
-                self.hold_written(size_of::<Produced>() as u64)
+                let kept = out.items(&value, &self.dynamic.budget)?;
+                self.dynamic.budget.shrink_to(held);
+                self.hold_written(kept)
             }
             _ => {
                 let held = self.dynamic.budget.held_bytes();
@@ -137,7 +140,37 @@ impl Evaluator {
     }
 }
 
-impl Output {
+impl Output<'_> {
+    /// Hands what was written to the receiver, if there is one, as the text of `item`. Returns the bytes that the receiver keeps.
+    fn hand_on(&mut self, item: Option<&Item>) -> Result<u64> {
+        let Some(receiver) = &mut self.receiver else { return Ok(0) };
+        self.writer.lend_text(|text| receiver(Produced::Written(text, item)))
+    }
+
+    /// Hands the items of a value to the receiver. Returns the bytes that it keeps. Errors: its own, those of the budget.
+    fn items(&mut self, value: &Sequence, budget: &QueryBudget) -> Result<u64> {
+        let mut all = 0;
+        for item in value {
+            budget.charge(1)?;
+            let is_simple = match &item {
+                Item::Atomic(_) => true,
+                Item::Node(node) => !matches!(node.kind(), NodeKind::Document | NodeKind::Attribute),
+                Item::Function(_) => false,
+            };
+            let kept = match &mut self.receiver {
+                Some(receiver) if !is_simple => receiver(Produced::Item(&item))?,
+                Some(_) | None => {
+                    self.after_atomic = false;
+                    self.item(&item, budget)?;
+                    self.hand_on(Some(&item))?
+                }
+            };
+            budget.hold(kept)?;
+            all += kept;
+        }
+        Ok(all)
+    }
+
     /// Writes a value. Errors: SENR0001, those of the budget.
     fn sequence(&mut self, value: &Sequence, budget: &QueryBudget) -> Result<()> {
         if let Sequence::Range(_, last) = value {

@@ -122,9 +122,9 @@ impl Clients {
         let mut found = BTreeMap::new();
         // The answer is complete only with its last part.
         while let ResultPart::Items(items) = timeout(limit, parts.recv()).await.ok()??.ok()? {
-            for item in items {
-                let key = item.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;
-                found.insert(key.parse().ok()?, ClientTransaction::numbers(&item.text)?);
+            for (text, run) in items.items() {
+                let key = run.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;
+                found.insert(key.parse().ok()?, ClientTransaction::numbers(text)?);
             }
         }
         self.history.note(&format!("{} lists at {}", found.len(), txn.handle));

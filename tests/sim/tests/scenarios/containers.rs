@@ -13,7 +13,7 @@ async fn ask(coordinator: &Coordinator, txn: TxnHandle, query: &str) -> Result<S
     let request = QueryRequest { text: query.to_owned(), ..QueryRequest::default() };
     let (mut parts, mut found) = (coordinator.query_in(txn, request, None, LIMIT).await?, String::new());
     while let ResultPart::Items(items) = parts.recv().await.unwrap()? {
-        found.extend(items.into_iter().map(|item| item.text));
+        found.push_str(&items.text);
     }
     Ok(found)
 }
