@@ -1,6 +1,6 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
-use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
+use crate::heartbeats::{Health, Heartbeats, STOPPED, caught_up_percent, has_vote};
 use crate::limits::LAGGING_ENTRIES;
 use crate::problems::{Observations, cause, problems};
 use crate::trends::Trends;
@@ -287,6 +287,7 @@ fn node_views(
         let reason = match health {
             Health::Joining => "not started".to_owned(),
             Health::Down if record.draining => left_on(state, record),
+            Health::Suspect if heartbeats.has_stopped(&node.name) => STOPPED.to_owned(),
             Health::Suspect | Health::Down => format!("no heartbeat for {} s", silent_ms / 1000),
             Health::Healthy if record.draining => left_on(state, record),
             Health::Healthy if is_maintained && shard_leaders > 0 => format!("still leads {shard_leaders} shards"),

@@ -186,6 +186,8 @@ impl Controller {
         let state = self.state.borrow().clone();
         if state.is_member(&node, disk).map_err(|refusal| refused(&refusal))? {
             heartbeat.at = self.clock.monotonic();
+            // A node that leads to its end has nobody to tell.
+            heartbeat.is_last &= node != self.own;
             let mut heartbeats = self.heartbeats.lock();
             if heartbeats.has_other_process(&node, heartbeat.boot_id, heartbeat.at) {
                 let message = format!("another process sends heartbeats as {node}");

@@ -12,6 +12,9 @@ use phoenixmldb_types::{Epoch, GroupId, NodeName, RaftId, Settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// Why a node is suspect that has said that it stops.
+pub(crate) const STOPPED: &str = "it was stopped";
+
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeat {
     /// Time of arrival, on the monotonic clock of this process.
@@ -29,6 +32,8 @@ pub struct Heartbeat {
     pub command_generation: u32,
     /// The node has the controller role, and can get a vote in the control group.
     pub can_vote: bool,
+    /// The process has said that it ends.
+    pub is_last: bool,
     /// When its certificate ends, in milliseconds since 1970. `None`: it has none.
     pub certificate_ends_ms: Option<u64>,
     /// How many nodes it reaches only without encryption.
@@ -108,7 +113,7 @@ pub enum Health {
     /// This leader has no heartbeat of the node yet.
     Joining,
     Healthy,
-    /// Several heartbeats are missing.
+    /// Several heartbeats are missing, or the node has said that it stops.
     Suspect,
     /// Many heartbeats are missing.
     Down,
@@ -201,8 +206,14 @@ impl Heartbeats {
             ms if ms >= DOWN_AFTER_MS => Health::Down,
             _ if !self.nodes.contains_key(node) => Health::Joining,
             ms if ms >= SUSPECT_AFTER_MS => Health::Suspect,
+            _ if self.has_stopped(node) => Health::Suspect,
             _ => Health::Healthy,
         }
+    }
+
+    /// Whether the node has said that it stops, and has not started since.
+    pub(crate) fn has_stopped(&self, node: &NodeName) -> bool {
+        self.get(node).is_some_and(|heartbeat| heartbeat.is_last)
     }
 
     /// Whether the node is down for so long that others get its copies and its vote.
@@ -262,6 +273,16 @@ mod tests {
         assert_eq!(heartbeats.health(&name(1), at(2_000 + SUSPECT_AFTER_MS - 1)), Health::Healthy);
         assert_eq!(heartbeats.health(&name(1), at(2_000 + SUSPECT_AFTER_MS)), Health::Suspect);
         assert_eq!(heartbeats.health(&name(1), at(2_000 + DOWN_AFTER_MS)), Health::Down);
+    }
+
+    #[test]
+    fn a_node_that_stops_is_not_healthy_until_it_has_started_again() {
+        let (mut heartbeats, now) = (Heartbeats::default(), Duration::from_millis(10));
+        heartbeats.record(name(1), Heartbeat { is_last: true, ..heartbeat(0, 1, "follower") });
+        heartbeats.accept_process(&name(1), 8);
+        assert_eq!(heartbeats.health(&name(1), now), Health::Suspect);
+        heartbeats.record(name(1), heartbeat(5, 1, "follower"));
+        assert_eq!(heartbeats.health(&name(1), now), Health::Healthy);
     }
 
     #[test]

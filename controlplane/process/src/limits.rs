@@ -111,7 +111,11 @@ pub const REACH_BACK_MS_MAX: u64 = 500;
 /// Longest time a stopping node spends on transferring its leaderships, in milliseconds: elections replace the others.
 pub const HAND_OVER_MS_MAX: u64 = 3_000;
 
-/// Longest time that a stopping node gives its open calls, in milliseconds: together with the time above it stays below
+/// Longest time that a stopping node tries to tell the control leader, in milliseconds: a round trip between continents. Without it
+/// the leader finds out by missing heartbeats.
+pub const LAST_HEARTBEAT_MS_MAX: u64 = 300;
+
+/// Longest time that a stopping node gives its open calls, in milliseconds: together with the times above it stays below
 /// 10 s, after which container runtimes kill a process.
 pub const FINISH_MS_MAX: u64 = 5_000;
 

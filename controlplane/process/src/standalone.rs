@@ -38,10 +38,11 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         process.resign(&groups).await;
     };
     tokio::select! {
-        () = link.run(groups.clone(), no_load(), process.readiness().clone()) => {}
+        () = link.clone().run(groups.clone(), no_load(), process.readiness().clone()) => {}
         error = process.until_conflict(&membership) => return Err(error),
         () = until_resigned => {}
     }
+    link.send_last_heartbeat().await;
     process.stop(Some(&groups)).await;
     Ok(())
 }

@@ -130,10 +130,11 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         process.resign(&groups).await;
     };
     tokio::select! {
-        () = link.run(groups.clone(), Arc::new(move || load.load()), process.readiness().clone()) => {}
+        () = link.clone().run(groups.clone(), Arc::new(move || load.load()), process.readiness().clone()) => {}
         error = process.until_conflict(&membership) => return Err(error),
         () = until_resigned => {}
     }
+    link.send_last_heartbeat().await;
     process.stop(Some(&groups)).await;
     Ok(())
 }

@@ -7,10 +7,10 @@ use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, Pu
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, cli_command, formed, healthy, ok, single, stored};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, cli_command, formed, healthy, ok, single, stored, until};
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
-use phoenixmldb_types::ShardId;
+use phoenixmldb_types::{GroupId, ShardId};
 use std::fmt::Write;
 use std::path::Path;
 use std::process::Stdio;
@@ -148,12 +148,17 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
     // The comparison also waits until every copy has the document.
     assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
 
+    let group = GroupId::shard(ShardId(shard)).to_string();
     for reader in ["get", "query", "index"] {
         cluster.nodes[2].stop().unwrap();
         damage(&folder.path().join("node3"), shard);
         cluster.nodes[2].start().unwrap();
         healthy(&client).await;
         run(&["transfer-leadership", "--to", "node3", "--shard", &shard.to_string()]);
+        // The command goes by heartbeats, which may be half a second old. Only the node itself knows.
+        let leads =
+            || async { scrape(&at[2], "/metrics").await.value("phoenixmldb_raft_leader", &[("group", &group)]) };
+        until("node3 leads", || async { leads().await.is_some_and(|leads| leads > 0.0) }).await;
         match reader {
             "get" => assert!(stored(&client, "shop", "a.xml").await.as_ref() == Some(&text)),
             "query" => assert_eq!(answer(&client, "sum(collection('shop')//v)").await, "19900"),
@@ -162,7 +167,7 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
         let counted = scrape(&at[2], "/metrics").await;
         let counts =
             ["phoenixmldb_damaged_blocks_total", "phoenixmldb_repaired_blocks_total"].map(|name| counted.sum(name));
-        assert_eq!(counts.map(|count| count as u64), [1, 1]);
+        assert_eq!(counts.map(|count| count as u64), [1, 1], "{reader}");
         assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
     }
 

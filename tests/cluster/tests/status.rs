@@ -73,3 +73,20 @@ async fn dead_nodes_are_never_shown_as_healthy_without_quorum() {
     })
     .await;
 }
+
+/// A script that restarts one node after the other waits with `status`, so that must not answer from the heartbeats of a process that has
+/// ended.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_just_stopped_is_not_healthy() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let leader = formed(&mut cluster).await.get_cluster().await.unwrap().leader;
+    let at = [cluster.nodes.iter().find(|node| node.name == leader).unwrap().client.clone()];
+    let follower = cluster.nodes.iter_mut().find(|node| node.name != leader).unwrap();
+    follower.stop().unwrap();
+    let asked = cli(&at, &["status", "--check"]);
+    let text = String::from_utf8_lossy(&asked.stdout);
+    assert!(text.contains(&format!("  {}: suspect ", follower.name)) && text.contains("it was stopped"), "{text}");
+    assert!(!asked.status.success(), "{text}");
+}

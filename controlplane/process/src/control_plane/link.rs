@@ -7,6 +7,7 @@ use crate::config::Given;
 use crate::data_dir::DataDir;
 use crate::forming::duplicate::RUNS_AT;
 use crate::hand_over::Maintained;
+use crate::limits::LAST_HEARTBEAT_MS_MAX;
 use crate::readiness::Readiness;
 use crate::security::node_security::NodeSecurity;
 use parking_lot::Mutex;
@@ -50,6 +51,8 @@ pub struct Link {
     accepting: Arc<Mutex<()>>,
     /// `None`: nothing is known of certificates.
     security: Option<Arc<NodeSecurity>>,
+    /// The heartbeat that was sent last.
+    sent: Arc<Mutex<Option<HeartbeatRequest>>>,
 }
 
 /// Gives the addresses of a newer map to Raft. Unchanged ones are left out, because a greeting may have brought a newer
@@ -96,6 +99,7 @@ impl Link {
             maintained: Arc::default(),
             accepting: Arc::default(),
             security: None,
+            sent: Arc::default(),
         }
     }
 
@@ -156,6 +160,14 @@ impl Link {
         }
         let watching = self.clone();
         tokio::join!(watching.watch_map(), self.send_heartbeats(groups, load, readiness, registered));
+    }
+
+    /// Tells the control leader that this process ends. Otherwise the node counts as healthy until heartbeats are missed, and a script
+    /// that restarts one node after the other does not wait for it. Call it when [`Self::run`] has been dropped.
+    pub async fn send_last_heartbeat(&self) {
+        let Some(sent) = self.sent.lock().take() else { return };
+        let last = self.client.heartbeat(HeartbeatRequest { is_last: true, ..sent });
+        drop(tokio::time::timeout(Duration::from_millis(LAST_HEARTBEAT_MS_MAX), last).await);
     }
 
     /// Registers, and returns whether that has worked; `readiness` shows why not. If another process has the identity
@@ -259,6 +271,7 @@ impl Link {
             let is_here =
                 |node: &MapNode| node.raft_id.0 == self.node.raft_id && node.peer_address == self.node.peer_address;
             registered &= map.is_none_or(|map| map.nodes.iter().any(is_here));
+            *self.sent.lock() = Some(request.clone());
             match self.client.heartbeat(request).await {
                 Ok(answer) => {
                     self.maintained.send_replace(Arc::new(answer.maintenance.into_iter().collect()));

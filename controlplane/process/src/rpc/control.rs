@@ -260,6 +260,7 @@ impl ControlService for ControlRpc {
             map_version: request.map_version,
             command_generation: request.command_generation,
             can_vote: request.can_vote,
+            is_last: request.is_last,
             certificate_ends_ms: Some(request.certificate_ends_ms).filter(|ends_ms| *ends_ms > 0),
             plain_peers: request.plain_peers,
             plain_clients: request.plain_clients,
