@@ -57,7 +57,7 @@ fn write_document(file: &Path, megabytes: u32) -> Result<(usize, u64)> {
     Ok((bytes, hash.finish()))
 }
 
-pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String]) -> Result<Report> {
+pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String], say: fn(&str)) -> Result<Report> {
     let file = folder.join("large.xml");
     let (text_bytes, written) = write_document(&file, megabytes)?;
     let (cluster, client) = formed(folder, 1).await?;
@@ -87,8 +87,11 @@ pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String]) -
     took.sort_unstable_by(f64::total_cmp);
     let update_ms = took.get(UPDATES / 2).copied();
     drop(cluster);
-    let is_compared =
-        update_ms.is_some() && systems.iter().any(|system| system == basex::NAME) && basex::is_installed();
+    let is_wanted = update_ms.is_some() && systems.iter().any(|system| system == basex::NAME);
+    let is_compared = is_wanted && basex::is_installed();
+    if is_wanted && !is_compared {
+        say("basex is not installed (Debian: basex, default-jdk-headless); measured without it");
+    }
     // Another value each time, as above.
     let update = format!("replace value of node collection('orders'){VALUE} with random:integer()");
     let basex = is_compared.then(|| basex::measure(folder, &file, &[&update])).transpose()?;

@@ -172,7 +172,7 @@ async fn main() -> Result<()> {
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
     if let Some(megabytes) = args.large {
-        let report = Box::pin(large_document::measure(folder.path(), megabytes, &args.systems)).await?;
+        let report = Box::pin(large_document::measure(folder.path(), megabytes, &args.systems, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }

@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | this one | clusters and databases in a temporary folder, commands, waiting |
+//! | [`answers`] | results of queries, for comparisons |
 //! | [`hosts`] | several hosts on one machine, and faults of their networks and disks |
 //! | `slow_link` | a network link that delays packets |
 //! | [`http`] | pages over HTTP |
@@ -17,6 +18,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 #![allow(missing_docs)] // only our own tests import this crate
 
+pub mod answers;
 pub mod hosts;
 pub mod http;
 pub mod metrics;

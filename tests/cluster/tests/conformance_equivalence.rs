@@ -10,18 +10,16 @@
 
 use futures::StreamExt;
 use phoenixmldb_cli::demo::local::LocalCluster;
-use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
+use phoenixmldb_client::{Client, Code};
+use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, is_long_run, skipped};
 use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
 use phoenixmldb_conformance::{lists, locate};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// This comment mentions `collection()`, which makes the planner fetch the documents and evaluate the query in one place.
-const FETCHED: &str = " (: collection() :)";
-
-/// Documents in each container. They fall on several shards.
+/// Documents in each container. They fall on several shards. Each item names its document, so a wrong order of nodes shows.
 const COPIES: u32 = 3;
 
 /// Of so many queries one runs, unless the run is a long one. It shares no factor with the number of shapes.
@@ -97,21 +95,9 @@ fn queries(suite: &Path) -> (Vec<(String, String)>, BTreeMap<PathBuf, String>) {
     (queries, containers)
 }
 
-/// Text and kind of each item, or the code of the error.
-type Answer = Result<Vec<(String, String)>, (Code, String)>;
-
 /// The answer, and whether the shards have computed it.
 async fn answer(client: &Client, query: &str) -> (Answer, bool) {
-    match client.query(query).await {
-        Ok(result) => {
-            let is_split = result.summary.shards.iter().any(|shard| !shard.found_by.contains("sent to the node"));
-            (Ok(result.items.into_iter().map(|item| (item.text, item.kind)).collect()), is_split)
-        }
-        Err(ClientError::Refused { error, .. }) => {
-            (Err((error.code, error.get("xquery_code").unwrap_or_default().to_owned())), false)
-        }
-        Err(other) => (Err((Code::Internal, format!("{other} to {query}"))), false),
-    }
+    answers::answer(client, query, QueryOptions::default()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,14 +4,11 @@
 
 use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_cli::demo::orders;
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, is_long_run};
 use tokio::task::JoinSet;
-
-/// This comment mentions `collection()`, which makes the planner fetch the documents and evaluate the query in one
-/// place.
-const FETCHED: &str = " (: collection() :)";
 
 /// There are fewer of these documents than shards. They have values of several types, and lack some.
 const ODDS: u32 = 12;
@@ -41,6 +38,7 @@ const QUERIES: &[(&str, &str)] = &[
     ("declare base-uri 'phoenixmldb:///odds/'; count(collection('.'))", "12"),
     ("count(collection('/odds/'))", "12"),
     ("count(collection('od%64s'))", "12"),
+    ("for $o in collection('odds') order by 1 to 100000 return 1", "XPTY0004"),
     // Over all documents.
     ("(collection('orders')//line)[position() = (3, 30, 300)]/sku", "<sku>"),
     ("collection('orders')[7]/order/@id/string()", "O0000006"),
@@ -270,16 +268,15 @@ async fn load(client: &Client, documents: u32) {
 }
 
 /// Text, kind and document of each item, or the code of the error.
-async fn answer(client: &Client, query: &str) -> Result<Vec<(String, String, String)>, (Code, String)> {
+async fn answer(client: &Client, query: &str) -> Answer {
     let default_container = "odds".to_owned();
-    let options = QueryOptions { max_results: 1_000_000, default_container, ..QueryOptions::default() };
-    match client.query_with(query, Vec::new(), options).await {
-        Ok(result) => Ok(result.items.into_iter().map(|item| (item.text, item.kind, item.document)).collect()),
-        Err(ClientError::Refused { error, .. }) => {
-            Err((error.code, error.get("xquery_code").unwrap_or_default().to_owned()))
-        }
-        Err(other) => panic!("{query}: {other}"),
-    }
+    answers::answer(
+        client,
+        query,
+        QueryOptions { max_results: 1_000_000, default_container, ..QueryOptions::default() },
+    )
+    .await
+    .0
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -174,10 +174,11 @@ impl Replicas {
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
             placed.replicas.len() > 1 || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
         };
-        if unresolved && let Ok(ts) = timestamps.next().await {
-            // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger
-            // timestamps.
-            self.in_flight(shard).wait_decided(ts).await;
+        // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
+        if unresolved
+            && let Ok(ts) = timestamps.next().await
+            && self.wait_decided(shard, group, ts).await.is_ok()
+        {
             let command = ShardCommand::AdvanceResolved { ts };
             drop(group.propose_as(token, Bytes::from(command.to_bytes())).await);
         }
