@@ -4,14 +4,14 @@
 //! |---|---|---|
 //! | leaders, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`log`](crate::invariants::log) |
 //! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`votes`], and that a process ends after a failed write |
-//! | contents of copies | 1 s | [`copies`](crate::invariants::copies) |
+//! | contents of copies | 1 s | [`copies`](crate::invariants::copies), [`postings`] |
 
 use crate::invariants::Broken;
 use crate::invariants::copies::Copies;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
-use crate::invariants::votes;
+use crate::invariants::{postings, votes};
 use crate::world::World;
 use crate::world::controllers::CONTROLLERS;
 use phoenixmldb_raft::position_index;
@@ -74,6 +74,7 @@ impl Monitor {
         }
         if round.is_multiple_of(100) {
             self.check_copies(world).map_err(|how| ("copies", how))?;
+            check_postings(world).map_err(|how| ("postings", how))?;
         }
         Ok(())
     }
@@ -152,4 +153,21 @@ impl Monitor {
         }
         Ok(())
     }
+}
+
+/// Looks at the leaders only: the other copies have the same.
+fn check_postings(world: &World) -> Result<(), String> {
+    let map = world.map();
+    for shard in map.shards.shards.iter().map(|shard| shard.id) {
+        let Some(leading) = world.leading(GroupId::shard(shard)) else { continue };
+        let view = leading.replicas.kv().snapshot();
+        for container in &map.containers {
+            let found =
+                postings::unposted(&*view, shard, container).map_err(|error| format!("shard {shard}: {error}"))?;
+            if let Some(name) = found {
+                return Err(format!("an index of {} in shard {shard} lacks a value of {name}", container.name));
+            }
+        }
+    }
+    Ok(())
 }

@@ -9,6 +9,7 @@ pub mod epochs;
 pub mod leader;
 pub mod locks;
 pub mod log;
+pub mod postings;
 pub mod register;
 pub mod snapshot;
 pub mod votes;
