@@ -435,11 +435,11 @@ async fn items_leave_early_only_if_the_query_has_all_its_documents() {
     let items = "1 to 2000, sum(for $i in 1 to 100000000000 return $i mod 7)";
     for (text, are_early) in [
         (items.to_owned(), true),
-        (format!("count(collection('bank')), {items}"), true),
-        (format!("{items}, count(collection('bank'))"), false),
-        (format!("count(collection('bank')), {items}, doc('bank/a.xml')"), false),
+        (format!("let $all := collection('bank') return (count($all), {items})"), true),
+        (format!("{items}, reverse(collection('bank'))"), false),
+        (format!("reverse(collection('bank')), {items}, doc('bank/a.xml')"), false),
     ] {
-        let limit = Duration::from_millis(if are_early { 600_000 } else { 300 });
+        let limit = Duration::from_millis(if are_early { 60_000 } else { 300 });
         let mut parts =
             coordinator.query(QueryRequest { text: text.clone(), ..QueryRequest::default() }, limit).await.unwrap();
         let first = parts.recv().await.unwrap();

@@ -16,7 +16,7 @@ use phoenixmldb_store::{Batch, Cf, EncodedDocument, Kv, MemoryKv};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
 use phoenixmldb_xdm::ParseOptions;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SHARD: ShardId = ShardId(2);
 const CONTAINER: ContainerId = ContainerId(1);
@@ -218,7 +218,10 @@ proptest! {
         }
         shard.forget_uploads();
         shard.collect(Timestamp(shard.now));
-        prop_assert_eq!(shard.blocks(), shard.at(shard.now).map_or(0, |content| content.blocks.len()));
+        // A document that repeats itself may have one stored block in several places.
+        let newest = read::info(&*shard.kv.snapshot(), SHARD, CONTAINER, &name(), Timestamp(shard.now)).unwrap();
+        let needed: BTreeSet<_> = newest.into_iter().flat_map(|info| info.blocks).collect();
+        prop_assert_eq!(shard.blocks(), needed.len());
     }
 }
 

@@ -8,7 +8,6 @@ use crate::shards::items::{OutputForm, ResultItem};
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ItemRun {
     pub items: usize,
-    /// As in [`ResultItem`].
     pub kind: String,
     pub document: String,
 }
