@@ -55,6 +55,9 @@ pub struct GroupStatus {
     pub purged: u64,
     /// The voters by Raft identity. During a change these are the old and the new ones.
     pub voters: BTreeMap<u64, Peer>,
+    /// The voters that the group is known to have agreed on. During a change these are the old ones, until its last step is
+    /// committed: before that, a new voter cannot make up for the loss of an old one.
+    pub agreed_voters: BTreeSet<u64>,
     /// Whether a change of voters is running. Until it ends, a decision needs a majority of the old and of the new
     /// voters.
     pub joint: bool,
@@ -129,6 +132,7 @@ impl RaftGroup {
             ServerState::Learner => Role::Learner,
             ServerState::Shutdown => Role::Stopped,
         };
+        let agreed = metrics.committed_membership_config.get_joint_config();
         let matched = metrics.replication.unwrap_or_default();
         let (contact, leads) = (self.contact(), role == Role::Leader);
         let quorum_age_ms = || contact.quorum_age_ms(self.own().raft_id, membership.get_joint_config());
@@ -143,6 +147,7 @@ impl RaftGroup {
             snapshot: index(metrics.snapshot),
             purged: index(metrics.purged),
             voters: nodes(true),
+            agreed_voters: agreed.first().cloned().unwrap_or_default(),
             joint: membership.get_joint_config().len() > 1,
             learners: nodes(false),
             matched: matched.into_iter().map(|(id, log)| (id, log.map_or(0, |log| log.index))).collect(),

@@ -73,3 +73,30 @@ async fn a_new_leader_finishes_the_membership_change_of_the_old_one() {
     assert_eq!(voters(&sim, heir), wanted);
     sim.assert_no_faults();
 }
+
+/// Operators stop the first node of a cluster as soon as the others are said to vote.
+#[tokio::test(start_paused = true)]
+async fn agreed_voters_bear_the_loss_of_the_leader_at_once() {
+    let mut sim = Sim::start(43, Shape { nodes: 3, ..Shape::default() }).await;
+    let leads = sim.leader().await;
+    let group = sim.group(leads);
+    while !matches!(group.change_members(&[peer(leads as u64 + 1)]).await, Ok(true)) {
+        pass(50).await;
+    }
+    sim.net.set_weather(Weather { delay_ms: (10, 10), ..Weather::default() });
+    for id in (1..=3).filter(|id| *id != leads as u64 + 1) {
+        group.add_learner(peer(id)).await.unwrap();
+    }
+    let changing = group.clone();
+    tokio::spawn(async move { changing.change_voters((1..=3).collect()).await });
+    let mut was_early = false;
+    while group.status().agreed_voters.len() < 3 {
+        was_early |= group.status().voters.len() == 3;
+        pass(1).await;
+    }
+    assert!(was_early, "the newest voters were never ahead of the agreed ones");
+    drop(group);
+    sim.crash(leads).await;
+    assert_ne!(sim.leader().await, leads);
+    sim.assert_no_faults();
+}

@@ -1,6 +1,6 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
-use crate::heartbeats::{Health, Heartbeats, STOPPED, caught_up_percent, has_vote};
+use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
 use crate::limits::LAGGING_ENTRIES;
 use crate::problems::{Observations, cause, problems};
 use crate::trends::Trends;
@@ -280,15 +280,14 @@ fn node_views(
         let (behind_ms, copies_behind) = known.behind_ms(&node.name);
         let lagging = health == Health::Healthy && (lag_entries > LAGGING_ENTRIES || behind_ms > 0);
         let silent_ms = heartbeats.silent_ms(&node.name, viewpoint.now);
-        let voter = control.voters.contains_key(&node.raft_id.0);
+        let voter = control.agreed_voters.contains(&node.raft_id.0);
         let leads = control.leader.as_ref().is_some_and(|peer| peer.raft_id == node.raft_id.0);
         let is_maintained = record.maintenance_since_ms.is_some();
         let shard_leaders = shards.iter().filter(|shard| shard.leader == name).count();
         let reason = match health {
             Health::Joining => "not started".to_owned(),
             Health::Down if record.draining => left_on(state, record),
-            Health::Suspect if heartbeats.has_stopped(&node.name) => STOPPED.to_owned(),
-            Health::Suspect | Health::Down => format!("no heartbeat for {} s", silent_ms / 1000),
+            Health::Suspect | Health::Down => heartbeats.why_silent(&node.name, viewpoint.now),
             Health::Healthy if record.draining => left_on(state, record),
             Health::Healthy if is_maintained && shard_leaders > 0 => format!("still leads {shard_leaders} shards"),
             Health::Healthy if behind_ms > 0 => {
@@ -464,6 +463,15 @@ mod tests {
             assert_eq!((found.0, found.1, found.2, found.3, &problems[..]), *expected, "{what}");
             assert!(cluster.problems.iter().all(|found| !found.next.is_empty()), "{what}");
         }
+    }
+
+    #[test]
+    fn a_controller_is_no_follower_before_its_vote_is_agreed() {
+        let control = GroupStatus { agreed_voters: [1, 2].into(), joint: true, ..control() };
+        let viewpoint = Viewpoint { from: "node1", now: Duration::ZERO, wall_ms: WALL_MS, forming: String::new() };
+        let seen = snapshot(&cluster(), &Heartbeats::default(), &Trends::default(), &control, &viewpoint);
+        let roles: Vec<&str> = seen.nodes.iter().map(|node| node.control_role.as_str()).collect();
+        assert_eq!(roles, ["leader", "follower", "data"]);
     }
 
     #[test]

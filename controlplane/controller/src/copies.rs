@@ -236,7 +236,8 @@ impl Planner<'_> {
     fn cancelled_moves(&self, placed: &[PlacedGroup<'_>]) -> Vec<Relocation> {
         let back = |one: &PlacedGroup<'_>| {
             let (Move { from, to, .. }, report) = (self.state.moves.get(&one.group)?, one.report?);
-            let to = to.as_ref().filter(|to| self.is_given_up(&to.node) && !has_vote(report, to.raft_id))?;
+            let is_learner = |to: &Replica| !report.joint && !has_vote(report, to.raft_id);
+            let to = to.as_ref().filter(|to| self.is_given_up(&to.node) && is_learner(to))?;
             let others = one.replicas.iter().filter(|copy| *copy != from && *copy != to);
             let replicas = others.chain([from, to]).cloned().collect();
             Some(Relocation { group: one.group, from: to.clone(), replicas })

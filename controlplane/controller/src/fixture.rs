@@ -52,7 +52,8 @@ pub(crate) fn cluster() -> ClusterState {
 /// The control group as its leader reports it.
 pub(crate) fn control() -> GroupStatus {
     let peer = |n: u64| Peer { raft_id: n, name: format!("node{n}"), address: format!("node{n}:5433") };
-    GroupStatus { leader: Some(peer(1)), voters: (1..=3).map(|n| (n, peer(n))).collect(), ..GroupStatus::default() }
+    let (voters, agreed_voters) = ((1..=3).map(|n| (n, peer(n))).collect(), (1..=3).collect());
+    GroupStatus { leader: Some(peer(1)), voters, agreed_voters, ..GroupStatus::default() }
 }
 
 /// The content of a heartbeat.

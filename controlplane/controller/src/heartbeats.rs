@@ -12,9 +12,6 @@ use phoenixmldb_types::{Epoch, GroupId, NodeName, RaftId, Settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Why a node is suspect that has said that it stops.
-pub(crate) const STOPPED: &str = "it was stopped";
-
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeat {
     /// Time of arrival, on the monotonic clock of this process.
@@ -211,8 +208,16 @@ impl Heartbeats {
         }
     }
 
+    /// Why a node is suspect or down, in words.
+    pub(crate) fn why_silent(&self, node: &NodeName, now: Duration) -> String {
+        if self.has_stopped(node) && self.health(node, now) == Health::Suspect {
+            return "it was stopped".to_owned();
+        }
+        format!("no heartbeat for {} s", self.silent_ms(node, now) / 1_000)
+    }
+
     /// Whether the node has said that it stops, and has not started since.
-    pub(crate) fn has_stopped(&self, node: &NodeName) -> bool {
+    fn has_stopped(&self, node: &NodeName) -> bool {
         self.get(node).is_some_and(|heartbeat| heartbeat.is_last)
     }
 

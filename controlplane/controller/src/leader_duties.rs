@@ -2,7 +2,7 @@
 //! states and problems. `mover.rs` does the rest of its work.
 
 use crate::controller::Controller;
-use crate::heartbeats::{Health, Heartbeats, STOPPED, election_report};
+use crate::heartbeats::{Health, Heartbeats, election_report};
 use crate::index_builds::outdated_data_node;
 use crate::limits::DUTY_INTERVAL_MS;
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
@@ -128,10 +128,7 @@ impl Controller {
             let (health, reason) = {
                 let heartbeats = self.heartbeats.lock();
                 let last = heartbeats.get(name).map(|heartbeat| &heartbeat.load);
-                match heartbeats.health(name, now) {
-                    Health::Suspect if heartbeats.has_stopped(name) => (Health::Suspect, STOPPED.to_owned()),
-                    health => (health, why_down(heartbeats.silent_ms(name, now), last)),
-                }
+                (heartbeats.health(name, now), why_down(heartbeats.why_silent(name, now), last))
             };
             let new = match health {
                 // This leader has no heartbeat of the node yet, so that it knows nothing of it.

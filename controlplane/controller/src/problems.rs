@@ -93,9 +93,9 @@ fn filling(load: &NodeLoad) -> Option<String> {
 }
 
 /// Why a node is down, as the replicated state keeps it: a later leader has no heartbeat that would tell the cause.
-pub(crate) fn why_down(silent_ms: u64, last: Option<&NodeLoad>) -> String {
+pub(crate) fn why_down(silence: String, last: Option<&NodeLoad>) -> String {
     let cause = last.and_then(full).map(|cause| format!("{CAUSE}{cause}")).unwrap_or_default();
-    format!("no heartbeat for {} s{cause}", silent_ms / 1_000)
+    silence + &cause
 }
 
 /// What may have stopped a node that is down, from its last heartbeat or else from the replicated state.
