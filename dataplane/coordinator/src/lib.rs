@@ -50,13 +50,15 @@ mod transactions;
 
 pub use blocking::{catch_panic, catch_panic_async, run_at_process_priority, run_blocking};
 pub use coordinator::Coordinator;
+pub use documents::index_order::ordering_index;
 pub use documents::index_values::{ValueCollector, indexed_conditions};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
-pub use kept_trees::KeptTrees;
+pub use kept_trees::{KeptTree, KeptTrees};
 pub use query::batch::{ItemBatch, ItemRun};
 pub use query::joins::JoinedDocuments;
+pub use query::projecting::{Projecting, wanted_names};
 pub use query::request::{QueryRequest, ResultPart, Summary};
 pub use query::trees;
 pub use running_queries::{QueryId, QueryInfo};

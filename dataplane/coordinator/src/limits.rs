@@ -175,3 +175,10 @@ pub const JOINED_BYTES_MAX: u64 = 128 << 20;
 /// Text of a document from which on its tree is kept for later queries on this node, in bytes: a smaller one is decoded in less time
 /// than it takes to ask for its version.
 pub const KEPT_TREE_BYTES_MIN: u64 = 64 << 10;
+
+/// Encoded size of a document beyond which `doc()` reads only the parts that its query needs, in bytes: a smaller one is decoded in a few
+/// milliseconds, and then serves every query.
+pub const PROJECTED_DOCUMENT_BYTES_MIN: usize = 1 << 20;
+
+/// Blocks that are asked for at a time when most may be left out, in blocks: their stand-ins take some hundred kilobytes.
+pub const OUTLINED_BLOCKS_PER_REQUEST_MAX: usize = 4_096;

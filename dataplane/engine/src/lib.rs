@@ -13,7 +13,7 @@
 use bytes::Bytes;
 use phoenixmldb_store::kv::{Batch, Cf, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
-    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, FlushOptions,
+    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, FlushOptions,
     IteratorMode, MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
 };
 use std::ops::Range;
@@ -157,13 +157,23 @@ impl Snapshot for RocksSnapshot<'_> {
     }
 
     fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
+        self.pairs(cf, range, IteratorMode::Start)
+    }
+
+    fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
+        self.pairs(cf, range, IteratorMode::End)
+    }
+}
+
+impl RocksSnapshot<'_> {
+    /// `from` is one of the two ends of the range.
+    fn pairs(&self, cf: Cf, range: Range<Vec<u8>>, from: IteratorMode<'_>) -> Scan<'_> {
         if range.start >= range.end {
             return Box::new(std::iter::empty());
         }
         let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(range.end);
-        let mode = IteratorMode::From(&range.start, Direction::Forward);
-        let pairs = self.snapshot.iterator_cf_opt(&self.engine.family(cf), options, mode);
+        options.set_iterate_range(range);
+        let pairs = self.snapshot.iterator_cf_opt(&self.engine.family(cf), options, from);
         Box::new(pairs.map(|pair| {
             let (key, value) = pair.map_err(database("scanning"))?;
             Ok((Bytes::from(key), Bytes::from(value)))
@@ -207,6 +217,10 @@ mod tests {
         assert_eq!(keys(&engine, vec![]..vec![255]), [0, 1, 2, 4, 6, 7, 8]);
         assert_eq!(keys(&engine, vec![2]..vec![7]), [2, 4, 6]);
         assert!(keys(&engine, vec![7]..vec![2]).is_empty());
+        let view = engine.snapshot();
+        let backwards: Vec<u8> =
+            view.scan_backwards(Cf::Write, vec![2]..vec![7]).map(|pair| pair.unwrap().0[0]).collect();
+        assert_eq!(backwards, [6, 4, 2]);
         assert_eq!(before.get(Cf::Write, &[4]).unwrap().as_deref(), Some(&[4][..]));
         assert_eq!(before.scan(Cf::Write, vec![]..vec![255]).count(), 10);
     }

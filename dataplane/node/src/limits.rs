@@ -271,3 +271,24 @@ pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
 
 /// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
 pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
+
+/// Memory of decoded documents for each byte of the outlines of blocks, in bytes: an outline takes a fiftieth of its block.
+pub const DECODED_PER_OUTLINE_BYTES: u64 = 16;
+
+/// Fewest blocks of a document for a fragment to keep their outlines, in blocks: of fewer it would seldom leave one out.
+pub const OUTLINED_BLOCKS_MIN: usize = 16;
+
+/// Documents that a fragment takes from the end of an index, beside twice as many as it wants items, in documents: enough for the values of a
+/// day or a status. Beyond it the kept parts are faster.
+pub const ORDERED_DOCUMENTS_MAX: usize = 256;
+
+/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: one document after
+/// the other takes about ten times as long as all together.
+pub const ORDERED_PART_MAX: usize = 16;
+
+/// Rows that a fragment may take in that order from any projection, in rows: they take a millisecond.
+pub const ORDERED_ROWS_MIN: usize = 256;
+
+/// Orders of values that a segment of a projection keeps, in orders: few applications sort the same parts by more keys. Each takes a tenth
+/// of the segment at most.
+pub const SORTED_COLUMNS_MAX: usize = 4;

@@ -64,7 +64,7 @@ impl StoredVersion<'_> {
         let coordinator = self.coordinator.ok_or_else(|| self.beyond_repair(damaged, "no other copy was asked"))?;
         let (container, name, version) = (self.container, self.name.clone(), self.info.commit_ts);
         let places = u32::try_from(damaged.place).into_iter().collect();
-        let request = BlocksRequest { container, name, version, places, is_repair: true };
+        let request = BlocksRequest { container, name, version, places, is_repair: true, wanted: None };
         let block = coordinator.block_of_another_copy(self.shard, &request).await;
         let block = block.map_err(|tried| self.beyond_repair(damaged, &tried))?;
         let key = content::key(&self.document(), self.info, damaged.place).ok_or_else(|| failed(&damaged.error))?;

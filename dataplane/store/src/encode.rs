@@ -65,6 +65,26 @@ impl Tag {
     }
 }
 
+/// Reads an event without looking at its texts: its tag, the entry of its name in `names`, and all that follows the name's number.
+pub(crate) fn read_event<'a, 'n, N>(
+    reader: &mut Reader<'a>,
+    names: &'n [N],
+) -> Result<(Tag, Option<&'n N>, &'a [u8]), KvError> {
+    let damaged = || KvError::damaged("block", "an event is not known");
+    let tag = Tag::from_byte(reader.u8()?).ok_or_else(damaged)?;
+    let (has_name, texts) = match tag {
+        Tag::StartDocument | Tag::StartJson | Tag::EndDocument | Tag::EndElement => (false, 0),
+        Tag::StartElement => (true, 0),
+        Tag::Attribute | Tag::IdAttribute => (true, 1),
+        Tag::Text | Tag::Comment => (false, 1),
+        Tag::Namespace | Tag::ProcessingInstruction => (false, 2),
+    };
+    let name = if has_name { Some(names.get(reader.varint()? as usize).ok_or_else(damaged)?) } else { None };
+    let from = reader.clone().rest();
+    (0..texts).try_for_each(|_| reader.bytes().map(drop))?;
+    Ok((tag, name, &from[..from.len() - reader.clone().rest().len()]))
+}
+
 /// What a document contains, without its placement, metadata and index entries.
 #[derive(Default)]
 pub struct EncodedContent {

@@ -67,6 +67,11 @@ pub type Scan<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), KvError>> + '
 pub trait Snapshot: Send + Sync {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError>;
     fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_>;
+
+    /// As [`Snapshot::scan`], the last key first. A database that can do so without reading the whole range replaces this.
+    fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
+        Box::new(self.scan(cf, range).collect::<Vec<_>>().into_iter().rev())
+    }
 }
 
 /// One operation of a batch.

@@ -14,6 +14,7 @@
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
 //! | [`encode`] | parsed XML and JSON to blocks, and back |
 //! | [`content`] | reads the blocks of a version, and checks each |
+//! | [`outline`] | tells whether a reader needs a block, and stands in for it otherwise |
 //! | [`references`] | blocks of a write that the shard has already |
 //! | [`unchanged`] | finds the blocks that an update leaves as they are |
 //! | [`upload`] | blocks of a large document that is still on its way |
@@ -43,6 +44,7 @@ pub mod limits;
 pub mod memory;
 mod metadata;
 pub mod mvcc;
+pub mod outline;
 pub mod posting;
 pub mod references;
 pub mod text;

@@ -44,6 +44,38 @@ fn beginning(text: &str) -> &str {
     &text[..text.floor_char_boundary(POSTED_TEXT_BYTES_MAX)]
 }
 
+/// How much of a long text every posting has, in bytes. It may have more, up to a character that would go beyond the bound.
+const CERTAIN_TEXT_BYTES: usize = POSTED_TEXT_BYTES_MAX - 3;
+
+/// The place of a value in the order of an index. A larger value never has a lower rank, but long texts share theirs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Rank {
+    Number(u64),
+    Text(Vec<u8>),
+}
+
+impl Rank {
+    /// The caller leaves out NaN, which has no place.
+    #[must_use]
+    pub fn number(number: f64) -> Self {
+        Self::Number(sortable(number))
+    }
+
+    #[must_use]
+    pub fn text(text: &str) -> Self {
+        Self::Text(text.as_bytes()[..text.len().min(CERTAIN_TEXT_BYTES)].to_vec())
+    }
+
+    /// Whether only one double or text has this rank. Zero has two signs.
+    #[must_use]
+    pub fn is_exact(&self) -> bool {
+        match self {
+            Self::Number(number) => *number != sortable(0.0),
+            Self::Text(text) => text.len() < CERTAIN_TEXT_BYTES,
+        }
+    }
+}
+
 /// Maps a number to an integer that sorts in the same order.
 fn sortable(number: f64) -> u64 {
     // Adding zero turns -0.0 into 0.0: they are equal, so they need the same key.
@@ -91,8 +123,8 @@ impl Posting {
 /// Size of shard and container at the beginning of a key, in bytes.
 const CONTAINER_BYTES: usize = 12;
 
-/// The ranges of keys to search for documents with a value in `wanted`. `container` is the result of
-/// [`crate::keyspace::container`].
+/// The ranges of keys to search for documents with a value in `wanted`. The last one has the values themselves. `container` is the
+/// result of [`crate::keyspace::container`].
 #[must_use]
 pub fn ranges(wanted: &ValueRange, container: &[u8], index: IndexKey) -> Vec<Range<Vec<u8>>> {
     let key = |posting: &Posting| Writer::new().raw(container).raw(&posting.0);
@@ -105,10 +137,15 @@ pub fn ranges(wanted: &ValueRange, container: &[u8], index: IndexKey) -> Vec<Ran
             one(Posting::no_number(index)),
             between(&Posting::number(index, *from), &Posting::number(index, *to)),
         ],
+        ValueRange::Texts(Some(from), Some(to)) if from == to => {
+            vec![one(Posting::any(index)), one(Posting::text(index, from))]
+        }
+        // Where a long text is cut depends on its next character, so the cut texts do not quite keep their order.
         ValueRange::Texts(from, to) => {
-            let first = Posting::text(index, from.as_deref().unwrap_or_default());
+            let from = from.as_deref().unwrap_or_default();
+            let first = Posting::text(index, &from[..from.floor_char_boundary(CERTAIN_TEXT_BYTES)]);
             let last = match to {
-                Some(to) => Posting::text(index, to),
+                Some(to) => Posting(begin(index, 3).key_text(to).finish()),
                 None => Posting(begin(index, 3).finish()),
             };
             vec![one(Posting::any(index)), between(&first, &last)]
@@ -139,15 +176,32 @@ pub fn unfit(snapshot: &dyn Snapshot, container: &[u8], index: IndexKey) -> Resu
 
 /// The document that an entry's key names.
 pub fn document_of(key: &[u8]) -> Result<DocumentName, KvError> {
+    read_key(key).map(|(_, document)| document)
+}
+
+/// The rank of an entry's value, if it has one, and its document.
+pub fn read_key(key: &[u8]) -> Result<(Option<Rank>, DocumentName), KvError> {
     let mut reader = Reader::new("posting", key);
+    let rank = read_value(&mut reader)?;
+    let document = DocumentName::parse(&reader.key_text()?);
+    Ok((rank, document.map_err(|error| KvError::damaged("posting", error.to_string()))?))
+}
+
+/// A key behind all entries with the same value as this one, and before those of the next value.
+pub fn behind_value(key: &[u8]) -> Result<Vec<u8>, KvError> {
+    let mut reader = Reader::new("posting", key);
+    read_value(&mut reader)?;
+    Ok(Writer::new().raw(&key[..key.len() - reader.rest().len()]).u8(0xFF).finish())
+}
+
+/// Reads a key up to the name of its document.
+fn read_value(reader: &mut Reader<'_>) -> Result<Option<Rank>, KvError> {
     let _shard_container_index = (reader.u32()?, reader.u64()?, reader.u32()?);
-    match reader.u8()? {
-        0 | 1 => {}
-        2 => drop(reader.u64()?),
-        _ => drop(reader.key_text()?),
-    }
-    let name = reader.key_text()?;
-    DocumentName::parse(&name).map_err(|error| KvError::damaged("posting", error.to_string()))
+    Ok(match reader.u8()? {
+        0 | 1 => None,
+        2 => Some(Rank::Number(reader.u64()?)),
+        _ => Some(Rank::text(&reader.key_text()?)),
+    })
 }
 
 /// The entries of one version of a document.
@@ -250,12 +304,17 @@ mod tests {
             prop_assert_eq!(finds(&ValueRange::Numbers(from, to), &posting), from <= at && at <= to);
         }
 
+        /// The texts differ around the place where postings are cut.
         #[test]
-        fn texts_are_found_by_ranges(at in "[aé𝄞]{0,30}", from in "[aé𝄞]{0,30}", to in "[aé𝄞]{0,30}") {
+        fn texts_are_found_by_ranges(same in "|x{57,63}", ends in ["[aé𝄞]{0,4}", "[aé𝄞]{0,4}", "[aé𝄞]{0,4}"]) {
+            let mut texts = ends.map(|end| format!("{same}{end}"));
+            texts.sort();
+            let [from, at, to] = texts;
             let posting = Posting::text(INDEX, &at);
-            if from <= at && at <= to {
-                prop_assert!(finds(&ValueRange::Texts(Some(from), Some(to)), &posting));
-            }
+            let (rank, _) = read_key(&key(&posting, "a")).unwrap();
+            prop_assert_eq!(rank, Some(Rank::text(&at)));
+            prop_assert!(Rank::text(&from) <= Rank::text(&at));
+            prop_assert!(finds(&ValueRange::Texts(Some(from), Some(to)), &posting));
         }
 
         #[test]

@@ -9,9 +9,8 @@
 //! An insertion shifts everything behind it, so that a fresh encoding has other blocks from there on. Therefore events are compared,
 //! and not blocks: where the next events are those of an old block, that block is taken. Hashes only say which block to try.
 
-use crate::codec::Reader;
 use crate::document::EncodedDocument;
-use crate::encode::{Encoder, Tag, read_names};
+use crate::encode::{Encoder, Tag, read_event, read_names};
 use crate::kv::KvError;
 use crate::references::BlockReferences;
 use crate::{block, doctype};
@@ -54,33 +53,17 @@ impl Names {
 
     /// The first events of a block.
     fn events<'a>(&mut self, block: &'a [u8], events_max: usize) -> Result<Vec<Event<'a>>, KvError> {
-        let damaged = || KvError::damaged("block", "an event is not known");
         let mut reader = block::decode(block)?;
         let numbers: Vec<usize> = read_names(&mut reader)?.into_iter().map(|name| self.number(name)).collect();
         let mut events = Vec::new();
         while !reader.is_empty() && events.len() < events_max {
-            let tag = Tag::from_byte(reader.u8()?).ok_or_else(damaged)?;
-            let (has_name, texts) = match tag {
-                Tag::StartDocument | Tag::StartJson | Tag::EndDocument | Tag::EndElement => (false, 0),
-                Tag::StartElement => (true, 0),
-                Tag::Attribute | Tag::IdAttribute => (true, 1),
-                Tag::Text | Tag::Comment => (false, 1),
-                Tag::Namespace | Tag::ProcessingInstruction => (false, 2),
-            };
-            let name = if has_name { Some(*numbers.get(reader.varint()? as usize).ok_or_else(damaged)?) } else { None };
-            let values = texts_of(&mut reader, texts)?;
+            let (tag, name, values) = read_event(&mut reader, &numbers)?;
+            let name = name.copied();
             let hash = xxh3_64_with_seed(values, (name.unwrap_or(0) as u64) << 8 | tag as u64);
             events.push(Event { hash, tag, name, values });
         }
         Ok(events)
     }
-}
-
-/// Reads so many texts, and returns them with their lengths.
-fn texts_of<'a>(reader: &mut Reader<'a>, texts: usize) -> Result<&'a [u8], KvError> {
-    let from = reader.clone().rest();
-    (0..texts).try_for_each(|_| reader.bytes().map(drop))?;
-    Ok(&from[..from.len() - reader.clone().rest().len()])
 }
 
 fn hash_of_head<'a: 'b, 'b>(events: impl Iterator<Item = &'b Event<'a>>) -> u64 {

@@ -1,4 +1,4 @@
-//! Measures one large document on one node: a put and a get as streams, the memory that they take, and the update of one value.
+//! Measures one large document on one node: a put and a get as streams, a query, the memory that they take, and the update of one value.
 
 use crate::basex;
 use crate::machine::{self, Machine};
@@ -21,7 +21,7 @@ const UPDATES: usize = 5;
 /// The path of the value that they replace.
 const VALUE: &str = "/orders/order[last() idiv 2]/total";
 
-/// The largest document that is updated, in megabytes: a query has all of it in memory.
+/// The largest document that is updated, in megabytes: an update has all of it in memory.
 const UPDATED_MEGABYTES_MAX: u32 = 200;
 
 #[derive(Clone, Debug, Serialize)]
@@ -32,6 +32,10 @@ pub(crate) struct Report {
     get_ms: f64,
     /// The most memory that the server has used until the end of the get, in bytes.
     memory_bytes: u64,
+    /// The first and the second run of a query that needs two elements of each order.
+    query_ms: [f64; 2],
+    /// The most memory that the server has used until their end, in bytes.
+    query_memory_bytes: u64,
     update_ms: Option<f64>,
     /// Its only query is the update.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,6 +81,14 @@ pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String], s
     ensure!(read.finish() == written, "the text that came back differs");
     let memory_bytes = machine::memory_bytes(cluster.nodes.iter().filter_map(LocalNode::pid));
 
+    let mut query_ms = [0.0; 2];
+    for took in &mut query_ms {
+        let begun = Instant::now();
+        client.query(&format!("count(doc('{CONTAINER}/large.xml')/orders/order[total > 1000])")).await?;
+        *took = ms_since(begun);
+    }
+    let query_memory_bytes = machine::memory_bytes(cluster.nodes.iter().filter_map(LocalNode::pid));
+
     let mut took = Vec::new();
     for total in (0..UPDATES).filter(|_| megabytes <= UPDATED_MEGABYTES_MAX) {
         let begun = Instant::now();
@@ -95,7 +107,17 @@ pub(crate) async fn measure(folder: &Path, megabytes: u32, systems: &[String], s
     // Another value each time, as above.
     let update = format!("replace value of node collection('orders'){VALUE} with random:integer()");
     let basex = is_compared.then(|| basex::measure(folder, &file, &[&update])).transpose()?;
-    Ok(Report { machine: machine::describe(folder)?, text_bytes, put_ms, get_ms, memory_bytes, update_ms, basex })
+    Ok(Report {
+        machine: machine::describe(folder)?,
+        text_bytes,
+        put_ms,
+        get_ms,
+        memory_bytes,
+        query_ms,
+        query_memory_bytes,
+        update_ms,
+        basex,
+    })
 }
 
 impl Report {
@@ -104,15 +126,20 @@ impl Report {
     }
 
     pub(crate) fn table(&self) -> String {
-        let Self { machine, text_bytes, put_ms, get_ms, memory_bytes, update_ms, basex } = self;
+        let Self { machine, text_bytes, put_ms, get_ms, memory_bytes, query_ms, query_memory_bytes, update_ms, basex } =
+            self;
         let update = update_ms.map_or(String::new(), |ms| format!("one value replaced, ms {ms:>10.0}\n"));
         let beside = basex.as_ref().map_or(String::new(), |Measured { load_ms, query_ms, .. }| {
             format!("\nbasex\nput, ms {load_ms:>25.0}\none value replaced, ms {:>10.1}\n", query_ms[0])
         });
         format!(
             "{machine}\none document of {text_bytes} bytes on one node\n\nput, ms {put_ms:>25.0}\nget, ms {get_ms:>25.0}\n\
-             most memory, MB {:>17}\n{update}{beside}",
-            memory_bytes / 1_000_000
+             most memory, MB {:>17}\nfirst query, ms {:>17.0}\nsecond query, ms {:>16.0}\nmost memory with them, MB {:>7}\n\
+             {update}{beside}",
+            memory_bytes / 1_000_000,
+            query_ms[0],
+            query_ms[1],
+            query_memory_bytes / 1_000_000
         )
     }
 }

@@ -7,7 +7,9 @@ use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, Pu
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, cli_command, formed, healthy, ok, single, stored, until};
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, alone, cli, cli_command, client, formed, healthy, ok, single, stored, until,
+};
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
 use phoenixmldb_types::{GroupId, ShardId};
@@ -121,6 +123,64 @@ async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
     ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "delete node doc('shop/a.xml')//item[1]"])))
         .clear();
     assert_eq!(answer(&client, count).await, "19999");
+}
+
+/// Only one node has the document, so the others fetch its blocks.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_reads_the_blocks_that_it_needs_of_a_document() {
+    let _alone = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
+    let shop = formed(&mut cluster).await;
+    shop.create_container("shop", ContainerOptions::default(), false).await.unwrap();
+    let person =
+        |n: u32| format!("<p:person n='{n}' xmlns:q='q{n}'><name>N{n}<!--c--><q:i/></name><age>{n}</age></p:person>");
+    let people: String = (0..1_000).map(person).collect();
+    let text =
+        format!("<site xmlns:p='p'>{0}<people xmlns:r='r'>{people}</people>{0}<age>x</age></site>", catalog(3_000));
+    shop.put_document("shop", "a.xml", text).await.unwrap();
+    let at = cluster.endpoints();
+    let skipped = async || {
+        let scraped = futures::future::join_all(at.iter().map(|node| scrape(node, "/metrics"))).await;
+        scraped.iter().map(|node| node.sum("phoenixmldb_skipped_blocks_total")).sum::<f64>() as u64
+    };
+    let queries = [
+        "doc('shop/a.xml')//Q{p}person[@n = 700]/name",
+        "<r>{doc('shop/a.xml')/site/people/Q{p}person[last()]}</r>",
+        "count(doc('shop/a.xml')/site/catalog), count(doc('shop/a.xml')//none)",
+        "sum(doc('shop/a.xml')//age)",
+        "doc('shop/a.xml')/site/catalog[2]/item[7]/v",
+    ];
+    let ask = async |node: &String, query: &str| {
+        let found = client(vec![node.clone()]).query(query).await;
+        let items =
+            found.map(|found| found.items.into_iter().map(|item| (item.text, item.document)).collect::<Vec<_>>());
+        items.map_err(|error| error.to_string())
+    };
+    let mut results = Vec::new();
+    for query in queries {
+        let before = skipped().await;
+        results.push([ask(&at[0], query).await, ask(&at[1], query).await]);
+        // The document has some 380 blocks. The very first query reads all, and the last one needs nearly all.
+        assert!(query.contains("item") || skipped().await > before + 350, "{query}");
+    }
+    for (query, found) in queries.into_iter().zip(results) {
+        let whole = ask(&at[2], &format!("{query} (: pragma no-index :)")).await;
+        assert_eq!(found, [whole.clone(), whole], "{query}");
+    }
+    // A tree with some parts serves no query that needs more.
+    assert_eq!(ask(&at[0], "count(doc('shop/a.xml')//*)").await.unwrap()[0].0, "22005");
+
+    // Versions share their outlines with their blocks.
+    let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
+    run(&["query", "replace value of node doc('shop/a.xml')/site/age with 500"]);
+    let before = skipped().await;
+    assert_eq!(ask(&at[2], queries[3]).await.unwrap()[0].0, "500000");
+    assert!(skipped().await > before + 350);
+    assert!(
+        run(&["query", "--explain", queries[3]]).contains("of a large document it reads only: age with its content")
+    );
 }
 
 /// Changes one byte in the fourth block that a stopped node has of a shard.

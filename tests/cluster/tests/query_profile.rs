@@ -69,7 +69,7 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
     for (query, result, looked_at) in [
         ("collection('orders')/o[total = 7]/@id/string()", "c7", 1),
         ("collection('orders')/o[@id = 'c7']/total/string()", "7", 40),
-        ("max(collection('orders')/o/total)", "39", 40),
+        ("sum(collection('orders')/o/total)", "780", 40),
         ("count(collection('orders')//total)", "40", 40),
     ] {
         for run in ["first", "second"] {
@@ -77,5 +77,18 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
             let documents: u64 = found.summary.shards.iter().map(|shard| shard.documents).sum();
             assert_eq!((found.items[0].text.as_str(), documents), (result, looked_at), "{run} run of {query}");
         }
+    }
+
+    let largest = client.query("max(collection('orders')/o/total)").await.unwrap();
+    assert_eq!(largest.items[0].text, "39");
+    assert!(largest.summary.shards.iter().all(|shard| shard.documents <= 1), "{:?}", largest.summary);
+    for (key, said) in [
+        ("number($o/total[1]) descending", "the order of total: by the index total"),
+        ("number($o/total) descending", "the order of total: not by an index: it does not know where there are two"),
+        ("$o/@id descending", "the order of @id: by no index; phoenixmldb-cluster index create orders @id adds one"),
+    ] {
+        let query = format!("head(for $o in collection('orders')/o order by {key} return $o)");
+        let explained = ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "--explain", &query])));
+        assert!(explained.contains(said), "{explained}");
     }
 }

@@ -33,7 +33,7 @@ impl Coordinator {
         let others = || map.nodes.iter().filter(|node| node.data && node.name != *self.router().own());
         let open: Vec<&MapNode> = others().filter(|node| asked.is_open(node.raft_id)).collect();
         let (container, name, version) = (ContainerId(0), name.clone(), Timestamp::ZERO);
-        let nothing = &BlocksRequest { container, name, version, places: Vec::new(), is_repair: false };
+        let nothing = &BlocksRequest { container, name, version, places: Vec::new(), is_repair: false, wanted: None };
         let limit = Duration::from_millis(NAME_PROBE_MS_MAX);
         let answers = join_all(open.iter().map(|node| self.transport().blocks(node, ShardId(0), nothing, limit))).await;
         for (node, answer) in open.into_iter().zip(&answers) {
@@ -62,7 +62,17 @@ impl Coordinator {
             return Ok(here.map(|(block, _)| block.clone()).collect());
         };
         let (container, name) = (self.router().container(&info.container)?.id, info.stored.name.clone());
-        let (request, shard) = (&BlocksRequest { container, name, version, places, is_repair: false }, info.shard);
+        let request = BlocksRequest { container, name, version, places, is_repair: false, wanted: None };
+        self.ask_for_blocks(info.shard, &request, deadline).await
+    }
+
+    /// The first ones of the blocks, and at least one.
+    pub(crate) async fn ask_for_blocks(
+        &self,
+        shard: ShardId,
+        request: &BlocksRequest,
+        deadline: Instant,
+    ) -> Result<Vec<Vec<u8>>, CoordinatorError> {
         ask_any(self.router(), shard, deadline, |node, left| async move {
             let left = left.min(Duration::from_millis(BLOCKS_WAIT_MS_MAX));
             match self.transport().blocks(&node, shard, request, left).await? {

@@ -16,7 +16,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentInfo;
 use crate::documents::write::{AnswerPlace, ConflictBackoff, SingleWrite, conflict_refusal};
 use crate::error::CoordinatorError;
-use crate::shards::transport::{Read, ReadRequest, Stored};
+use crate::shards::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::Timestamp;
@@ -78,7 +78,8 @@ impl Coordinator {
             (Precondition::Version(_), None) => Some(Refusal::Version(name.clone(), Timestamp::ZERO)),
             (Precondition::Version(expected), Some(entry)) => {
                 let container = write.document.container.id;
-                let request = ReadRequest { container, name, read: Read::At(start_ts), with_content: false };
+                let request =
+                    ReadRequest { container, name, read: Read::At(start_ts), content: ContentWanted::Nothing };
                 let (found, ..) = self.read_stored(entry.hash, request, deadline).await?;
                 let actual = found.map_or(Timestamp::ZERO, |(stored, _)| stored.version);
                 (actual != expected).then(|| Refusal::Version(name.clone(), actual))

@@ -21,6 +21,7 @@ pub(crate) mod batch;
 pub(crate) mod blocks;
 pub(crate) mod containers;
 pub(crate) mod encode;
+pub(crate) mod index_order;
 pub(crate) mod index_values;
 pub(crate) mod keyed;
 pub(crate) mod list;

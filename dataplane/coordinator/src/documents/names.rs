@@ -8,7 +8,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::error::CoordinatorError;
 use crate::limits::NAME_PROBE_MS_MAX;
-use crate::shards::transport::{Read, ReadRequest, TransportError};
+use crate::shards::transport::{ContentWanted, Read, ReadRequest, TransportError};
 use futures::future::join_all;
 use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, MapNode};
 use std::time::Duration;
@@ -32,7 +32,8 @@ impl Coordinator {
         };
         let limit = deadline.saturating_duration_since(Instant::now()).min(Duration::from_millis(NAME_PROBE_MS_MAX));
         // No container has this number, so no document is looked for.
-        let request = ReadRequest { container: ContainerId(0), name, read: Read::Stale, with_content: false };
+        let request =
+            ReadRequest { container: ContainerId(0), name, read: Read::Stale, content: ContentWanted::Nothing };
         let answers = join_all(open.iter().map(|node| async move {
             let asked = tokio::time::timeout(limit, self.transport().get(node, shard, request, limit)).await;
             asked.unwrap_or_else(|_| Err(TransportError::Unreachable("no answer in time".to_owned())))
@@ -63,7 +64,7 @@ impl Coordinator {
         let name = DocumentName::parse(text)?;
         let Some(composed) = name.in_normal_form() else { return Ok(name) };
         let as_typed = DocumentRef { container, name: &name };
-        let found = self.read_document(as_typed, Read::Newest, false, deadline).await?.document;
+        let found = self.read_document(as_typed, Read::Newest, ContentWanted::Nothing, deadline).await?.document;
         Ok(if found.is_some() { name } else { composed })
     }
 }

@@ -10,7 +10,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::read_point::falls_back_to_stale;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
 use crate::error::CoordinatorError;
-use crate::shards::transport::{Read, ReadConsistency, ReadRequest, Served, Stored};
+use crate::shards::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
@@ -41,7 +41,7 @@ impl Coordinator {
     ) -> Result<ReadAnswer, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let GetRequest { mut consistency, at, with_content, .. } = request;
-        let this = &self.for_reads(consistency);
+        let (this, content) = (&self.for_reads(consistency), ContentWanted::whole_if(with_content));
         let (container, name) = (&ContainerName::parse(request.container)?, &DocumentName::parse(request.name)?);
         // The first releases stored some names as they were typed, later ones compose the letters.
         let composed = &name.in_normal_form();
@@ -57,8 +57,8 @@ impl Coordinator {
                 let read_named = |name| async move {
                     let document = DocumentRef { container, name };
                     match request.shard_key {
-                        Some(key) => this.read_by_key(document, key, read, with_content, deadline).await,
-                        None => this.read_document(document, read, with_content, deadline).await,
+                        Some(key) => this.read_by_key(document, key, read, content, deadline).await,
+                        None => this.read_document(document, read, content, deadline).await,
                     }
                 };
                 let answer = read_named(name).await?;
@@ -92,7 +92,7 @@ impl Coordinator {
         document: DocumentRef<'_>,
         shard_key: &str,
         read: Read,
-        with_content: bool,
+        content: ContentWanted,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let container = &document.container.name;
@@ -101,7 +101,7 @@ impl Coordinator {
             return Err(CoordinatorError::Field { field: "shard_key", rule });
         }
         let hash = key_hash(container, shard_key);
-        let mut answer = self.read_at_hash(hash, document, read, with_content, deadline).await?;
+        let mut answer = self.read_at_hash(hash, document, read, content, deadline).await?;
         // The shard may hold a document of this name with another key.
         answer.document = answer.document.filter(|(info, _)| info.stored.placed_by == Some(hash));
         Ok(answer)
@@ -112,13 +112,13 @@ impl Coordinator {
         &self,
         document: DocumentRef<'_>,
         read: Read,
-        with_content: bool,
+        content: ContentWanted,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         if document.container.is_keyed() {
-            return self.read_through_directory(document, read, with_content, deadline).await;
+            return self.read_through_directory(document, read, content, deadline).await;
         }
-        self.read_at_hash(document.name_hash(), document, read, with_content, deadline).await
+        self.read_at_hash(document.name_hash(), document, read, content, deadline).await
     }
 
     /// Reads the directory entry of a document, then the document, both at one timestamp.
@@ -126,7 +126,7 @@ impl Coordinator {
         &self,
         document: DocumentRef<'_>,
         read: Read,
-        with_content: bool,
+        content: ContentWanted,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -137,7 +137,7 @@ impl Coordinator {
         };
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };
-        let answer = self.read_at_hash(entry.hash, document, read, with_content, deadline).await?;
+        let answer = self.read_at_hash(entry.hash, document, read, content, deadline).await?;
         if answer.document.is_none() {
             return Err(self.error_of_dangling_entry(document).await);
         }
@@ -152,7 +152,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<(Option<Placement>, Served), CoordinatorError> {
         let container = document.container.id.directory();
-        let request = ReadRequest { container, name: document.name, read, with_content: true };
+        let request = ReadRequest { container, name: document.name, read, content: ContentWanted::Whole };
         let (found, served, _) = self.read_stored(document.name_hash(), request, deadline).await?;
         Ok((found.and_then(|(_, content)| content?.placement), served))
     }
@@ -177,11 +177,11 @@ impl Coordinator {
         hash: u64,
         document: DocumentRef<'_>,
         read: Read,
-        with_content: bool,
+        content: ContentWanted,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let DocumentRef { container, name } = document;
-        let request = ReadRequest { container: container.id, name, read, with_content };
+        let request = ReadRequest { container: container.id, name, read, content };
         let (found, served, shard) = self.read_stored(hash, request, deadline).await?;
         let info = |stored| DocumentInfo { container: container.name.clone(), stored, shard };
         Ok(ReadAnswer { document: found.map(|(stored, content)| (info(stored), content)), served })

@@ -4,8 +4,10 @@
 //!  total: by the index total
 //!  day as date: by no index; phoenixmldb-cluster index create orders 'day as date' adds one
 //!  @status: not by the index @status, which is being built; by values that earlier queries have found
+//!  the order of @placed: by the index @placed
 //! ```
 
+use crate::documents::index_order::{ordering_index, why_no_index};
 use crate::documents::index_values::indexed_conditions;
 use crate::query::request::QueryRequest;
 use phoenixmldb_types::{ClusterMap, DeclaredIndex, MapContainer};
@@ -13,10 +15,11 @@ use phoenixmldb_xquery::distribute::Fragment;
 use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
 use phoenixmldb_xquery::distribute::pragmas::is_without_indexes;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
+use phoenixmldb_xquery::distribute::value_order::{ValueOrder, value_order};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
-/// One line for each condition of the fragment.
+/// One line for each condition of the fragment, and one for the order of its values.
 pub(crate) fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryRequest) -> String {
     let Some(container) = map.containers.iter().find(|known| known.name.as_str() == fragment.container) else {
         return String::new();
@@ -25,12 +28,31 @@ pub(crate) fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &
         return "\nwithout indexes: the query has a comment that says so".to_owned();
     }
     let conditions = conditions(&fragment.text, &request.variables);
-    let lines: BTreeSet<String> = conditions.iter().map(|condition| describe(container, condition)).collect();
+    let mut lines: BTreeSet<String> = conditions.iter().map(|condition| describe(container, condition)).collect();
+    lines.extend(value_order(&fragment.text).map(|order| describe_order(container, &order)));
     if lines.is_empty() && !container.all_indexes().is_empty() {
         return "\nby no index: the query has no condition that one could answer; docs/indexes.md lists those"
             .to_owned();
     }
     lines.into_iter().fold(String::new(), |lines, line| lines + "\n" + &line)
+}
+
+fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
+    let definition = definition(&order.nodes);
+    let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
+        (Some(index), _) => format!("by the index {}", index.definition.name()),
+        (None, Some(why)) => format!("not by an index: {why}"),
+        (None, None) if ordering_index(&container.all_indexes(), order).is_some() => {
+            "not by its index, which is not complete".to_owned()
+        }
+        (None, None) => without_index(container, &definition),
+    };
+    format!("the order of {definition}: {how}")
+}
+
+fn without_index(container: &MapContainer, definition: &str) -> String {
+    let quoted = if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition.to_owned() };
+    format!("by no index; phoenixmldb-cluster index create {} {quoted} adds one", container.name)
 }
 
 fn describe(container: &MapContainer, condition: &Condition) -> String {
@@ -48,11 +70,7 @@ fn describe(container: &MapContainer, condition: &Condition) -> String {
             )
         }
         Some(index) => format!("not by the index {}, which is being built", index.definition.name()),
-        None => {
-            let quoted =
-                if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition.clone() };
-            format!("by no index; phoenixmldb-cluster index create {} {quoted} adds one", container.name)
-        }
+        None => without_index(container, &definition),
     };
     let learned = if condition.is_untyped_node() { "; by values that earlier queries have found" } else { "" };
     format!("{definition}: {why}{learned}")

@@ -8,19 +8,17 @@
 //! Batches leave while the engine still works, once the query has all its documents. The engine never waits for the reader: a slow one
 //! would hold a thread. What is in the queue counts as memory of the query.
 
-use crate::coordinator::Coordinator;
 use crate::documents::read_point::ReadPoint;
 use crate::error::{CoordinatorError, engine_error};
 use crate::memory_pool::EvaluationMemory;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::evaluate::{CancelOnDrop, bindings, run_engine};
-use crate::query::plan::{CompiledQuery, ShardRestriction};
-use crate::query::request::QueryRequest;
+use crate::query::query_run::QueryRun;
 use crate::query::resolver::{ClusterResolver, ReadScope};
 use crate::query::results::ResultSender;
 use crate::shards::items::{ItemKind, OutputForm, serialize};
 use crate::time::utc;
-use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
+use crate::transactions::active::TransactionState;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Item, NodeKind, size};
@@ -74,21 +72,11 @@ impl BatchWriter<'_> {
     }
 }
 
-/// A query that is to run on this node.
-pub(crate) struct LocalRun<'a> {
-    pub(crate) coordinator: &'a Coordinator,
-    pub(crate) request: &'a QueryRequest,
-    pub(crate) compiled: &'a CompiledQuery,
-    pub(crate) restriction: Option<ShardRestriction>,
-    pub(crate) deadline: Instant,
-    pub(crate) transaction: Option<Arc<ActiveTransaction>>,
-    pub(crate) guard: Option<TransactionGuard>,
-}
-
-impl LocalRun<'_> {
+impl QueryRun<'_> {
     /// The changes of an updating query become writes of its transaction.
-    pub(crate) async fn run(self, point: &ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {
-        let Self { coordinator, request, compiled, restriction, deadline, transaction, mut guard } = self;
+    pub(crate) async fn run_here(&self, point: &ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {
+        let Self { coordinator, request, compiled, deadline, .. } = *self;
+        let mut guard = self.guard.lock().await.take();
         let writes = guard.as_ref().and_then(|guard| match guard.state() {
             TransactionState::Open(buffer) => Some(buffer.writes.clone()),
             TransactionState::Ended(_) => None,
@@ -97,11 +85,12 @@ impl LocalRun<'_> {
             default_container: request.default_container.clone(),
             read: point.read,
             deadline,
-            restriction,
+            restriction: self.restriction.clone(),
             allow_partial: request.allow_partial,
-            transaction,
+            transaction: self.transaction.clone(),
             writes: writes.unwrap_or_default(),
             is_updating: compiled.query.is_updating(),
+            parts: compiled.parts.clone(),
         };
         let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope));
         let reservation = coordinator.queries().reservation();

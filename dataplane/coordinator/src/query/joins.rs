@@ -41,6 +41,7 @@ impl Coordinator {
             transaction,
             writes,
             is_updating,
+            parts: None,
         };
         let resolver = ClusterResolver::new(self.clone(), scope);
         match resolver.collection(Some(container)) {

@@ -8,10 +8,11 @@
 //! | file | what |
 //! |---|---|
 //! | `start` | the calls of clients: query and explain, with or without a transaction |
-//! | `run` | runs a query, at a strong or a stale timestamp |
+//! | `query_run`, `run` | runs a query, at a strong or a stale timestamp |
 //! | `here` | evaluates a query on this node |
 //! | `joins` | whether a join runs on the shards; the documents that they get for it |
 //! | `resolver` | fetches documents for queries that run on this node, and turns updates into writes |
+//! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results` | merges the results of the shards, and hands them to the reader |
 //! | `evaluate` | the engine's work on this node |
 //! | `plan` | compiles a query, and finds the containers and shards that it reads |
@@ -22,16 +23,19 @@
 //! | `running` | operators list and end the queries of all nodes |
 
 pub(crate) mod batch;
+mod document_parts;
 pub(crate) mod evaluate;
 mod explain_indexes;
 mod here;
 pub(crate) mod joins;
 pub(crate) mod modules;
 pub(crate) mod plan;
+pub(crate) mod projecting;
+mod query_run;
 pub(crate) mod request;
 pub(crate) mod resolver;
 pub(crate) mod results;
-pub(crate) mod run;
+mod run;
 mod running;
 pub(crate) mod start;
 pub mod trees;

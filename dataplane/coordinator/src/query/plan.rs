@@ -12,7 +12,7 @@ use phoenixmldb_types::{
 };
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xquery::distribute::joins::join_plans;
-use phoenixmldb_xquery::distribute::projection::{Projected, projected};
+use phoenixmldb_xquery::distribute::projection::{Parts, Projected, document_parts, projected};
 use phoenixmldb_xquery::distribute::shard_pruning::{KeyPath, only_value};
 use phoenixmldb_xquery::distribute::sources::{Sources, sources};
 use phoenixmldb_xquery::distribute::{Fragment, Plan, Source, split};
@@ -37,6 +37,8 @@ pub(crate) struct CompiledQuery {
     pub(crate) form: Option<Box<OutputForm>>,
     /// What the query reads if it runs on this node.
     pub(crate) sources: Sources,
+    /// What it needs of the documents that it gets from `doc()`; `None`: perhaps all.
+    pub(crate) parts: Option<Arc<Parts>>,
 }
 
 impl CompiledQuery {
@@ -79,7 +81,7 @@ pub(crate) fn compile(
         .filter_map(|known| Some((known.name.as_str(), (known.id, key_path(known.shard_key_path.as_ref()?)))))
         .collect();
     let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
-    let mut read = Sources::Unknown;
+    let (mut read, mut parts) = (Sources::Unknown, None);
     let plan = if query.is_updating() {
         Plan::Here("it updates")
     } else if has_parameter_document(query.static_context()) {
@@ -95,6 +97,7 @@ pub(crate) fn compile(
             }
             plan @ Plan::Here(_) => {
                 joins = join_plans(&source, &path_of);
+                parts = document_parts(&source).map(Arc::new);
                 plan
             }
             plan => plan,
@@ -102,7 +105,7 @@ pub(crate) fn compile(
     };
     let only_key = (!keyed.is_empty()).then(|| only_value(&source, &path_of, &request.variables)).flatten();
     let only_key = only_key.and_then(|(container, key)| Some((keyed.get(container.as_str())?.0, key)));
-    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read })
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read, parts })
 }
 
 /// A shard key path in the engine's type.
@@ -115,11 +118,21 @@ fn key_path(path: &ShardKeyPath) -> KeyPath {
 /// need whole documents.
 pub(crate) fn describe_parts(fragment: &Fragment) -> String {
     let Some(Projected { parts, .. }) = projected(&fragment.text) else { return String::new() };
+    format!("\nthe shards keep of all documents: {}", list_parts(&parts))
+}
+
+/// A line for `explain` that names what a query needs of the documents that it gets from `doc()`; empty if it may need all.
+pub(crate) fn describe_document_parts(compiled: &CompiledQuery) -> String {
+    let describe = |parts: &Arc<Parts>| format!("\nof a large document it reads only: {}", list_parts(parts));
+    compiled.parts.as_ref().map(describe).unwrap_or_default()
+}
+
+fn list_parts(parts: &Parts) -> String {
     let places = parts.places.iter().map(QName::to_string);
     let contents = parts.contents.iter().map(|name| format!("{name} with its content"));
     let attributes = parts.attributes.iter().map(|name| format!("@{name}"));
     let all: Vec<String> = places.chain(contents).chain(attributes).collect();
-    format!("\nthe shards keep of all documents: {}", all.join(", "))
+    if all.is_empty() { "the document node".to_owned() } else { all.join(", ") }
 }
 
 /// Restricts a query to the shard of a shard key or, where names place documents, to the shard of a document's name.

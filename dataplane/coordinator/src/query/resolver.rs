@@ -10,15 +10,17 @@ use crate::documents::index_values::with_postings;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;
+use crate::kept_trees::{KeptTree, KeptTrees};
 use crate::limits::{FAN_OUT_MAX, FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
 use crate::memory_pool::MemoryReservation;
+use crate::query::document_parts::LargeDocument;
 use crate::query::modules::StoredModules;
 use crate::query::plan::ShardRestriction;
 use crate::query::request::Summary;
 use crate::query::results::cut_off;
-use crate::query::trees::tree;
+use crate::query::trees::{tree, unreadable};
 use crate::query::uris::{is_absolute, path_of};
-use crate::shards::transport::{FragmentSummary, Read, ReadConsistency, Stored};
+use crate::shards::transport::{ContentWanted, FragmentSummary, Read, ReadConsistency, Stored};
 use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
 use futures::{StreamExt, TryStreamExt};
@@ -37,6 +39,7 @@ use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::{PendingUpdates, Update};
 use phoenixmldb_xdm::{Item, Node, NodeKind, ParseOptions, Sequence, Str, Tree, id_declarations};
 use phoenixmldb_xquery::Resolver;
+use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -59,6 +62,8 @@ pub(crate) struct ReadScope {
     /// The writes of the transaction.
     pub(crate) writes: Arc<Writes>,
     pub(crate) is_updating: bool,
+    /// What the query needs of documents; `None`: perhaps all.
+    pub(crate) parts: Option<Arc<Parts>>,
 }
 
 /// The document that a tree belongs to.
@@ -209,44 +214,74 @@ impl ClusterResolver {
         }
         self.asked.lock().documents.insert(name_shard);
         self.reads.lock().documents.insert(key.clone(), container.name.clone());
-        let (read, deadline) = (self.scope.read, self.scope.deadline);
         let known = self.trees.lock().by_key.get(&key).cloned();
         if known.is_some() {
             return Ok(known);
         }
-        let mut kept = self.kept_tree(&key);
-        let (info, content) = loop {
-            let answer = self.coordinator.read_document(document, read, kept.is_none(), deadline).await?;
+        self.fetch_stored(document, is_excluded).await
+    }
+
+    /// The root of a stored document: of the tree that the node keeps, or of a new one. That of a large document has only the parts that
+    /// the query needs, if they are known.
+    async fn fetch_stored(
+        &self,
+        document: DocumentRef<'_>,
+        is_excluded: impl Fn(ShardId) -> bool,
+    ) -> Fetched<Option<Node>> {
+        let (DocumentRef { container, name }, key) = (document, document.key());
+        let ReadScope { read, deadline, .. } = self.scope;
+        let kept = self.kept_trees().and_then(|trees| trees.get(container.id, name));
+        let mut parts = self.scope.parts.as_ref().map(|needed| (**needed).clone());
+        // Documents are in the order in which the query asks for them, and trees in the order in which they were made.
+        let is_in_order = |kept: &KeptTree| Some(kept.tree.serial()) > self.trees.lock().last_serial;
+        let mut usable = kept.clone().filter(|kept| kept.has(parts.as_ref()) && is_in_order(kept));
+        let count = |bytes| self.count_text(bytes, &format!("{}/{name}", container.name));
+        let (stored, root) = loop {
+            let wanted = match (&usable, &parts) {
+                (Some(_), _) => ContentWanted::Nothing,
+                (None, Some(_)) => ContentWanted::Beginning,
+                (None, None) => ContentWanted::Whole,
+            };
+            let answer = self.coordinator.read_document(document, read, wanted, deadline).await?;
             let Some((info, content)) = answer.document else { return Ok(None) };
-            if kept.take_if(|(version, _)| *version != info.stored.version).is_none() {
-                break (info, content);
+            self.asked.lock().documents.insert(info.shard);
+            if is_excluded(info.shard) {
+                return Ok(None);
+            }
+            let text_bytes = info.stored.bytes;
+            let Some(content) = content else {
+                let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
+                count(if kept.parts.is_some() { text_bytes.min(kept.tree.bytes() as u64) } else { text_bytes })?;
+                return Ok(Some(self.register(container, key, &kept.tree, None)));
+            };
+            let Some(mut needed) = parts.take().filter(|_| !content.is_whole()) else {
+                count(text_bytes)?;
+                let content = self.coordinator.whole(&info, content, deadline).await?;
+                let root = self.root(container, &info.stored, content)?;
+                break (info.stored, root);
+            };
+            // So that one tree serves all queries of an application, as long as it cannot become too large for this one.
+            if let Some(known) =
+                kept.as_ref().and_then(|kept| kept.parts.as_ref()).filter(|_| text_bytes <= FETCHED_BYTES_MAX)
+            {
+                needed = needed.with(known);
+            }
+            let large = LargeDocument { container: container.id, info: &info, beginning: &content };
+            if let Some(tree) = Box::pin(self.coordinator.fetch_parts(large, &needed, &count, deadline)).await? {
+                parts = Some(needed);
+                break (info.stored, self.register(container, key, &tree, None));
             }
         };
-        self.asked.lock().documents.insert(info.shard);
-        if is_excluded(info.shard) {
-            return Ok(None);
-        }
-        self.count_text(info.stored.bytes, &format!("{}/{name}", container.name))?;
-        let Some(content) = content else {
-            return Ok(kept.map(|(_, tree)| self.register(&container, key, &tree, None)));
-        };
-        let root = self.root(&container, &info.stored, self.coordinator.whole(&info, content, deadline).await?)?;
-        if let Some(trees) = self
-            .coordinator
-            .kept_trees()
-            .filter(|_| info.stored.bytes >= KEPT_TREE_BYTES_MIN && !self.scope.is_updating)
-        {
-            trees.put(container.id, &name, info.stored.version, root.tree.clone());
+        if let Some(trees) = self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN) {
+            let (version, tree, parts) = (stored.version, root.tree.clone(), parts.map(Arc::new));
+            trees.put(container.id, name, KeptTree { version, tree, parts });
         }
         Ok(Some(root))
     }
 
-    /// A tree of the document that an earlier query has made, with its version. Documents are in the order in which the query asks
-    /// for them, and trees in the order in which they were made: so it has to be younger than all that the query has. An update needs
-    /// the blocks too.
-    fn kept_tree(&self, key: &DocumentKey) -> Option<(Timestamp, Arc<Tree>)> {
-        let trees = self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)?;
-        trees.get(key.container, &key.name).filter(|(_, tree)| Some(tree.serial()) > self.trees.lock().last_serial)
+    /// Trees that earlier queries have made. They are of no use to an update, which needs the blocks too.
+    fn kept_trees(&self) -> Option<&dyn KeptTrees> {
+        self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)
     }
 
     /// The metadata that a document keeps when the query's transaction has put it without metadata.
@@ -377,10 +412,7 @@ impl ClusterResolver {
         if let Some(root) = self.trees.lock().by_key.get(&key) {
             return Ok(root.clone());
         }
-        let tree = tree(container.name.as_str(), stored, &content).map_err(|error| CoordinatorError::Internal {
-            what: "reading a stored document",
-            reason: error.to_string(),
-        })?;
+        let tree = tree(container.name.as_str(), stored, &content).map_err(unreadable)?;
         let content =
             Some(content).filter(|content| self.scope.is_updating && content.blocks.len() >= UNCHANGED_BLOCKS_MIN);
         // What the transaction has written has no version, and says itself which of its blocks the shard has.

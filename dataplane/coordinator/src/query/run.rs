@@ -1,35 +1,20 @@
 //! Runs a query: on the shards, or on this node over fetched documents. All shards are read at one timestamp, strong or
 //! stale.
 
-use crate::coordinator::Coordinator;
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::error::{CoordinatorError, engine_error};
 use crate::limits::FAN_OUT_MAX;
 use crate::memory_pool::EvaluationMemory;
 use crate::query::evaluate::{CancelOnDrop, combine_partial_results, finish_partial_results, run_engine};
-use crate::query::here::LocalRun;
-use crate::query::plan::{CompiledQuery, ShardRestriction};
-use crate::query::request::QueryRequest;
+use crate::query::query_run::QueryRun;
 use crate::query::results::{Merge, ResultSender, cut_off};
 use crate::shards::transport::{FragmentRequest, FragmentStream, ReadConsistency};
 use crate::time::utc;
-use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use futures::StreamExt;
 use phoenixmldb_types::{ContainerName, ShardId};
 use phoenixmldb_xquery::distribute::{Fragment, Kinds, Plan, Slice};
 use std::sync::Arc;
 use tokio::time::Instant;
-
-pub(crate) struct QueryRun<'a> {
-    pub(crate) coordinator: &'a Coordinator,
-    pub(crate) request: &'a QueryRequest,
-    pub(crate) compiled: &'a CompiledQuery,
-    pub(crate) restriction: Option<ShardRestriction>,
-    pub(crate) deadline: Instant,
-    pub(crate) transaction: Option<Arc<ActiveTransaction>>,
-    /// The lock on the transaction, if the query runs on this node.
-    pub(crate) guard: tokio::sync::Mutex<Option<TransactionGuard>>,
-}
 
 impl QueryRun<'_> {
     /// Runs the query. If its container turns out to be deleted, runs it once more, because another container may have
@@ -83,7 +68,7 @@ impl QueryRun<'_> {
                 output.reset();
                 output.summary.served = point.served.clone();
                 output.summary.kind = "here";
-                self.run_here(&point, output).await
+                Box::pin(self.run_here(&point, output)).await
             }
             ended => ended,
         }
@@ -175,7 +160,7 @@ impl QueryRun<'_> {
                     run_engine(move || combine_partial_results(&compiled, partial, &request, deadline)).await??;
                 output.send_all(items.into_iter()).await
             }
-            Plan::Here(_) => self.run_here(point, output).await,
+            Plan::Here(_) => Box::pin(self.run_here(point, output)).await,
         }
     }
 
@@ -247,13 +232,5 @@ impl QueryRun<'_> {
         output.summary.missing.sort();
         output.summary.shards_queried = streams.len() as u32;
         Ok(streams)
-    }
-
-    async fn run_here(&self, point: &ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {
-        let Self { coordinator, request, compiled, deadline, .. } = *self;
-        let (restriction, transaction) = (self.restriction.clone(), self.transaction.clone());
-        let guard = self.guard.lock().await.take();
-        let run = LocalRun { coordinator, request, compiled, restriction, deadline, transaction, guard };
-        Box::pin(run.run(point, output)).await
     }
 }

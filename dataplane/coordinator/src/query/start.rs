@@ -11,10 +11,12 @@ use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
 use crate::query::evaluate::{RUNNING, run_engine};
 use crate::query::explain_indexes::describe_indexes;
 use crate::query::modules::StoredModules;
-use crate::query::plan::{CompiledQuery, ShardRestriction, compile, describe_parts, requested_key, with_line_ends};
+use crate::query::plan::{
+    CompiledQuery, ShardRestriction, compile, describe_document_parts, describe_parts, requested_key, with_line_ends,
+};
+use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
-use crate::query::run::QueryRun;
 use crate::running_queries::{Beginning, RunningQuery};
 use crate::shards::transport::ReadConsistency;
 use crate::slow_queries::Slow;
@@ -77,7 +79,7 @@ impl Coordinator {
         self.choose_join(&mut compiled, &request, Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await;
         let fragment = compiled.plan.fragment().cloned();
         let indexes = move || fragment.map(|part| describe_parts(&part) + &describe_indexes(&map, &part, &request));
-        let indexes = run_engine(indexes).await?.unwrap_or_default();
+        let indexes = run_engine(indexes).await?.unwrap_or_else(|| describe_document_parts(&compiled));
         if let Some(Ok(read)) = compiled.plan.fragment().map(|fragment| ContainerName::parse(&fragment.container)) {
             // A plan can be made for a container that does not exist, and so for one that the caller does not see.
             self.call().sees(read.as_str())?;

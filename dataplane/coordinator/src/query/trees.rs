@@ -1,5 +1,6 @@
 //! Stored documents as the query engine sees them: a tree, with the facts that queries can ask about a document.
 
+use crate::error::CoordinatorError;
 use crate::query::uris::document_uri;
 use crate::shards::transport::Stored;
 use crate::time::utc;
@@ -22,6 +23,16 @@ pub fn without_content(container: &str, name: &DocumentName) -> Arc<Tree> {
 
 /// The tree of a document. Its URI is `phoenixmldb:///container/name`. Error: the stored document is damaged.
 pub fn tree(container: &str, stored: &Stored, content: &EncodedDocument) -> Result<Arc<Tree>, DecodeError> {
+    content.to_tree_with(builder(container, stored, content)?)
+}
+
+/// The error of a query that cannot make the tree of a document.
+pub(crate) fn unreadable(error: impl std::fmt::Display) -> CoordinatorError {
+    CoordinatorError::Internal { what: "reading a stored document", reason: error.to_string() }
+}
+
+/// An empty tree with the facts of a document. Needs only the first block.
+pub(crate) fn builder(container: &str, stored: &Stored, content: &EncodedDocument) -> Result<TreeBuilder, DecodeError> {
     // A document that an open transaction has written has no times yet.
     let time = |at: Timestamp| (at != Timestamp::ZERO).then(|| utc(at.ms()));
     let metadata = content.metadata.iter().flat_map(Metadata::shown);
@@ -36,5 +47,5 @@ pub fn tree(container: &str, stored: &Stored, content: &EncodedDocument) -> Resu
         metadata: metadata.map(|(key, value)| (Str::from(key.as_str()), Str::from(value.as_str()))).collect(),
     };
     let uri = Str::from(document_uri(container, stored.name.as_str()));
-    content.to_tree_with(TreeBuilder::new(Some(uri)).with_facts(Arc::new(facts)))
+    Ok(TreeBuilder::new(Some(uri)).with_facts(Arc::new(facts)))
 }

@@ -2,6 +2,7 @@
 //! implements both traits; the simulation implements them again.
 
 use crate::error::{CoordinatorError, line_and_column};
+use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
 use crate::running_queries::QueryInfo;
 use crate::shards::items::{ResultItem, Style};
 use async_trait::async_trait;
@@ -9,6 +10,8 @@ use futures::stream::BoxStream;
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{
     CallId, ContainerId, ContainerName, ContainerOptions, DocumentName, IndexChange, IndexKey, MapContainer, MapNode,
     NodeName, ShardId, Timestamp, TxnHandle, TxnId,
@@ -135,8 +138,35 @@ pub struct ReadRequest<'a> {
     pub container: ContainerId,
     pub name: &'a DocumentName,
     pub read: Read,
-    /// False: only the facts about the document, such as its version.
-    pub with_content: bool,
+    pub content: ContentWanted,
+}
+
+/// How much of a document a read returns.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ContentWanted {
+    /// Only the facts about it, such as its version.
+    Nothing,
+    /// A small document whole. Of a larger one the first block, and references to the others. Older releases answer as for `Whole`.
+    Beginning,
+    /// All that fits into one message.
+    Whole,
+}
+
+impl ContentWanted {
+    #[must_use]
+    pub const fn whole_if(with_content: bool) -> Self {
+        if with_content { Self::Whole } else { Self::Nothing }
+    }
+
+    /// The size beyond which a document refers to its blocks; `None`: no content is wanted.
+    #[must_use]
+    pub const fn bytes_max(self) -> Option<usize> {
+        match self {
+            Self::Nothing => None,
+            Self::Beginning => Some(PROJECTED_DOCUMENT_BYTES_MIN),
+            Self::Whole => Some(DOCUMENT_BYTES_MAX),
+        }
+    }
 }
 
 /// Blocks of one version of a document. A version never changes, so any replica that has it may answer.
@@ -149,6 +179,8 @@ pub struct BlocksRequest {
     pub places: Vec<u32>,
     /// The caller's own block is damaged. A replica does not ask others for it in turn.
     pub is_repair: bool,
+    /// The places follow each other, and a block that has nothing of this may be replaced by its stand-in. Older releases replace none.
+    pub wanted: Option<WantedNames>,
 }
 
 /// The reason in [`TransportError::Failed`] when a node does not know a call.

@@ -6,7 +6,7 @@ use crate::documents::request::DocumentRef;
 use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
 use crate::shards::retry::MAY_STILL_HAPPEN;
-use crate::shards::transport::{Read, ReadRequest};
+use crate::shards::transport::{ContentWanted, Read, ReadRequest};
 use crate::transactions::active::{ActiveTransaction, Committed, TransactionGuard, TransactionState};
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::two_phase::{CommitDriver, Findings};
@@ -186,7 +186,7 @@ impl Coordinator {
             let Change::Put(EncodedDocument { metadata: None, .. }) = &writes[key].change else { continue };
             let Some(from) = entry(key) else { continue };
             let (container, name, read) = (key.container, &key.name, Read::At(at));
-            let request = ReadRequest { container, name, read, with_content: true };
+            let request = ReadRequest { container, name, read, content: ContentWanted::Whole };
             let (found, ..) = self.read_stored(from.hash, request, deadline).await?;
             let metadata = found.and_then(|(_, content)| content?.metadata);
             if metadata.is_some()

@@ -6,7 +6,7 @@ use crate::documents::encode::{bounded_metadata, encode_document};
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::error::CoordinatorError;
 use crate::limits::{TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
-use crate::shards::transport::{OpenTransaction, Read, Served, Stored};
+use crate::shards::transport::{ContentWanted, OpenTransaction, Read, Served, Stored};
 use crate::transactions::active::{ActiveTransaction, BeginRequest, TransactionGuard, TransactionState};
 use crate::transactions::containers::Containers;
 use phoenixmldb_access::{Permission, Permissions};
@@ -97,7 +97,9 @@ impl Coordinator {
         let (read_ts, is_serializable) = (guard.transaction.read_ts(), guard.transaction.is_serializable());
         let (key, buffer) = (document.key(), guard.buffer());
         let Some(own) = buffer.writes.get(&key) else {
-            let answer = self.read_document(document, Read::At(read_ts), with_content, deadline).await?;
+            let answer = self
+                .read_document(document, Read::At(read_ts), ContentWanted::whole_if(with_content), deadline)
+                .await?;
             if is_serializable {
                 buffer.reads.documents.insert(key, document.container.name.clone());
             }
@@ -120,7 +122,7 @@ impl Coordinator {
         read: Read,
         deadline: Instant,
     ) -> Result<Option<Metadata>, CoordinatorError> {
-        let stored = self.read_document(document, read, true, deadline).await?;
+        let stored = self.read_document(document, read, ContentWanted::Whole, deadline).await?;
         Ok(stored.document.and_then(|(_, content)| content?.metadata))
     }
 

@@ -16,11 +16,13 @@ pub(crate) struct Sender<T> {
     messages: mpsc::UnboundedSender<(T, OwnedSemaphorePermit)>,
     free_units: Arc<Semaphore>,
     units_max: usize,
+    before_waiting: Option<Arc<dyn Fn() + Send + Sync>>,
 }
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        Self { messages: self.messages.clone(), free_units: self.free_units.clone(), units_max: self.units_max }
+        let (messages, free_units) = (self.messages.clone(), self.free_units.clone());
+        Self { messages, free_units, units_max: self.units_max, before_waiting: self.before_waiting.clone() }
     }
 }
 
@@ -30,13 +32,21 @@ pub(crate) fn channel<T>(bytes_max: usize) -> (Sender<T>, impl Stream<Item = T>)
     let units_max = bytes_max.div_ceil(UNIT_BYTES);
     // Drops the permits: a message that the reader has taken no longer counts.
     let received = UnboundedReceiverStream::new(received).map(|(message, _)| message);
-    (Sender { messages, free_units: Arc::new(Semaphore::new(units_max)), units_max }, received)
+    (Sender { messages, free_units: Arc::new(Semaphore::new(units_max)), units_max, before_waiting: None }, received)
 }
 
 impl<T> Sender<T> {
+    /// Has `call` called each time before the thread waits for the reader.
+    pub(crate) fn before_waiting(self, call: Arc<dyn Fn() + Send + Sync>) -> Self {
+        Self { before_waiting: Some(call), ..self }
+    }
+
     /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
     pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
         let units = (bytes / UNIT_BYTES).clamp(1, self.units_max);
+        if let Some(call) = self.before_waiting.as_ref().filter(|_| self.free_units.available_permits() < units) {
+            call();
+        }
         let permits = self.free_units.clone().acquire_many_owned(u32::try_from(units).unwrap_or(u32::MAX));
         // A reader that goes away drops the waiting messages, so this never blocks for ever.
         futures::executor::block_on(permits).is_ok_and(|permits| self.messages.send((message, permits)).is_ok())

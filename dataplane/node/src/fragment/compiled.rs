@@ -11,6 +11,7 @@ use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
 use phoenixmldb_xquery::distribute::joins::{compile_fragment, for_each_document};
 use phoenixmldb_xquery::distribute::leading_path::{LeadingPath, leading_path};
 use phoenixmldb_xquery::distribute::projection::{Run, projected};
+use phoenixmldb_xquery::distribute::value_order::{ValueOrder, value_order};
 use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, combine, needs, reduction};
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -36,6 +37,7 @@ pub(super) struct CompiledFragment {
     /// How it runs over the parts of the documents that it needs; `None` if it may need all.
     pub(super) over_projection: Option<OverProjection>,
     pub(super) leading_path: Option<LeadingPath>,
+    pub(super) value_order: Option<ValueOrder>,
     /// For a join: runs it for many documents at once, and tells what each has given.
     pub(super) for_each_document: Option<Query>,
     /// What has to hold for a document, as far as the text says without its external variables.
@@ -94,6 +96,7 @@ impl CompiledFragments {
             reduction,
             over_projection,
             leading_path,
+            value_order: value_order(text),
             for_each_document,
             conditions,
         });

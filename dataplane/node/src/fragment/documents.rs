@@ -4,14 +4,14 @@ use super::concurrency::CpuPermit;
 use super::tree_cache::Version;
 use super::{FragmentHost, kept_counts::DocumentsAndBytes};
 use crate::error::failed;
-use crate::limits::{RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS};
+use crate::limits::{OUTLINED_BLOCKS_MIN, RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS};
 use crate::maintenance::version_gc::check_view;
 use crate::metrics::counters::increment;
 use crate::repair::StoredVersion;
 use crate::snapshot::InstallGuard;
 use phoenixmldb_coordinator::memory_pool::MemoryReservation;
 use phoenixmldb_coordinator::transport::{Stored, TransportError};
-use phoenixmldb_coordinator::{Coordinator, trees};
+use phoenixmldb_coordinator::{Coordinator, trees, wanted_names};
 use phoenixmldb_shard::read;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::encode::decode_block;
@@ -20,6 +20,7 @@ use phoenixmldb_store::{EncodedDocument, Kv, KvError, Snapshot, keyspace, mvcc};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::{EventSink, Tree};
+use phoenixmldb_xquery::distribute::projection::Parts;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -85,6 +86,23 @@ impl Found<'_> {
         (0..self.info.content_blocks()).try_for_each(|place| {
             let block = self.read(|view, document| content::block(view, document, &self.info, place))?;
             decode_block(&block, sink).map_err(|error| failed(&error))
+        })
+    }
+
+    /// As [`Self::send`], to a sink that keeps only these parts. Leaves out the blocks that are known to have none.
+    pub(super) fn send_parts(&self, parts: &Parts, sink: &mut dyn EventSink) -> Result<(), TransportError> {
+        let (host, blocks) = (&self.documents.host, self.info.content_blocks());
+        if blocks < OUTLINED_BLOCKS_MIN {
+            return self.send(sink);
+        }
+        increment(&host.counters.fragment_documents);
+        let mut wanted = wanted_names(parts);
+        (0..blocks).try_for_each(|place| {
+            let found = self.read(|view, document| {
+                host.outlines.block(view, (document, &self.info, place), &wanted, &host.counters)
+            })?;
+            wanted.pass(&found.outline);
+            decode_block(&found.block, sink).map_err(|error| failed(&error))
         })
     }
 

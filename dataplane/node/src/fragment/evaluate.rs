@@ -8,7 +8,10 @@ use super::joined::Joined;
 use super::projection_plan::Left;
 use super::selection::{KEPT_PARTS, Selection};
 use crate::error::failed;
-use crate::limits::{AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FRAGMENT_PART_BYTES, QUERY_ITEMS_PER_MESSAGE};
+use crate::limits::{
+    AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FRAGMENT_PART_BYTES, QUERY_ITEMS_PER_MESSAGE,
+    SELECTED_DOCUMENTS_MIN,
+};
 use phoenixmldb_coordinator::items::serialize;
 use phoenixmldb_coordinator::transport::{FragmentPart, FragmentRequest, FragmentSummary, TransportError, Tuple};
 use phoenixmldb_coordinator::trees;
@@ -99,11 +102,15 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Chooses the documents that the fragment has to look at.
-    pub(super) fn select(&self) -> Result<Selection, TransportError> {
+    pub(super) fn select(&mut self) -> Result<Selection, TransportError> {
         match self.compiled.needs {
             Needs::Content => {
                 let conditions = self.compiled.conditions(&self.request.query, &self.request.variables);
-                self.documents.select(&conditions)
+                let selection = self.documents.select(&conditions)?;
+                if selection.names.as_ref().is_some_and(|names| names.len() <= SELECTED_DOCUMENTS_MIN) {
+                    return Ok(selection);
+                }
+                Ok(self.by_index_order()?.unwrap_or(selection))
             }
             Needs::Number(_) | Needs::Uri => Ok(Selection::default()),
         }

@@ -7,19 +7,23 @@
 //! ```
 //!
 //! Whatever queries can share stays in memory: decoded documents (`tree_cache.rs`), compiled fragments (`compiled.rs`), the
-//! number of documents of each container (`kept_counts.rs`), the parts of documents that queries look at (`projection.rs`), and
-//! the values that they have compared (`value_index.rs`), and which paths there are (`path_summary.rs`). A fragment that only
-//! counts documents or lists their URIs reads none of them, nor does one that `over_summary.rs` answers; many others run
-//! `over_projection.rs`; one with conditions reads the documents that `selection.rs` chooses. `joined.rs` gets the other side of a
-//! join.
+//! number of documents of each container (`kept_counts.rs`), the parts of documents that queries look at (`projection.rs`), the
+//! values that they have compared (`value_index.rs`) or sorted (`sorted_column.rs`), which paths there are (`path_summary.rs`), and what
+//! the blocks of large documents have (`outlines.rs`). A fragment that only counts documents or lists their URIs reads none of them, nor
+//! does one that `over_summary.rs` answers; many others run `over_projection.rs`; one with conditions reads the documents that
+//! `selection.rs` chooses, and one that wants the first values those of `by_order.rs`. `joined.rs` gets the other side of a join.
 //!
 //! Where the coordinator needs only a part of the results, `reduce.rs` leaves out the others.
 //!
-//! Each fragment has a blocking thread of its own, because evaluating a query would hold up an async runtime. A slow
+//! A fragment runs on a blocking thread, because evaluating a query would hold up an async runtime. The shards of one query take turns
+//! on as many threads as there are cores (`passes.rs`). A slow
 //! reader slows down the thread. The query engine checks regularly whether the deadline has passed or the reader is
 //! gone, and then the thread ends. `concurrency.rs` limits the threads, `wire.rs` turns requests and results into
 //! messages and back.
 
+mod by_order;
+#[cfg(test)]
+mod by_order_test;
 mod byte_channel;
 mod compiled;
 pub(crate) mod concurrency;
@@ -28,8 +32,10 @@ mod evaluate;
 mod joined;
 mod kept;
 mod kept_counts;
+mod outlines;
 mod over_projection;
 mod over_summary;
+mod passes;
 mod path_summary;
 mod projection;
 mod projection_plan;
@@ -38,6 +44,7 @@ mod projection_test;
 mod reduce;
 mod selection;
 mod shared_names;
+mod sorted_column;
 mod tree_cache;
 mod value_index;
 mod wire;
@@ -47,23 +54,26 @@ pub(crate) use wire::{part_from_wire, part_to_wire, request_from_wire, request_t
 
 use crate::error::failed;
 use crate::limits::{
-    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES, FRAGMENT_BYTES_BUFFERED,
+    DECODED_PER_OUTLINE_BYTES, DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
+    FRAGMENT_BYTES_BUFFERED,
 };
 use crate::memory::decoded_bytes_max;
 use crate::metrics::counters::{NodeCounters, increment};
 use compiled::CompiledFragments;
 use concurrency::FragmentSlots;
+use evaluate::PartSender;
 use futures::StreamExt;
 use joined::FetchedContainers;
 use kept::Kept;
 use kept_counts::KeptCounts;
+use outlines::Outlines;
 use over_projection::KeptProjection;
+use passes::{PassKey, Passes, Turn};
 use path_summary::PathSummary;
 use phoenixmldb_coordinator::transport::{DocumentStream, FragmentRequest, FragmentStream, TransportError};
-use phoenixmldb_coordinator::{KeptTrees, catch_panic, run_at_process_priority};
+use phoenixmldb_coordinator::{KeptTree, KeptTrees, catch_panic, run_at_process_priority};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId, Timestamp};
-use phoenixmldb_xdm::Tree;
+use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use selection::NotedValues;
 use shared_names::SharedNames;
@@ -79,7 +89,7 @@ use value_index::NamedNodes;
 pub(crate) struct FragmentHost {
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) slots: FragmentSlots,
-    /// Whether queries keep values, parts and paths of documents for later ones.
+    /// Whether queries keep values, parts, paths and outlines of documents for later ones.
     auto_index: bool,
     compiled: CompiledFragments,
     pub(crate) counts: KeptCounts,
@@ -89,6 +99,8 @@ pub(crate) struct FragmentHost {
     joined: FetchedContainers,
     names: SharedNames,
     trees: TreeCache,
+    pub(crate) outlines: Outlines,
+    passes: Arc<Passes>,
 }
 
 impl FragmentHost {
@@ -99,7 +111,23 @@ impl FragmentHost {
         let (values, projections) =
             (Kept::new(part(DECODED_PER_VALUE_BYTES)), Kept::new(part(DECODED_PER_PROJECTION_BYTES)));
         let paths = Kept::new(part(DECODED_PER_SUMMARY_BYTES));
-        Self { counters, slots, auto_index, compiled, counts, values, projections, paths, joined, names, trees }
+        let outlines = Outlines::new(if auto_index { part(DECODED_PER_OUTLINE_BYTES) } else { 0 });
+        let passes = Arc::new(Passes::new(std::thread::available_parallelism().map_or(1, usize::from)));
+        Self {
+            counters,
+            slots,
+            auto_index,
+            compiled,
+            counts,
+            values,
+            projections,
+            paths,
+            joined,
+            names,
+            trees,
+            outlines,
+            passes,
+        }
     }
 }
 
@@ -107,16 +135,15 @@ impl FragmentHost {
 const FETCHED: ShardId = ShardId(u32::MAX);
 
 impl KeptTrees for FragmentHost {
-    fn get(&self, container: ContainerId, name: &DocumentName) -> Option<(Timestamp, Arc<Tree>)> {
-        let version = self.trees.version((FETCHED, container, name))?;
-        Some((version.commit_ts, self.trees.get((FETCHED, container, name), version)?))
+    fn get(&self, container: ContainerId, name: &DocumentName) -> Option<KeptTree> {
+        self.trees.any((FETCHED, container, name))
     }
 
-    fn put(&self, container: ContainerId, name: &DocumentName, commit_ts: Timestamp, tree: Arc<Tree>) {
+    fn put(&self, container: ContainerId, name: &DocumentName, KeptTree { version: commit_ts, tree, parts }: KeptTree) {
         let (place, version) = ((FETCHED, container, name), Version { state: 0, commit_ts });
         // Asking counts as a use, without which a full cache never takes the tree.
         self.trees.get(place, version);
-        self.counters.decoded_bytes.store(self.trees.put(place, version, tree, true), Ordering::Relaxed);
+        self.counters.decoded_bytes.store(self.trees.put_parts(place, version, (tree, parts), true), Ordering::Relaxed);
     }
 }
 
@@ -165,7 +192,10 @@ pub(crate) fn run(
     let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
     let running = documents.host.counters.begin_fragment();
     let deadline = Instant::now() + limit;
-    tokio::task::spawn_blocking(move || {
+    // Other results are wanted as soon as each shard has its first one, and a join waits for other nodes.
+    let takes_turns = (request.aggregate || request.sort_keys > 0) && request.joined.is_empty();
+    let pass = takes_turns.then(|| (documents.host.passes.clone(), PassKey::of(&request, documents.read_ts)));
+    let work = move |sender: PartSender| {
         let (_slot, _running) = (slot, running);
         let last = fail_on_panic(|| {
             documents.indexes = container.map(|container| container.complete_indexes()).unwrap_or_default();
@@ -175,7 +205,14 @@ pub(crate) fn run(
             increment(&documents.host.counters.fragments_cut_short);
         }
         sender.send(last, 0);
-    });
+    };
+    match pass {
+        Some((passes, key)) => {
+            let job = move |turn: Arc<Turn>| work(sender.before_waiting(Arc::new(move || turn.hand_over())));
+            passes.run(key, Box::new(job));
+        }
+        None => drop(tokio::task::spawn_blocking(move || work(sender))),
+    }
     receiver.boxed()
 }
 
@@ -185,6 +222,7 @@ mod tests {
     use crate::fragment::evaluate::tests::request;
     use crate::snapshot::StateChanges;
     use phoenixmldb_store::{Kv, KvError};
+    use phoenixmldb_types::Timestamp;
 
     /// A database whose reads panic.
     struct PanickingKv;

@@ -73,6 +73,8 @@ impl Evaluation<'_> {
         };
         let KeptProjection::Whole(projection) = &*projection else { return self.select().map(Left::Documents) };
         let query = over.query.as_ref().unwrap_or(&compiled.query);
+        let narrowed = self.by_kept_order(projection, &over.parts, query)?;
+        let projection = narrowed.as_ref().unwrap_or(projection);
         let done = match &over.results {
             Results::Aggregate(combine) => self.aggregated(projection, query, *combine, summary),
             Results::Merged => self.partial_results(projection, query, summary, sender),
@@ -120,7 +122,7 @@ impl Evaluation<'_> {
                         let found = documents.found(&*view, name.clone(), info);
                         self.count(&found, summary);
                         found.reserve_memory()?;
-                        found.send(sink)
+                        found.send_parts(parts, sink)
                     })?;
                     return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
                 }
@@ -140,7 +142,7 @@ impl Evaluation<'_> {
             reserved = found.reserve_memory()?.max(reserved);
             building.add(&found.name, |sink| match &mut selection.paths {
                 Some(paths) => found.send(&mut paths.adding().beside(sink)),
-                None => found.send(sink),
+                None => found.send_parts(parts, sink),
             })?;
             is_too_large = building.bytes() as u64 > kept.learned_bytes_max() as u64 + reserved;
             Ok(!is_too_large)

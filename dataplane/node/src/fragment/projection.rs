@@ -9,12 +9,14 @@
 //! So a query that needs nothing else runs once for thousands of documents, and over a small part of their memory. There are
 //! several such trees, segments, so that a changed document leaves most of them as they are.
 
+use super::sorted_column::SortedColumns;
 use crate::error::failed;
 use crate::limits::{PROJECTION_SEGMENT_BYTES, PROJECTION_SUMMARY_FACTOR};
+use phoenixmldb_coordinator::Projecting;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::events::SinkError;
-use phoenixmldb_xdm::{EventSink, QName, Tree, TreeBuilder};
+use phoenixmldb_xdm::{EventSink, Tree, TreeBuilder};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub(super) struct Projection {
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) tree: Arc<Tree>,
+    pub(super) columns: SortedColumns,
     documents: Places,
 }
 
@@ -94,6 +97,35 @@ impl Segment {
 impl Projection {
     pub(super) fn bytes(&self) -> usize {
         self.segments.iter().map(|segment| segment.bytes()).sum()
+    }
+
+    /// The segment with a document, and the document's place in it.
+    fn find(&self, name: &str) -> Option<(&Segment, usize)> {
+        let segment =
+            &self.segments[self.segments.partition_point(|segment| segment.first() <= name).checked_sub(1)?];
+        let place = segment.documents.from(name);
+        (place < segment.documents.ends.len() && segment.documents.name(place) == name).then_some((segment, place))
+    }
+
+    /// How many rows a document has.
+    pub(super) fn rows_of(&self, name: &DocumentName) -> usize {
+        let rows = |(segment, place): (&Segment, usize)| {
+            segment.documents.ends[place].1 + 1 - segment.documents.first_row(place)
+        };
+        self.find(name.as_str()).map_or(0, rows) as usize
+    }
+
+    /// The projection of some of its documents, which are given in the order of their names.
+    pub(super) fn only<'n>(
+        &self,
+        parts: &Parts,
+        names: impl IntoIterator<Item = &'n DocumentName>,
+    ) -> Result<Self, TransportError> {
+        let mut building = Building::new(parts);
+        for (segment, place) in names.into_iter().filter_map(|name| self.find(name.as_str())) {
+            building.copy(segment, place..place + 1).map_err(|error| failed(&error))?;
+        }
+        Ok(building.finish())
     }
 
     /// The projection after some documents have changed. `read` sends the events of a document as it is now; none for one
@@ -167,7 +199,7 @@ impl<'p> Building<'p> {
         send: impl FnOnce(&mut dyn EventSink) -> Result<(), TransportError>,
     ) -> Result<(), TransportError> {
         let before = self.tree.rows();
-        send(&mut Projecting { parts: self.parts, out: &mut self.tree, around: Vec::new(), opened: 0, inside: 0 })?;
+        send(&mut Projecting::new(self.parts, &mut self.tree))?;
         self.end_document(name.as_str(), before);
         Ok(())
     }
@@ -216,7 +248,11 @@ impl<'p> Building<'p> {
         }
         let mut tree = std::mem::replace(&mut self.tree, opened());
         tree.end_document().expect("the root is open");
-        let segment = Segment { tree: tree.finish(), documents: std::mem::take(&mut self.documents) };
+        let segment = Segment {
+            tree: tree.finish(),
+            columns: SortedColumns::default(),
+            documents: std::mem::take(&mut self.documents),
+        };
         self.bytes += segment.bytes();
         self.done.push(Arc::new(segment));
     }
@@ -224,69 +260,5 @@ impl<'p> Building<'p> {
     pub(super) fn finish(mut self) -> Projection {
         self.close();
         Projection { segments: self.done }
-    }
-}
-
-/// Passes on those events of one document that belong to the parts.
-struct Projecting<'a> {
-    parts: &'a Parts,
-    out: &'a mut TreeBuilder,
-    /// The open elements outside of kept content. The first `opened` of them are in the projection.
-    around: Vec<QName>,
-    opened: usize,
-    /// How many elements are open inside of kept content, the kept one included.
-    inside: usize,
-}
-
-impl Projecting<'_> {
-    /// Begins the open elements that are not in the projection yet.
-    fn open(&mut self) -> Result<(), SinkError> {
-        let from = std::mem::replace(&mut self.opened, self.around.len());
-        self.around[from..].iter().try_for_each(|name| self.out.start_element(name))
-    }
-}
-
-impl EventSink for Projecting<'_> {
-    fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
-        if self.inside > 0 || self.parts.contents.contains(name) {
-            self.open()?;
-            self.inside += 1;
-            return self.out.start_element(name);
-        }
-        self.around.push(name.clone());
-        if self.parts.places.contains(name) { self.open() } else { Ok(()) }
-    }
-
-    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
-        if self.inside == 0 && !self.parts.attributes.contains(name) {
-            return Ok(());
-        }
-        self.open()?;
-        self.out.attribute(name, value, false)
-    }
-
-    fn end_element(&mut self) -> Result<(), SinkError> {
-        if self.inside > 0 {
-            self.inside -= 1;
-            return self.out.end_element();
-        }
-        self.around.pop();
-        if self.opened <= self.around.len() {
-            return Ok(());
-        }
-        self.opened = self.around.len();
-        self.out.end_element()
-    }
-
-    fn text(&mut self, text: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.text(text) } else { Ok(()) }
-    }
-
-    fn comment(&mut self, text: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.comment(text) } else { Ok(()) }
-    }
-
-    fn processing_instruction(&mut self, target: &str, data: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.processing_instruction(target, data) } else { Ok(()) }
     }
 }

@@ -15,12 +15,13 @@ use phoenixmldb_xquery::syntax::parse_module;
 use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
 use proptest::prelude::*;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Where a fragment runs.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Over {
+pub(super) enum Over {
     Documents,
     /// A projection, if the fragment has one.
     Projection,
@@ -49,7 +50,17 @@ fn sent(documents: &Documents, request: &FragmentRequest, over: Over) -> Result<
 }
 
 /// The result of a query over one shard, as the coordinator makes it; or the code of its error.
-fn answer(documents: &Documents, query: &str, over: Over) -> Result<String, String> {
+pub(super) fn answer(documents: &Documents, query: &str, over: Over) -> Result<String, String> {
+    answer_with_summary(documents, query, over, &mut FragmentSummary::default())
+}
+
+/// As [`answer`]. `summary` is replaced by what the shard says of its work.
+pub(super) fn answer_with_summary(
+    documents: &Documents,
+    query: &str,
+    over: Over,
+    summary: &mut FragmentSummary,
+) -> Result<String, String> {
     let module = parse_module(query, None).unwrap();
     let plan = split(&Source { text: query, module: &module, default_container: "" });
     let text = &plan.fragment().unwrap_or_else(|| panic!("{query}: {plan:?}")).text;
@@ -64,6 +75,7 @@ fn answer(documents: &Documents, query: &str, over: Over) -> Result<String, Stri
         Err(TransportError::Query { code, .. }) => return Err(code),
         Err(error) => panic!("{error}"),
     };
+    *summary = parts.last().and_then(|part| part.summary.clone()).unwrap_or_default();
     let names: Vec<&String> = parts.iter().map(|part| &part.document).filter(|name| !name.is_empty()).collect();
     assert!(matches!(plan, Plan::Partial(..)) || names.is_sorted(), "{query}: {names:?}");
     let text = |found: phoenixmldb_xdm::error::Result<Sequence>| match found {
@@ -180,6 +192,22 @@ fn document() -> impl Strategy<Value = String> {
             _ => format!("<r>{}</r>", orders.iter().map(written).collect::<String>()),
         }
     })
+}
+
+#[test]
+fn a_later_query_reads_only_the_blocks_with_its_parts() {
+    let (mut replica, others) = (Replica::new(), "<a k='1'><b>some text</b></a>".repeat(20_000));
+    replica.write(0, Some(&format!("<r>{others}<o><v>1</v></o>{others}<w><v>2</v>{others}</w></r>")));
+    let ask = |query| {
+        let (documents, skipped) = (replica.documents(replica.now), &replica.host.counters.skipped_blocks);
+        assert_eq!(answer(&documents, query, Over::Projection), answer(&documents, query, Over::Documents), "{query}");
+        skipped.swap(0, Ordering::Relaxed)
+    };
+    assert_eq!(ask("sum(collection('c')//v)"), 0, "it learns the paths");
+    assert_eq!(ask("sum(collection('c')//o/v)"), 0, "it learns the outlines");
+    let (without_content, with_content) =
+        (ask("sum(collection('c')/r/w/v)"), ask("max(collection('c')//w/string-length())"));
+    assert!(with_content > 40 && without_content > with_content + 20, "{without_content} and {with_content} blocks");
 }
 
 proptest! {

@@ -233,9 +233,12 @@ pub(super) mod tests {
     use super::*;
     use crate::limits::FRAGMENT_BYTES_BUFFERED;
     use crate::snapshot::StateChanges;
+    use phoenixmldb_coordinator::ValueCollector;
     use phoenixmldb_shard::Change;
     use phoenixmldb_store::{EncodedDocument, MemoryKv};
-    use phoenixmldb_types::Timestamp;
+    use phoenixmldb_types::{
+        ContainerName, DeclaredIndex, IndexChanges, IndexDefinition, IndexKey, MapContainer, Timestamp,
+    };
     use phoenixmldb_xdm::ParseOptions;
     use proptest::prelude::*;
     use std::time::Duration;
@@ -245,14 +248,37 @@ pub(super) mod tests {
     pub(in crate::fragment) struct Replica {
         kv: Arc<MemoryKv>,
         changes: Arc<StateChanges>,
-        host: Arc<FragmentHost>,
+        pub(in crate::fragment) host: Arc<FragmentHost>,
+        container: MapContainer,
         pub(in crate::fragment) now: u64,
     }
 
     impl Replica {
         pub(in crate::fragment) fn new() -> Self {
-            let host = Arc::new(FragmentHost::new(Arc::default(), true));
-            Self { kv: Arc::default(), changes: Arc::default(), host, now: 0 }
+            Self::with_indexes(&[], true)
+        }
+
+        pub(in crate::fragment) fn with_indexes(definitions: &[&str], auto_index: bool) -> Self {
+            let declared = |(key, text): (u32, &&str)| DeclaredIndex {
+                definition: IndexDefinition::parse(text).unwrap(),
+                key: IndexKey(key),
+                since: 0,
+                words_version: 0,
+            };
+            let container = MapContainer {
+                name: ContainerName::parse("c").unwrap(),
+                id: PLACE.1,
+                created_ms: 0,
+                strip_whitespace: false,
+                shard_key_path: None,
+                indexes: BTreeSet::new(),
+                index_changes: IndexChanges {
+                    added: (1..).zip(definitions).map(declared).collect(),
+                    ..IndexChanges::default()
+                },
+            };
+            let host = Arc::new(FragmentHost::new(Arc::default(), auto_index));
+            Self { kv: Arc::default(), changes: Arc::default(), host, container, now: 0 }
         }
 
         fn put(&mut self, number: usize, value: Option<&str>) {
@@ -262,8 +288,12 @@ pub(super) mod tests {
         /// `None` deletes the document.
         pub(in crate::fragment) fn write(&mut self, number: usize, text: Option<&str>) {
             self.now += 1;
-            let encode =
-                |text: &str| Change::Put(EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap());
+            let encode = |text: &str| {
+                let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
+                let mut values = ValueCollector::new(&self.container, None);
+                document.replay(&mut values).unwrap();
+                Change::Put(EncodedDocument { postings: values.finish(), ..document })
+            };
             let change = text.map_or(Change::Delete, encode);
             write(&self.kv, &self.changes.commits, &format!("{number:03}.xml"), change, self.now);
         }
@@ -275,7 +305,9 @@ pub(super) mod tests {
 
         fn documents_for(&self, host: &Arc<FragmentHost>, at: u64) -> Documents {
             let place = (PLACE.0, PLACE.1, Timestamp(at));
-            Documents::new(self.kv.clone(), host.clone(), self.changes.guard(), place)
+            let mut documents = Documents::new(self.kv.clone(), host.clone(), self.changes.guard(), place);
+            documents.indexes = self.container.complete_indexes();
+            documents
         }
 
         /// The result of an aggregate, and how many documents it has looked at.

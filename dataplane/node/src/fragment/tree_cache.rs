@@ -16,9 +16,11 @@
 
 use crate::limits::{DECODED_NAME_BYTES, DECODED_SUMMARY_FACTOR, DECODED_USES_MAX, FREQUENCY_BYTES};
 use parking_lot::Mutex;
+use phoenixmldb_coordinator::KeptTree;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::Tree;
 use phoenixmldb_xdm::limits::SUMMARY_ROWS_MIN;
+use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::HashMap;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -48,6 +50,8 @@ struct Entry {
     name: DocumentName,
     version: Version,
     tree: Arc<Tree>,
+    /// What the tree has of the document; `None`: all.
+    parts: Option<Arc<Parts>>,
     bytes: u64,
     /// How often the tree was served.
     uses: u32,
@@ -81,11 +85,21 @@ impl TreeCache {
         Self { bytes_max, kept: Mutex::new(kept) }
     }
 
-    /// The version of a document whose tree is here.
-    pub(crate) fn version(&self, (shard, container, name): (ShardId, ContainerId, &DocumentName)) -> Option<Version> {
-        let kept = self.kept.lock();
-        let place = *kept.places.get(&(shard, container))?.get(name)?;
-        kept.entries[place].as_ref().map(|entry| entry.version)
+    /// The tree of a document that is here, of any version and with any parts.
+    pub(crate) fn any(
+        &self,
+        document @ (shard, container, name): (ShardId, ContainerId, &DocumentName),
+    ) -> Option<KeptTree> {
+        let (version, found) = {
+            let kept = self.kept.lock();
+            let entry = kept.entries[*kept.places.get(&(shard, container))?.get(name)?].as_ref()?;
+            (
+                entry.version,
+                KeptTree { version: entry.version.commit_ts, tree: entry.tree.clone(), parts: entry.parts.clone() },
+            )
+        };
+        // Counts the use, and drops a tree that has had too many.
+        self.get(document, version).map(|_| found)
     }
 
     /// The tree of exactly this version, if it is here.
@@ -113,9 +127,20 @@ impl TreeCache {
     /// Keeps a tree if it is worth its room. Returns the bytes that all kept trees take.
     pub(crate) fn put(
         &self,
-        (shard, container, name): (ShardId, ContainerId, &DocumentName),
+        document: (ShardId, ContainerId, &DocumentName),
         version: Version,
         tree: Arc<Tree>,
+        has_own_names: bool,
+    ) -> u64 {
+        self.put_parts(document, version, (tree, None), has_own_names)
+    }
+
+    /// As [`Self::put`], for a tree that may have only some parts. Read it with [`Self::any`], which tells them.
+    pub(crate) fn put_parts(
+        &self,
+        (shard, container, name): (ShardId, ContainerId, &DocumentName),
+        version: Version,
+        (tree, parts): (Arc<Tree>, Option<Arc<Parts>>),
         has_own_names: bool,
     ) -> u64 {
         let mut kept = self.kept.lock();
@@ -140,7 +165,7 @@ impl TreeCache {
             kept.remove(place);
         }
         let (newer, older) = (NOWHERE, NOWHERE);
-        let entry = Entry { shard, container, name: name.clone(), version, tree, bytes, uses: 0, newer, older };
+        let entry = Entry { shard, container, name: name.clone(), version, tree, parts, bytes, uses: 0, newer, older };
         kept.insert(entry);
         kept.bytes
     }

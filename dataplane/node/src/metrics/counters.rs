@@ -138,6 +138,8 @@ counters! {
         "Memory of the values that queries have compared and that are kept for later ones.";
     projections_bytes: gauge "phoenixmldb_projections_bytes",
         "Memory of the parts of documents that queries look at, kept side by side.";
+    skipped_blocks: counter "phoenixmldb_skipped_blocks_total",
+        "Blocks of large documents that queries did not read, because they need nothing of them.";
     damaged_blocks: counter "phoenixmldb_damaged_blocks_total",
         "Reads that found a block of a document damaged or missing on this node.";
     repaired_blocks: counter "phoenixmldb_repaired_blocks_total",

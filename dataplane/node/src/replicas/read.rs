@@ -16,14 +16,14 @@ use crate::repair::StoredVersion;
 use crate::snapshot::InstallGuard;
 use crate::transactions::locks::LockScope;
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored, TransportError,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored,
+    TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, read, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -120,25 +120,28 @@ impl Replicas {
         container: ContainerId,
         name: &DocumentName,
         how: Read,
-        with_content: bool,
+        wanted: ContentWanted,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
         let PreparedRead { at, served, guard } =
             self.prepare_read(shard, how, LockScope::Document(container, name)).await?;
         let document = keyspace::document(shard, container, name);
-        let load = |view: &dyn Snapshot, info: &VersionInfo| content::load(view, &document, info, DOCUMENT_BYTES_MAX);
+        let bytes_max = wanted.bytes_max();
+        let load = |view: &dyn Snapshot, info: &VersionInfo| {
+            bytes_max.map(|bytes_max| content::load(view, &document, info, bytes_max)).transpose()
+        };
         let (info, content) = {
             let view = self.kv.snapshot();
             check_view(&*view, &guard, (shard, container), at)?;
             let found = read::info(&*view, shard, container, name, at).map_err(|error| failed(&error))?;
             let Some(info) = found else { return Ok((None, served)) };
-            let content = with_content.then(|| load(&*view, &info));
-            (info, content.transpose())
+            let content = load(&*view, &info);
+            (info, content)
         };
         let content = match content {
             Ok(content) => content,
             Err(damaged) => {
                 let version = self.stored_version(&guard, (shard, container, name), &info);
-                Some(Box::pin(version.repair_and_read(damaged, |view| load(view, &info))).await?)
+                Box::pin(version.repair_and_read(damaged, |view| load(view, &info))).await?
             }
         };
         Ok((Some((stored(name.clone(), &info), content)), served))
@@ -156,7 +159,7 @@ impl Replicas {
 
     /// Reads the first ones of some blocks of a version. A version never changes, so this needs no leader and no timestamp.
     pub async fn blocks(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<Vec<u8>>, TransportError> {
-        let BlocksRequest { container, name, version, places, is_repair } = request;
+        let BlocksRequest { container, name, version, places, is_repair, wanted } = request;
         if places.is_empty() {
             return Ok(Vec::new());
         }
@@ -167,9 +170,18 @@ impl Replicas {
         let info =
             info.ok_or_else(|| TransportError::Unreachable(format!("its replica lacks this version of {name}")))?;
         let read = |view: &dyn Snapshot| {
-            let (mut blocks, mut bytes) = (Vec::new(), 0);
-            for place in places {
-                let block = content::block(view, &document, &info, *place as usize)?;
+            let (mut blocks, mut bytes, mut wanted) = (Vec::new(), 0, wanted.clone());
+            for place in places.iter().map(|place| *place as usize) {
+                let block = match &mut wanted {
+                    Some(wanted) => {
+                        let (outlines, counters) = (&self.fragments.outlines, &self.counters);
+                        let found = outlines.block(view, (&document, &info, place), wanted, counters)?;
+                        wanted.pass(&found.outline);
+                        bytes += found.read_bytes.saturating_sub(found.block.len());
+                        found.block
+                    }
+                    None => content::block(view, &document, &info, place)?,
+                };
                 bytes += block.len();
                 blocks.push(block);
                 if bytes >= BLOCKS_ANSWER_BYTES {

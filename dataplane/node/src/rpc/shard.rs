@@ -5,13 +5,14 @@ use crate::fragment;
 use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
+use crate::transport::wanted_from_wire;
 use crate::transport::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire,
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use phoenixmldb_coordinator::transport::BlocksRequest;
+use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted};
 use phoenixmldb_coordinator::{Coordinator, TransportError, catch_panic_async};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::shard_service_server::ShardService;
@@ -153,7 +154,11 @@ impl ShardService for ShardRpc {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
             let how = read_from_wire(request.read_timestamp, request.stale);
             let name = name(&request.name)?;
-            let (found, served) = self.replicas.get(shard, container, &name, how, request.with_content).await?;
+            let content = match request.beginning_is_enough {
+                true => ContentWanted::Beginning,
+                false => ContentWanted::whole_if(request.with_content),
+            };
+            let (found, served) = self.replicas.get(shard, container, &name, how, content).await?;
             let read = Some(served_to_wire(served));
             let Some((stored, content)) = found else {
                 return Ok(ShardGetResponse { info: None, encoded: Bytes::new(), read });
@@ -165,11 +170,12 @@ impl ShardService for ShardRpc {
     }
 
     async fn blocks(&self, request: Request<ShardBlocksRequest>) -> Result<Response<ShardBlocksResponse>, Status> {
-        let ShardBlocksRequest { context, shard, container, name: text, version, places, is_repair } =
+        let ShardBlocksRequest { context, shard, container, name: text, version, places, is_repair, wanted } =
             request.into_inner();
         self.serve(context, async {
             let (container, version) = (ContainerId(container), Timestamp(version));
-            let request = BlocksRequest { container, name: name(&text)?, version, places, is_repair };
+            let wanted = wanted.map(wanted_from_wire);
+            let request = BlocksRequest { container, name: name(&text)?, version, places, is_repair, wanted };
             let blocks = self.replicas.blocks(ShardId(shard), &request).await?;
             Ok(ShardBlocksResponse { blocks: blocks.into_iter().map(Bytes::from).collect() })
         })

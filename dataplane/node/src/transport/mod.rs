@@ -17,7 +17,7 @@ pub use peers::Peers;
 use peers::{open_stream, with_limit};
 pub(crate) use wire::{
     error_to_wire, open_to_wire, read_from_wire, read_to_wire, running_query_to_wire, served_to_wire, stored_to_wire,
-    unfinished_to_wire,
+    unfinished_to_wire, wanted_from_wire,
 };
 
 use crate::error::failed;
@@ -28,8 +28,8 @@ use crate::timestamps::Timestamps;
 use async_trait::async_trait;
 use futures::StreamExt;
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, OLDER_RELEASE, PageRequest, Read, ReadRequest,
-    Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, OLDER_RELEASE, PageRequest, Read,
+    ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction, QueryInfo};
 use phoenixmldb_proto::internal::{
@@ -46,6 +46,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wire::{
     error_from_wire, open_from_wire, running_query_from_wire, served_from_wire, stored_from_wire, unfinished_from_wire,
+    wanted_to_wire,
 };
 
 pub struct NodeTransport {
@@ -129,12 +130,13 @@ impl ShardTransport for NodeTransport {
         request: ReadRequest<'_>,
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
-        let ReadRequest { container, name, read, with_content } = request;
+        let ReadRequest { container, name, read, content } = request;
         if node.name == self.own {
-            return with_limit(limit, self.replicas.get(shard, container, name, read, with_content)).await;
+            return with_limit(limit, self.replicas.get(shard, container, name, read, content)).await;
         }
         let limit = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
+        let with_content = content != ContentWanted::Nothing;
         let request = ShardGetRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -143,6 +145,7 @@ impl ShardTransport for NodeTransport {
             read_timestamp,
             stale,
             with_content,
+            beginning_is_enough: content == ContentWanted::Beginning,
         };
         let mut client = self.peers.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
@@ -178,6 +181,7 @@ impl ShardTransport for NodeTransport {
             version: request.version.0,
             places: request.places.clone(),
             is_repair: request.is_repair,
+            wanted: request.wanted.clone().map(wanted_to_wire),
         };
         // On the connections of queries, so that no write waits behind megabytes of blocks.
         let mut client = self.peers.query_client(&node.peer_address)?;

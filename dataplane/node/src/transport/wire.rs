@@ -9,8 +9,11 @@ use phoenixmldb_coordinator::transport::{Read, Served, Stored, TransportError, U
 use phoenixmldb_coordinator::{Isolation, OpenTransaction, QueryId, QueryInfo};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
-use phoenixmldb_proto::internal::{OpenTransactionInfo, RunningQueryInfo, ShardReadInfo, StoredInfo, UnfinishedInfo};
+use phoenixmldb_proto::internal::{
+    self, OpenTransactionInfo, RunningQueryInfo, ShardReadInfo, StoredInfo, UnfinishedInfo,
+};
 use phoenixmldb_shard::Outcome;
+use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_types::{Code, ContainerId, DocumentName, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
 use std::time::Duration;
 use tonic::Status;
@@ -233,6 +236,16 @@ pub(crate) fn read_from_wire(read_timestamp: u64, stale: bool) -> Read {
         (0, false) => Read::Newest,
         (at, false) => Read::At(Timestamp(at)),
     }
+}
+
+pub(crate) fn wanted_to_wire(WantedNames { names, contents, inside }: WantedNames) -> internal::WantedNames {
+    internal::WantedNames { names, contents, inside }
+}
+
+pub(crate) fn wanted_from_wire(
+    internal::WantedNames { names, contents, inside }: internal::WantedNames,
+) -> WantedNames {
+    WantedNames { names, contents, inside }
 }
 
 #[cfg(test)]

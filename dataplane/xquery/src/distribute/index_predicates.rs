@@ -14,7 +14,7 @@ use super::locality::inner;
 use super::pragmas::is_without_indexes;
 use super::prolog::Prolog;
 use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, number_of, typed_number};
-use super::{FRAGMENT_NAMESPACE, Source, VARIABLE};
+use super::{Source, is_documents};
 use crate::context::{DATABASE_NAMESPACE, FN_NAMESPACE, FULL_TEXT_NAMESPACE, SLEEPYCAT_NAMESPACE};
 use crate::fulltext::{NeededWord, Search as TextSearch, needed_words, plain};
 use crate::syntax::ast::{
@@ -373,10 +373,6 @@ impl Search<'_> {
             _ => None,
         }
     }
-}
-
-fn is_documents(name: &Name) -> bool {
-    *name.local == *VARIABLE && matches!(&name.qualifier, Qualifier::Uri(uri) if **uri == *FRAGMENT_NAMESPACE)
 }
 
 enum Value {

@@ -9,9 +9,9 @@ use super::locality::inner;
 use super::needs::Counting;
 use super::pragmas::is_without_indexes;
 use super::prolog::Prolog;
-use super::{Source, VARIABLE};
+use super::{Source, is_documents};
 use crate::limits::SUMMARY_STEPS_MAX;
-use crate::syntax::ast::{Axis, Clause, DeclarationKind, Expr, ExprKind, NameTest, NodeTest, PathStep, Qualifier};
+use crate::syntax::ast::{Axis, Clause, DeclarationKind, Expr, ExprKind, NameTest, NodeTest, PathStep};
 use crate::syntax::parse_module;
 use phoenixmldb_xdm::{QName, Str};
 
@@ -49,8 +49,7 @@ pub fn leading_path(fragment: &str) -> Option<LeadingPath> {
     let operand = source.aggregate(body).map_or(body, |(_, over, _)| inner(over));
     let ExprKind::Path(path) = &first_operand(&source, operand)?.kind else { return None };
     let (first, rest) = path.steps.split_first().filter(|_| !path.absolute)?;
-    let is_ours = |uri: &Qualifier| matches!(uri, Qualifier::Uri(uri) if **uri == *super::FRAGMENT_NAMESPACE);
-    if !matches!(&first.expr.kind, ExprKind::Variable(name) if name.local == VARIABLE && is_ours(&name.qualifier)) {
+    if !matches!(&first.expr.kind, ExprKind::Variable(name) if is_documents(name)) {
         return None;
     }
     let (mut steps, mut has_predicate) = (Vec::new(), false);
@@ -90,7 +89,7 @@ fn first_operand<'e>(source: &Source<'_>, mut expr: &'e Expr) -> Option<&'e Expr
 }
 
 /// The step, and whether it has predicates.
-fn name_step(prolog: &Prolog<'_>, step: &PathStep) -> Option<(NameStep, bool)> {
+pub(super) fn name_step(prolog: &Prolog<'_>, step: &PathStep) -> Option<(NameStep, bool)> {
     let ExprKind::Step(axis_step) = &step.expr.kind else { return None };
     let (descends, is_attribute) = match axis_step.axis {
         Axis::Child => (step.descend, false),

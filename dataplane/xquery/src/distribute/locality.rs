@@ -192,8 +192,14 @@ pub(super) fn asks_for_position(text: &str, expr: &Expr) -> bool {
 
 /// Whether a text may call a function whose result depends on other documents than those in its arguments.
 pub(super) fn reads_other_documents(text: &str) -> bool {
-    let mut functions = FUNCTIONS.iter().flat_map(|chapter| chapter.iter());
-    functions.any(|function| function.depends_on(Depends::Documents) && calls(text, function.local))
+    reading_calls(text).next().is_some()
+}
+
+/// For each place that [`reads_other_documents`] finds: the name of the function, and the text behind it.
+pub(super) fn reading_calls(text: &str) -> impl Iterator<Item = (&'static str, &str)> {
+    let reading =
+        FUNCTIONS.iter().flat_map(|chapter| chapter.iter()).filter(|entry| entry.depends_on(Depends::Documents));
+    reading.flat_map(move |entry| after_calls(text, entry.local).map(|after| (entry.local, after)))
 }
 
 /// Whether a text may call a function of this name, or refer to it. Looks at words, so it also finds them in strings

@@ -16,14 +16,15 @@
 //! that every document can be looked at alone (`locality.rs`).
 //!
 //! More questions about a query save work: which shards it cannot concern (`shard_pruning.rs`), which documents an
-//! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), whether it looks into
-//! documents at all (`needs.rs`), and whether its items can leave before it has ended (`sources.rs`).
+//! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), whether only the first values in
+//! some order count (`value_order.rs`), whether it looks into documents at all (`needs.rs`), and whether its items can leave before it has ended (`sources.rs`).
 
 mod aggregates;
 mod combine;
 mod fragment;
 mod grouping;
 pub mod index_predicates;
+mod infallible;
 pub mod joins;
 pub mod leading_path;
 mod locality;
@@ -37,6 +38,7 @@ pub mod shard_pruning;
 mod slice;
 pub mod sources;
 pub mod typed_values;
+pub mod value_order;
 
 pub use combine::{Combine, Finish, Kinds, Slice, SortKeys, Sorting};
 pub use fragment::Fragment;
@@ -44,7 +46,7 @@ pub use needs::{Counting, Needs};
 pub use reduction::{Reduction, reduction};
 
 use crate::limits::FIRST_ITEMS_MAX;
-use crate::syntax::ast::{Clause, DeclarationKind, Expr, ExprKind, Module, OrderSpec, Span};
+use crate::syntax::ast::{Clause, DeclarationKind, Expr, ExprKind, Module, Name, OrderSpec, Qualifier, Span};
 use crate::syntax::parse_module;
 use aggregates::Part;
 use combine::parts_variable;
@@ -255,6 +257,11 @@ fn partial(source: &Source<'_>, part: &Part) -> Plan {
 /// The text that stands for the documents in a fragment.
 fn documents() -> String {
     format!("$Q{{{FRAGMENT_NAMESPACE}}}{VARIABLE}")
+}
+
+/// Whether this is the name of [`documents_variable`], as fragments write it.
+fn is_documents(name: &Name) -> bool {
+    *name.local == *VARIABLE && matches!(&name.qualifier, Qualifier::Uri(uri) if **uri == *FRAGMENT_NAMESPACE)
 }
 
 /// How the partial results of a fragment become one; `None` when the fragment is no aggregate. A shard needs to know,

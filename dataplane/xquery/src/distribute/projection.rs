@@ -1,4 +1,4 @@
-//! Which parts of its documents a fragment looks at.
+//! Which parts of its documents a query or fragment looks at.
 //!
 //! ```text
 //!  avg of $documents//order/total                       order: that it is there; total: with its content
@@ -8,20 +8,23 @@
 //! A shard can keep these parts of all documents side by side in one tree, a projection, and run the fragment over that
 //! tree instead of one document after the other. (Marian, Siméon: "Projecting XML Documents", VLDB 2003.)
 //!
+//! A query that calls `doc()` has parts in the same way, so that a large document need not be read whole.
+//!
 //! Sound rather than complete. A fragment has a projection only if it goes down from the documents by names, asks for no
 //! position among the children of a document, and gives values. Every function that it calls is known to read nothing
 //! else of a node than its value or whether it exists.
 
-use super::locality::{asks_for_position, inner};
+use super::locality::{after_calls, asks_for_position, inner};
+use super::pragmas::is_without_indexes;
 use super::prolog::Prolog;
 use super::reduction::{Reduction, reduction};
-use super::{FRAGMENT_NAMESPACE, Source, VARIABLE, documents};
+use super::{Source, documents, is_documents};
 use crate::compile::builtins;
 use crate::context::FN_NAMESPACE;
 use crate::functions::signature::Depends;
 use crate::syntax::ast::{
-    Argument, AttributePart, Axis, AxisStep, BinaryOp, Clause, ContentPart, Expr, ExprKind, Name, NameTest, NodeTest,
-    PathExpr, Qualifier,
+    Argument, AttributePart, Axis, AxisStep, BinaryOp, Clause, ContentPart, DeclarationKind, Expr, ExprKind, Name,
+    NameTest, NodeTest, PathExpr, Qualifier,
 };
 use crate::syntax::parse_module;
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
@@ -46,6 +49,23 @@ fn add(names: &mut Vec<QName>, name: &QName) {
 }
 
 impl Parts {
+    /// Whether a projection with these parts has all of the others.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        other.places.iter().all(|name| self.places.contains(name) || self.contents.contains(name))
+            && other.contents.iter().all(|name| self.contents.contains(name))
+            && other.attributes.iter().all(|name| self.attributes.contains(name))
+    }
+
+    /// The parts that either of the two has.
+    #[must_use]
+    pub fn with(mut self, other: &Self) -> Self {
+        other.places.iter().for_each(|name| add(&mut self.places, name));
+        other.contents.iter().for_each(|name| add(&mut self.contents, name));
+        other.attributes.iter().for_each(|name| add(&mut self.attributes, name));
+        self.in_order()
+    }
+
     /// Equal parts become equal lists, whatever the order in which a fragment names them.
     fn in_order(mut self) -> Self {
         self.places.retain(|name| !self.contents.contains(name));
@@ -88,7 +108,8 @@ pub fn projected(fragment: &str) -> Option<Projected> {
     if at < body.span.start as usize || fragment[at + variable.len()..].contains(&variable) {
         return None;
     }
-    let mut search = Search { source: &source, prolog: Prolog::of(&source)?, parts: Parts::default() };
+    let mut search =
+        Search { source: &source, prolog: Prolog::of(&source)?, parts: Parts::default(), reads: Reads::Fragment };
     let run = search.body(inner(body))?;
     let is_wanted = match (&run, reduction(fragment)) {
         (Run::Fragment, Reduction::None) => source.aggregate(inner(body)).is_some(),
@@ -100,6 +121,27 @@ pub fn projected(fragment: &str) -> Option<Projected> {
     is_wanted.then(|| Projected { parts: search.parts.in_order(), run })
 }
 
+/// What a main module needs of the documents that it gets from `doc()`. `None`: it may need all of them, calls `doc()` nowhere, reads
+/// documents in another way too, or has the comment that turns indexes off.
+#[must_use]
+pub fn document_parts(source: &Source<'_>) -> Option<Parts> {
+    after_calls(source.text, "doc").next().filter(|_| !is_without_indexes(source.text))?;
+    let mut search = Search { source, prolog: Prolog::of(source)?, parts: Parts::default(), reads: Reads::Parts };
+    crate::stack::for_tree(|| search.module())?;
+    (search.reads == Reads::Parts).then(|| search.parts.in_order())
+}
+
+/// What the text that is searched reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reads {
+    /// The documents of a fragment.
+    Fragment,
+    /// Parts of what `doc()` gives.
+    Parts,
+    /// All of what `doc()` gives.
+    Whole,
+}
+
 /// What an expression may give of the documents. Values, and nodes that the query makes, do not count.
 #[derive(Clone, Default)]
 struct Given {
@@ -107,17 +149,20 @@ struct Given {
     elements: Vec<QName>,
     /// Nodes that are kept with their content: attributes, and what is inside of kept elements.
     others: bool,
+    /// Document nodes, from `doc()`.
+    documents: bool,
 }
 
 impl Given {
     fn and(mut self, more: Self) -> Self {
         self.others |= more.others;
+        self.documents |= more.documents;
         more.elements.iter().for_each(|name| add(&mut self.elements, name));
         self
     }
 
     fn is_nothing(&self) -> bool {
-        !self.others && self.elements.is_empty()
+        !self.others && !self.documents && self.elements.is_empty()
     }
 }
 
@@ -142,6 +187,7 @@ struct Search<'s> {
     source: &'s Source<'s>,
     prolog: Prolog<'s>,
     parts: Parts,
+    reads: Reads,
 }
 
 /// Functions that only ask how many items there are, or whether there are any.
@@ -152,6 +198,26 @@ const PASSING: [&str; 7] = ["head", "tail", "reverse", "unordered", "zero-or-one
 const READING: [&str; 5] = ["string", "data", "number", "string-length", "normalize-space"];
 
 impl Search<'_> {
+    /// A main module, all of whose items are written out.
+    fn module(&mut self) -> Option<()> {
+        let (module, mut scope) = (self.source.module, Scope::default());
+        for declaration in &module.prolog {
+            match &declaration.kind {
+                DeclarationKind::Variable(declared) => {
+                    let given = self.all(&declared.value, &scope)?;
+                    if declared.declared_type.is_some() && !given.is_nothing() {
+                        return None;
+                    }
+                    scope.bind(&declared.name, given);
+                }
+                DeclarationKind::ContextItem(_) => return None,
+                // A call of a declared function ends the search.
+                _ => {}
+            }
+        }
+        self.value(inner(module.body()?), &scope)
+    }
+
     fn body(&mut self, body: &Expr) -> Option<Run> {
         let scope = Scope::default();
         if self.source.aggregate(body).is_some() {
@@ -217,6 +283,9 @@ impl Search<'_> {
 
     /// Keeps the content of nodes.
     fn read(&mut self, given: &Given) {
+        if given.documents {
+            self.reads = Reads::Whole;
+        }
         given.elements.iter().for_each(|name| add(&mut self.parts.contents, name));
     }
 
@@ -237,8 +306,8 @@ impl Search<'_> {
                 let innermost = scope.variables.iter().rev().find(|(bound, _)| bound.local == name.local);
                 match innermost {
                     Some((bound, given)) => (*bound == name).then(|| given.clone()),
-                    // Declared in the prolog.
-                    None => Some(Given::default()),
+                    // Declared in the prolog. That of a main module may give it a document further down.
+                    None => (self.reads == Reads::Fragment).then(Given::default),
                 }
             }
             ExprKind::ContextItem => scope.context.clone(),
@@ -382,7 +451,7 @@ impl Search<'_> {
             }
             (Axis::Child | Axis::Descendant | Axis::DescendantOrSelf | Axis::SelfAxis, Some(name)) => {
                 add(&mut self.parts.places, &name);
-                Given { elements: vec![name], others: from.is_some_and(|from| from.others) }
+                Given { elements: vec![name], others: from.is_some_and(|from| from.others), documents: false }
             }
             // All children, texts, or attributes of an element: its content is kept.
             (Axis::Child | Axis::Descendant | Axis::Attribute, None) => {
@@ -419,6 +488,15 @@ impl Search<'_> {
         if self.is_standard(name, &PASSING) {
             return self.all(args, scope);
         }
+        if self.is_standard(name, &["subsequence"]) {
+            let (items, bounds) = args.split_first()?;
+            bounds.iter().try_for_each(|bound| self.value(bound, scope))?;
+            return self.given(items, scope);
+        }
+        if self.reads != Reads::Fragment && self.is_standard(name, &["doc"]) {
+            args.into_iter().try_for_each(|uri| self.value(uri, scope))?;
+            return Some(Given { documents: true, ..Given::default() });
+        }
         let name = self.source.function(name)?;
         if *name.uri != *SCHEMA_NAMESPACE {
             let builtin = builtins::find(&name, args.len())?;
@@ -441,10 +519,6 @@ impl Search<'_> {
         args.into_iter().try_for_each(|arg| self.value(arg, scope))?;
         Some(Given::default())
     }
-}
-
-fn is_documents(name: &Name) -> bool {
-    *name.local == *VARIABLE && matches!(&name.qualifier, Qualifier::Uri(uri) if **uri == *FRAGMENT_NAMESPACE)
 }
 
 /// Whether an expression is a path of steps along axes, which gives nothing but nodes.
@@ -502,9 +576,12 @@ mod tests {
         let plan = split(&Source { text: query, module: &module, default_container: "" });
         assert!(!matches!(plan, Plan::Here(_)), "{query}: {plan:?}");
         let found = projected(&plan.fragment().unwrap().text)?;
+        Some((shown(&found.parts), found.run))
+    }
+
+    fn shown(Parts { places, contents, attributes }: &Parts) -> String {
         let list = |names: &[QName]| names.iter().map(QName::to_string).collect::<Vec<_>>().join(" ");
-        let Parts { places, contents, attributes } = &found.parts;
-        Some((format!("{}; {}; {}", list(places), list(contents), list(attributes)), found.run))
+        format!("{}; {}; {}", list(places), list(contents), list(attributes))
     }
 
     #[test]
@@ -534,6 +611,34 @@ mod tests {
             ),
         ] {
             assert_eq!(of(query).map(|(parts, _)| parts).as_deref(), Some(parts), "{query}");
+        }
+    }
+
+    #[test]
+    fn a_query_names_what_it_needs_of_a_document() {
+        for (query, expected) in [
+            ("count(doc('c/a')//item)", Some("item; ; ")),
+            ("doc('c/a')/r/item[last()][@id = 7]/name", Some("item r; name; id")),
+            ("declare variable $d := doc('c/a'); for $p in $d//p return <n>{$p/name/text()}</n>", Some("p; name; ")),
+            ("let $d := doc('c/a') return subsequence($d//a, $d//n, 2)/@k", Some("a; n; k")),
+            ("doc(doc('c/a')//link/@to)//title", Some("link; title; to")),
+            ("doc('c/a')", None),
+            ("string(doc('c/a'))", None),
+            ("<r>{doc('c/a')}</r>", None),
+            ("count(doc('c/a')/*)", None),
+            ("doc('c/a')//a/..", None),
+            ("doc('c/a')//a/root()", None),
+            ("doc('c/a')//a, collection('c')//a", None),
+            ("doc('c/a')//a, unparsed-text('c/a')", None),
+            ("declare variable $a := $d//a; declare variable $d := doc('c/a'); $d//b, string($a)", None),
+            ("declare function local:f() { doc('c/a')//a/.. }; doc('c/a')//a, local:f()", None),
+            ("declare context item := doc('c/a'); doc('c/a')//a, .", None),
+            ("count(doc('c/a')//item) (: pragma no-index :)", None),
+            ("1 + 1", None),
+        ] {
+            let module = parse_module(query, None).unwrap();
+            let parts = document_parts(&Source { text: query, module: &module, default_container: "" });
+            assert_eq!(parts.as_ref().map(shown).as_deref(), expected, "{query}");
         }
     }
 

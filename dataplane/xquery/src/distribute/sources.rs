@@ -4,8 +4,7 @@
 //! query has read all that it ever will.
 
 use super::Source;
-use super::locality::after_calls;
-use crate::functions::signature::{Depends, FUNCTIONS};
+use super::locality::reading_calls;
 use crate::syntax::ast::DeclarationKind;
 
 /// What a query reads.
@@ -25,10 +24,7 @@ pub fn sources(source: &Source<'_>) -> Sources {
     if source.module.prolog.iter().any(|declared| matches!(declared.kind, DeclarationKind::ImportModule(_))) {
         return Sources::Unknown;
     }
-    let reading =
-        FUNCTIONS.iter().flat_map(|chapter| chapter.iter()).filter(|entry| entry.depends_on(Depends::Documents));
-    let mut calls =
-        reading.flat_map(|entry| after_calls(source.text, entry.local).map(|after| (entry.local, literal(after))));
+    let mut calls = reading_calls(source.text).map(|(name, after)| (name, literal(after)));
     match calls.next() {
         None => Sources::None,
         Some(first @ ("doc" | "collection", Some(_))) if calls.all(|call| call == first) => Sources::One,

@@ -151,11 +151,10 @@ impl ShardTransport for Links {
         request: ReadRequest<'_>,
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
-        let ReadRequest { container, name, read, with_content } = request;
+        let ReadRequest { container, name, read, content } = request;
         let name = name.clone();
-        let get = move |replicas: Arc<Replicas>, _| async move {
-            replicas.get(shard, container, &name, read, with_content).await
-        };
+        let get =
+            move |replicas: Arc<Replicas>, _| async move { replicas.get(shard, container, &name, read, content).await };
         self.ask(&node.name, limit, get).await
     }
 

@@ -1,0 +1,62 @@
+//! Fetches the parts that a query needs of a large document, some blocks at a time.
+//!
+//! ```text
+//!  names that the query needs ─► a replica ─► blocks that have them, stand-ins for the others ─► Projecting ─► a small tree
+//! ```
+
+use crate::coordinator::Coordinator;
+use crate::documents::request::DocumentInfo;
+use crate::error::CoordinatorError;
+use crate::limits::OUTLINED_BLOCKS_PER_REQUEST_MAX;
+use crate::query::projecting::{Projecting, wanted_names};
+use crate::query::trees::{builder, unreadable};
+use crate::shards::transport::{BlocksRequest, OLDER_RELEASE};
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_types::ContainerId;
+use phoenixmldb_xdm::{EventSink, Tree};
+use phoenixmldb_xquery::distribute::projection::Parts;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A stored version of which only the beginning is here.
+pub(crate) struct LargeDocument<'a> {
+    pub(crate) container: ContainerId,
+    pub(crate) info: &'a DocumentInfo,
+    pub(crate) beginning: &'a EncodedDocument,
+}
+
+impl Coordinator {
+    /// The tree with these parts. `count` is told by how many bytes it has grown, at most the size of the text in all, and may refuse.
+    /// `None`: a replica has a release that gives out no blocks. Decodes on the thread of the caller.
+    pub(crate) async fn fetch_parts(
+        &self,
+        LargeDocument { container, info, beginning }: LargeDocument<'_>,
+        parts: &Parts,
+        count: impl Fn(u64) -> Result<(), CoordinatorError>,
+        deadline: Instant,
+    ) -> Result<Option<Arc<Tree>>, CoordinatorError> {
+        let (stored, names) = (&info.stored, wanted_names(parts));
+        let mut tree = builder(info.container.as_str(), stored, beginning).map_err(unreadable)?;
+        tree.start_document().map_err(unreadable)?;
+        let mut projecting = Projecting::new(parts, &mut tree).with_namespaces();
+        let (mut next, mut counted) = (0, 0);
+        while next < beginning.blocks.len() {
+            let places = (0..).take(beginning.blocks.len()).skip(next).take(OUTLINED_BLOCKS_PER_REQUEST_MAX).collect();
+            let wanted = Some(WantedNames { inside: projecting.inside(), ..names.clone() });
+            let (name, version) = (stored.name.clone(), stored.version);
+            let request = BlocksRequest { container, name, version, places, is_repair: false, wanted };
+            let blocks = match self.ask_for_blocks(info.shard, &request, deadline).await {
+                Err(CoordinatorError::Internal { reason, .. }) if reason == OLDER_RELEASE => return Ok(None),
+                blocks => blocks?,
+            };
+            next += blocks.len();
+            blocks.iter().try_for_each(|block| decode_block(block, &mut projecting)).map_err(unreadable)?;
+            let held = stored.bytes.min(projecting.held_bytes() as u64).max(counted);
+            count(held - std::mem::replace(&mut counted, held))?;
+        }
+        tree.end_document().map_err(unreadable)?;
+        Ok(Some(tree.finish()))
+    }
+}

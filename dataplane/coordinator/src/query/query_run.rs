@@ -1,0 +1,19 @@
+//! What a query has while it runs. `run.rs` runs it, and `here.rs` evaluates it on this node.
+
+use crate::coordinator::Coordinator;
+use crate::query::plan::{CompiledQuery, ShardRestriction};
+use crate::query::request::QueryRequest;
+use crate::transactions::active::{ActiveTransaction, TransactionGuard};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub(crate) struct QueryRun<'a> {
+    pub(crate) coordinator: &'a Coordinator,
+    pub(crate) request: &'a QueryRequest,
+    pub(crate) compiled: &'a CompiledQuery,
+    pub(crate) restriction: Option<ShardRestriction>,
+    pub(crate) deadline: Instant,
+    pub(crate) transaction: Option<Arc<ActiveTransaction>>,
+    /// The lock on the transaction, if the query runs on this node.
+    pub(crate) guard: tokio::sync::Mutex<Option<TransactionGuard>>,
+}
