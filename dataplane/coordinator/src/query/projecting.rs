@@ -36,7 +36,7 @@ impl<'a> Projecting<'a> {
         Self { namespaces: Some(Vec::new()), ..self }
     }
 
-    /// As [`WantedNames::inside`].
+    /// What a replica has to be told in [`WantedNames::inside`] for the next block.
     pub(crate) const fn inside(&self) -> u32 {
         self.inside
     }

@@ -105,6 +105,8 @@ impl Chosen<'_> {
                 }
             }
         }
+        // `string()` of a missing node is empty too, and such nodes have no rank.
+        found.remove(&Rank::text(""));
         Ok(certain + found.values().sum::<u64>() >= items)
     }
 

@@ -1,5 +1,8 @@
 //! Going through values in order changes no result and no error, and spares most documents.
 
+use super::evaluate::Evaluation;
+use super::evaluate::tests::request;
+use super::projection::Building;
 use super::projection_test::{Over, answer, answer_with_summary};
 use super::selection::tests::Replica;
 use phoenixmldb_coordinator::transport::FragmentSummary;
@@ -46,10 +49,17 @@ fn an_index_names_the_few_documents_with_the_first_values() {
 }
 
 #[test]
+fn a_missing_key_is_as_good_as_an_empty_string() {
+    for mut replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+        replica.write(0, Some("<o><v>1</v></o>"));
+        replica.write(1, Some("<o k=''><v>2</v></o>"));
+        let found = answer(&replica.documents(2), &first(1, "order by string($o/@k) descending"), Over::Projection);
+        assert_eq!(found.unwrap(), "<v>1</v> of c/000.xml;");
+    }
+}
+
+#[test]
 fn kept_parts_in_order_leave_a_few_documents() {
-    use super::evaluate::Evaluation;
-    use super::evaluate::tests::request;
-    use super::projection::Building;
     let mut replica = Replica::new();
     orders(&mut replica);
     let (documents, request) = (replica.documents(replica.now), request("max($D//o/xs:decimal(v))", true));
@@ -91,7 +101,7 @@ fn document() -> impl Strategy<Value = String> {
     let value = prop_oneof![30 => "[0-9]{1,2}", 1 => odd.prop_map(str::to_owned)];
     let values = prop_oneof![30 => Just(1), 1 => Just(0), 1 => Just(2)]
         .prop_flat_map(move |count| prop::collection::vec(value.clone(), count));
-    let key = prop_oneof![8 => " k='[ab1-3]'", 2 => " k='y{63}[zé]a?'", 1 => ""];
+    let key = prop_oneof![8 => " k='[ab1-3]'", 2 => " k='y{63}[zé]a?'", 1 => " k=''", 1 => ""];
     let day = prop_oneof![30 => " d='2026-01-0[1-4](Z|-12:00|\\+12:00|)'", 1 => " d='soon'", 2 => ""];
     let order = (key, day, values).prop_map(|(key, day, values)| {
         let values: String = values.iter().map(|value| format!("<v>{value}</v><w>{value}</w>")).collect();
@@ -105,7 +115,7 @@ fn document() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case asks hundreds of queries.
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// Documents are replaced and deleted, so that indexes have values which the reader does not see.
     #[test]

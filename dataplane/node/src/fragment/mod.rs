@@ -16,10 +16,9 @@
 //! Where the coordinator needs only a part of the results, `reduce.rs` leaves out the others.
 //!
 //! A fragment runs on a blocking thread, because evaluating a query would hold up an async runtime. The shards of one query take turns
-//! on as many threads as there are cores (`passes.rs`). A slow
-//! reader slows down the thread. The query engine checks regularly whether the deadline has passed or the reader is
-//! gone, and then the thread ends. `concurrency.rs` limits the threads, `wire.rs` turns requests and results into
-//! messages and back.
+//! on as many threads as there are cores (`passes.rs`). A slow reader slows down the thread. The query engine checks regularly whether the
+//! deadline has passed or the reader is gone, and then the thread ends. `concurrency.rs` limits the threads, `wire.rs` turns requests and
+//! results into messages and back.
 
 mod by_order;
 #[cfg(test)]

@@ -30,7 +30,7 @@ struct ColumnKey {
 pub(super) struct SortedColumn {
     /// The nodes that have a rank, the lowest first.
     pub(super) ranked: Vec<u32>,
-    /// The other nodes.
+    /// The nodes whose value is NaN, or none of the type.
     unranked: Vec<u32>,
     /// Owners without such a node.
     missing: Vec<u32>,

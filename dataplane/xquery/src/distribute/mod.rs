@@ -17,7 +17,8 @@
 //!
 //! More questions about a query save work: which shards it cannot concern (`shard_pruning.rs`), which documents an
 //! index rules out (`index_predicates.rs`), which path it begins with (`leading_path.rs`), whether only the first values in
-//! some order count (`value_order.rs`), whether it looks into documents at all (`needs.rs`), and whether its items can leave before it has ended (`sources.rs`).
+//! some order count (`value_order.rs`), whether it looks into documents at all (`needs.rs`), and whether its items can leave
+//! before it has ended (`sources.rs`).
 
 mod aggregates;
 mod combine;
