@@ -14,9 +14,13 @@ fn git(args: &[&str]) -> Option<String> {
 
 fn main() {
     let given = std::env::var("PHOENIXMLDB_COMMIT").ok().filter(|commit| !commit.is_empty());
-    let commit = given.or_else(|| git(&["rev-parse", "--short=10", "HEAD"])).unwrap_or_else(|| "unknown".to_owned());
-    println!("cargo::rustc-env=PHOENIXMLDB_COMMIT={commit}");
+    println!("cargo::rustc-env=PHOENIXMLDB_COMMIT={}", given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned()));
     println!("cargo::rerun-if-env-changed=PHOENIXMLDB_COMMIT");
+    println!("cargo::rerun-if-changed=Cargo.toml");
+}
+
+/// Asks git for the commit, and tells cargo to ask again when it changes.
+fn checked_out() -> Option<String> {
     let branch = git(&["symbolic-ref", "HEAD"]);
     for name in std::iter::once("HEAD").chain(branch.as_deref()) {
         // Cargo would run this script at every build if a path did not exist.
@@ -24,5 +28,5 @@ fn main() {
             println!("cargo::rerun-if-changed={path}");
         }
     }
-    println!("cargo::rerun-if-changed=Cargo.toml");
+    git(&["rev-parse", "--short=10", "HEAD"])
 }
