@@ -14,7 +14,10 @@ fn git(args: &[&str]) -> Option<String> {
 
 fn main() {
     let given = std::env::var("PHOENIXMLDB_COMMIT").ok().filter(|commit| !commit.is_empty());
-    println!("cargo::rustc-env=PHOENIXMLDB_COMMIT={}", given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned()));
+    println!(
+        "cargo::rustc-env=PHOENIXMLDB_COMMIT={}",
+        given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned())
+    );
     println!("cargo::rerun-if-env-changed=PHOENIXMLDB_COMMIT");
     println!("cargo::rerun-if-changed=Cargo.toml");
 }

@@ -74,6 +74,14 @@ pub struct GroupStatus {
     pub silent_ms: u64,
 }
 
+impl GroupStatus {
+    /// Whether a change of voters has begun, and its last step is not committed yet. That is a little longer than [`Self::joint`].
+    #[must_use]
+    pub fn is_changing_voters(&self) -> bool {
+        self.joint || !self.voters.keys().eq(&self.agreed_voters)
+    }
+}
+
 impl RaftGroup {
     /// Whether the last contact is so old that an election should have followed. This is after two election timeouts. A
     /// new replica that is no member yet is not cut off.
@@ -98,6 +106,12 @@ impl RaftGroup {
         };
         let quorum_age_ms = led.and_then(|voters| self.contact().quorum_age_ms(self.own().raft_id, &voters));
         quorum_age_ms.unwrap_or_else(|| self.contact().leader_silent_ms())
+    }
+
+    /// The same as [`GroupStatus::applied`], but cheaper.
+    #[must_use]
+    pub fn applied(&self) -> u64 {
+        self.raft().metrics().borrow_watched().last_applied.as_ref().map_or(0, |log| log.index)
     }
 
     /// The error is for a leader that is cut off: it could commit nothing.

@@ -4,23 +4,24 @@ use crate::controller::Controller;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::problems::subject;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_raft::Peer;
+use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{ClusterState, Command};
 use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The groups that nobody could lead at this moment without these nodes, and the nodes that would have to answer for that.
 fn leaderless_without(
     state: &ClusterState,
     heartbeats: &Heartbeats,
-    control: &BTreeMap<u64, Peer>,
+    control: &GroupStatus,
     nodes: &[NodeName],
     now: Duration,
 ) -> (Vec<GroupId>, BTreeSet<NodeName>) {
     let voting = |group: GroupId| -> Vec<&NodeName> {
         if group == GroupId::CONTROL {
-            return control.keys().filter_map(|id| state.by_raft_id(RaftId(*id))).map(|node| &node.name).collect();
+            let voters = control.agreed_voters.iter().filter_map(|id| state.by_raft_id(RaftId(*id)));
+            return voters.map(|node| &node.name).collect();
         }
         let report = heartbeats.leader(group, now).map(|(_, report)| report);
         let votes = state.voters(group).filter(|copy| report.is_none_or(|report| has_vote(report, copy.raft_id)));
@@ -59,8 +60,8 @@ impl Controller {
             self.wait_for_heartbeats().await;
             let state = self.state.borrow().clone();
             let new: Vec<NodeName> = nodes.iter().filter(|name| !state.is_in_maintenance(name)).cloned().collect();
-            let (voters, now) = (self.group.status().voters, self.clock.monotonic());
-            let (groups, silent) = leaderless_without(&state, &self.heartbeats.lock(), &voters, &new, now);
+            let (control, now) = (self.group.status(), self.clock.monotonic());
+            let (groups, silent) = leaderless_without(&state, &self.heartbeats.lock(), &control, &new, now);
             // Without silent nodes the rules of the state refuse it, and say why.
             if let Some(first) = groups.first().filter(|_| !silent.is_empty()) {
                 let list = |names: &mut dyn Iterator<Item = &NodeName>| {
@@ -89,7 +90,7 @@ mod tests {
             let mut heartbeats = Heartbeats::since(Duration::ZERO);
             heard.iter().for_each(|n| Beat::default().send(*n, now, &mut heartbeats));
             let nodes: Vec<NodeName> = nodes.iter().copied().map(name).collect();
-            let (groups, silent) = leaderless_without(&cluster(), &heartbeats, &control().voters, &nodes, now);
+            let (groups, silent) = leaderless_without(&cluster(), &heartbeats, &control(), &nodes, now);
             (groups.len(), silent.len())
         };
         assert_eq!(found(&[1, 2, 3], &[2]), (0, 0));
@@ -97,5 +98,13 @@ mod tests {
         assert_eq!(found(&[1], &[1]), (4, 2), "two shards, the clock group and the control group");
         assert_eq!(found(&[1, 2], &[1, 2]), (4, 1));
         assert_eq!(found(&[1, 2, 3], &[1, 2, 3]), (4, 0), "the state refuses that");
+    }
+
+    #[test]
+    fn a_controller_whose_vote_is_not_agreed_takes_over_from_nobody() {
+        let (now, mut heartbeats) = (Duration::from_secs(1), Heartbeats::since(Duration::ZERO));
+        (1..=3).for_each(|n| Beat::default().send(n, now, &mut heartbeats));
+        let control = GroupStatus { agreed_voters: [1].into(), ..control() };
+        assert_eq!(leaderless_without(&cluster(), &heartbeats, &control, &[name(1)], now).0, [GroupId::CONTROL]);
     }
 }

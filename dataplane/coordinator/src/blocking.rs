@@ -16,7 +16,8 @@ pub fn run_at_process_priority<T>(work: impl FnOnce() -> T) -> T {
     #[cfg(target_os = "linux")]
     let _restored = {
         use rustix::process::{getpid, getpriority_process};
-        getpriority_process(None).ok().zip(getpriority_process(Some(getpid())).ok()).map(|(thread, process)| {
+        let priorities = getpriority_process(None).ok().zip(getpriority_process(Some(getpid())).ok());
+        priorities.filter(|(thread, process)| thread != process).map(|(thread, process)| {
             set_priority(process);
             Restored(thread)
         })

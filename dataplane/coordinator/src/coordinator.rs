@@ -6,9 +6,11 @@
 use crate::change::{DocumentKey, Write};
 use crate::documents::nodes_asked::NodesAsked;
 use crate::error::CoordinatorError;
+use crate::kept_queries::KeptQueries;
 use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
 use crate::memory_pool::{MemoryReservation, QueryAdmission};
+use crate::query::compiled::{CompileKey, CompiledQuery};
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, Standing, ask_any, ask_leader};
 use crate::shards::router::Router;
@@ -35,6 +37,7 @@ pub struct Coordinator {
     queries: QueryAdmission,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
+    kept_queries: Arc<KeptQueries<CompileKey, CompiledQuery>>,
     nodes_asked: Arc<NodesAsked>,
     nodes_asked_for_blocks: Arc<NodesAsked>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
@@ -56,6 +59,7 @@ impl Coordinator {
             queries: QueryAdmission::default(),
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
+            kept_queries: Arc::default(),
             nodes_asked: Arc::default(),
             nodes_asked_for_blocks: Arc::default(),
             kept_trees: None,
@@ -101,6 +105,10 @@ impl Coordinator {
     /// Whether the other nodes know uploads, and documents that refer to blocks.
     pub(crate) fn nodes_asked_for_blocks(&self) -> &NodesAsked {
         &self.nodes_asked_for_blocks
+    }
+
+    pub(crate) fn kept_queries(&self) -> &KeptQueries<CompileKey, CompiledQuery> {
+        &self.kept_queries
     }
 
     pub(crate) fn slow_queries(&self) -> &SlowQueries {

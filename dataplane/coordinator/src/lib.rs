@@ -17,12 +17,12 @@
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
-//! | `kept_trees.rs` | what the node offers for keeping decoded documents |
+//! | `kept_queries.rs`, `kept_trees.rs` | compiled queries, and what the node offers for keeping decoded documents |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
 //!
-//! One exception: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, which itself does not
-//! know the coordinator.
+//! Two exceptions: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, and compiled queries,
+//! `query/compiled.rs`. Neither knows the coordinator.
 //!
 //! Every data node has a coordinator, so clients may ask any node. The coordinator sees other nodes only through
 //! [`ShardTransport`], the control plane only through [`ControlPlane`], and the cluster as the
@@ -38,6 +38,7 @@ mod coordinator;
 pub mod crash_point;
 pub mod documents;
 mod error;
+mod kept_queries;
 mod kept_trees;
 pub mod limits;
 pub mod memory_pool;
@@ -55,6 +56,7 @@ pub use documents::index_values::{ValueCollector, indexed_conditions};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
+pub use kept_queries::KeptQueries;
 pub use kept_trees::{KeptTree, KeptTrees};
 pub use query::batch::{ItemBatch, ItemRun};
 pub use query::joins::JoinedDocuments;

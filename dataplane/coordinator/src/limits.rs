@@ -182,3 +182,9 @@ pub const PROJECTED_DOCUMENT_BYTES_MIN: usize = 1 << 20;
 
 /// Blocks that are asked for at a time when most may be left out, in blocks: their stand-ins take some hundred kilobytes.
 pub const OUTLINED_BLOCKS_PER_REQUEST_MAX: usize = 4_096;
+
+/// Compiled queries that a node keeps, in queries, and as many fragments for its shards: as many as an application has different ones.
+pub const KEPT_QUERIES_MAX: usize = 128;
+
+/// Longest query that is kept compiled, in bytes of text. Longer ones are written by programs, and rarely come twice.
+pub const KEPT_QUERY_BYTES_MAX: usize = 16 << 10;

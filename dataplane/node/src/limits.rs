@@ -148,13 +148,6 @@ pub const COUNT_CORRECTED_MAX: usize = 1_000;
 /// shards, in a few megabytes.
 pub const COUNTS_KEPT_MAX: usize = 1 << 17;
 
-/// Compiled fragments that are kept, in fragments: as many as an application has different queries. All shards of a node
-/// share them.
-pub const FRAGMENTS_KEPT_MAX: usize = 128;
-
-/// Longest fragment that is kept compiled, in bytes of text. Longer ones are written by programs, and rarely come twice.
-pub const FRAGMENT_KEPT_BYTES_MAX: usize = 16 << 10;
-
 /// Decoded documents that are kept when the size of the memory is not known, in bytes: a sixteenth of a small server.
 pub const DECODED_BYTES_DEFAULT: u64 = 256 << 20;
 

@@ -304,9 +304,9 @@ mod tests {
             prop_assert_eq!(finds(&ValueRange::Numbers(from, to), &posting), from <= at && at <= to);
         }
 
-        /// The texts differ around the place where postings are cut.
+        /// Many texts differ only around the place where postings are cut.
         #[test]
-        fn texts_are_found_by_ranges(same in "|x{57,63}", ends in ["[aé𝄞]{0,4}", "[aé𝄞]{0,4}", "[aé𝄞]{0,4}"]) {
+        fn texts_are_found_by_ranges(same in "|x{57,63}", ends in ["[aé𝄞]{0,4}|[aé𝄞]{0,30}"; 3]) {
             let mut texts = ends.map(|end| format!("{same}{end}"));
             texts.sort();
             let [from, at, to] = texts;

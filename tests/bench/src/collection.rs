@@ -69,6 +69,9 @@ const QUERIES: [(&str, &str, &str); 10] = [
     ),
 ];
 
+/// A query that is also measured on a node whose container has an index for it: its place in [`QUERIES`], and the index.
+const INDEXED: (usize, &str) = (4, "total");
+
 /// Documents in one call, and calls at once, while the documents are stored.
 const LOAD: (u32, usize) = (256, 4);
 
@@ -78,6 +81,8 @@ pub(crate) struct Report {
     documents: u32,
     queries: Vec<&'static str>,
     phoenixmldb: Measured,
+    /// The same with the declared index, and only its query.
+    indexed: Measured,
     #[serde(skip_serializing_if = "Option::is_none")]
     basex: Option<Measured>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,12 +128,19 @@ async fn run(client: &Client, query: &str) -> Result<((f64, f64), String)> {
     Ok(((first_ms, took[RUNS / 2]), result))
 }
 
-async fn ours(folder: &Path, documents: u32, say: fn(&str)) -> Result<Measured> {
+async fn ours(
+    folder: &Path,
+    documents: u32,
+    indexes: Vec<String>,
+    queries: &[(&str, &str, &str)],
+    say: fn(&str),
+) -> Result<Measured> {
+    std::fs::create_dir(folder)?;
     let (mut cluster, client) = formed(folder, 1).await?;
-    client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
+    client.create_container(CONTAINER, ContainerOptions { indexes, ..ContainerOptions::default() }, false).await?;
     let mut measured = Measured { load_ms: load(&client, CONTAINER, documents).await?, ..Measured::default() };
     say(&format!("{documents} documents stored in {:.0} ms", measured.load_ms));
-    for (name, query, _) in QUERIES {
+    for &(name, query, _) in queries {
         let ((first_ms, took_ms), result) = run(&client, query).await.with_context(|| name.to_owned())?;
         say(&format!("{name}: {took_ms:.2} ms, {first_ms:.2} ms the first time"));
         measured.first_ms.push(first_ms);
@@ -156,9 +168,11 @@ fn in_basex(folder: &Path, documents: u32) -> Result<Option<Measured>> {
 
 /// Stores so many orders, and measures all queries, also in the other `systems`.
 pub(crate) async fn measure(folder: &Path, documents: u32, systems: &[String], say: fn(&str)) -> Result<Report> {
-    let own = folder.join("own");
-    std::fs::create_dir(&own)?;
-    let phoenixmldb = Box::pin(ours(&own, documents, say)).await?;
+    let phoenixmldb = Box::pin(ours(&folder.join("own"), documents, Vec::new(), &QUERIES, say)).await?;
+    let (place, index) = INDEXED;
+    let (indexes, query) = (vec![index.to_owned()], &QUERIES[place..=place]);
+    let indexed = Box::pin(ours(&folder.join("indexed"), documents, indexes, query, say)).await?;
+    ensure!(indexed.results == phoenixmldb.results[place..=place], "the index {index} changes the result");
     let beside = |system: &str, packages: &str, measure: &dyn Fn() -> Result<Option<Measured>>| {
         if !systems.iter().any(|wanted| wanted == system) {
             return Ok(None);
@@ -176,7 +190,7 @@ pub(crate) async fn measure(folder: &Path, documents: u32, systems: &[String], s
     let in_sql = || postgresql::measure(folder, documents, &QUERIES.map(|(.., sql)| sql));
     let postgresql = beside(postgresql::NAME, "postgresql", &in_sql)?;
     let queries = QUERIES.map(|(name, ..)| name).to_vec();
-    Ok(Report { machine: machine::describe(folder)?, documents, queries, phoenixmldb, basex, postgresql })
+    Ok(Report { machine: machine::describe(folder)?, documents, queries, phoenixmldb, indexed, basex, postgresql })
 }
 
 impl Report {
@@ -208,6 +222,11 @@ impl Report {
         for (place, name) in self.queries.iter().enumerate() {
             row(&format!("{name}, first run, ms"), &|measured| measured.first_ms[place]);
         }
-        text + "\n"
+        let ((place, index), Measured { query_ms, first_ms, .. }) = (INDEXED, &self.indexed);
+        let name = self.queries[place];
+        format!(
+            "{text}\n\n{name} with the index {index}: {:.2} ms, {:.2} ms the first time\n",
+            query_ms[0], first_ms[0]
+        )
     }
 }

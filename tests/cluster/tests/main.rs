@@ -61,6 +61,7 @@ mod sign_in;
 mod single_node;
 mod startup;
 mod status;
+mod storage_model;
 mod tls;
 mod transaction_failover;
 mod transactions;

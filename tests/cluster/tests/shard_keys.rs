@@ -5,7 +5,7 @@
 
 use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::{PutOptions, ReadOptions};
-use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, refused, until};
@@ -159,6 +159,23 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
     assert_eq!(code_and_message(&error).0, Code::InvalidArgument, "{error}");
     let plan = ok(&cli(&at, &["query", "--explain", "collection('orders')/order[customerId = 'C123']"]));
     assert!(plan.contains("key C123") && plan.contains("shards_queried=1 of 16, restricted_by=shard_key"), "{plan}");
+
+    // The node keeps the compiled query. Its shard still follows the variable, and the container that has the name now.
+    let of_customer = async |container: &str, customer: &str| {
+        let query = "declare variable $c external; count(collection()/order[customerId = $c])";
+        let values = vec![TypedValue { value: customer.to_owned(), ..TypedValue::default() }];
+        let options = QueryOptions { default_container: container.to_owned(), ..QueryOptions::default() };
+        let result = client.query_with(query, vec![Variable { name: "c".to_owned(), values }], options).await.unwrap();
+        (result.items[0].text.parse::<u32>().unwrap(), result.summary.shards_queried)
+    };
+    create_keyed_container(&client, "again").await;
+    for (container, customer, orders) in [("orders", "C123", 100), ("orders", "D7", 1), ("again", "D7", 0)].repeat(4) {
+        assert_eq!(of_customer(container, customer).await, (orders, 1), "{customer} in {container}");
+    }
+    client.delete_container("again", false).await.unwrap();
+    client.create_container("again", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("again", "o.xml", order("D7", 1)).await.unwrap();
+    assert_eq!(of_customer("again", "D7").await, (1, 16));
 
     // A document without a key or with two keys is refused. The error names document and path.
     for (xml, refusal) in [

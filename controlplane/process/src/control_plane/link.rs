@@ -293,7 +293,7 @@ impl Link {
 fn report(group: &phoenixmldb_raft::RaftGroup, known: Option<GroupReport>) -> GroupReport {
     let status = group.status();
     let leads = status.role == Role::Leader;
-    let is_last_step_open = !status.voters.keys().eq(&status.agreed_voters);
+    let joint = leads && status.is_changing_voters();
     GroupReport {
         group: group.id().0,
         term: status.term,
@@ -304,7 +304,7 @@ fn report(group: &phoenixmldb_raft::RaftGroup, known: Option<GroupReport>) -> Gr
         applied: status.applied,
         matched: status.matched.into_iter().collect(),
         quorum_age_ms: status.quorum_age_ms,
-        joint: leads && (status.joint || is_last_step_open),
+        joint,
         voters: if leads { status.agreed_voters.into_iter().collect() } else { Vec::new() },
         election: group.election().filter(|_| leads).map(|election| election_report(&election)),
         ..known.unwrap_or_default()

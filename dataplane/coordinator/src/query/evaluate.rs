@@ -2,7 +2,7 @@
 
 use crate::blocking::{catch_panic, run_at_process_priority};
 use crate::error::{CoordinatorError, engine_error};
-use crate::query::plan::CompiledQuery;
+use crate::query::compiled::CompiledQuery;
 use crate::query::request::QueryRequest;
 use crate::shards::items::{ResultItem, serialize};
 use crate::time::utc;

@@ -3,7 +3,7 @@
 use crate::coordinator::Coordinator;
 use crate::error::{CoordinatorError, engine_error};
 use crate::limits::JOINED_BYTES_MAX;
-use crate::query::plan::CompiledQuery;
+use crate::query::compiled::CompiledQuery;
 use crate::query::request::QueryRequest;
 use crate::query::resolver::{ClusterResolver, ReadScope};
 use crate::shards::transport::{Read, ReadConsistency};

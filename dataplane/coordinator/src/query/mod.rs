@@ -15,7 +15,7 @@
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results` | merges the results of the shards, and hands them to the reader |
 //! | `evaluate` | the engine's work on this node |
-//! | `plan` | compiles a query, and finds the containers and shards that it reads |
+//! | `plan`, `compiled` | compiles a query, and finds the containers and shards that it reads |
 //! | `explain_indexes` | says which indexes a query uses, and why not |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `modules` | library modules that are stored in the cluster |
@@ -23,6 +23,7 @@
 //! | `running` | operators list and end the queries of all nodes |
 
 pub(crate) mod batch;
+pub(crate) mod compiled;
 mod document_parts;
 pub(crate) mod evaluate;
 mod explain_indexes;

@@ -3,6 +3,7 @@
 use crate::coordinator::Coordinator;
 use crate::error::{CoordinatorError, engine_error};
 use crate::limits::QUERY_BYTES_MAX;
+use crate::query::compiled::{CompileKey, CompiledQuery};
 use crate::query::request::QueryRequest;
 use crate::shards::items::{OutputForm, Style};
 use crate::transactions::active::ActiveTransaction;
@@ -23,35 +24,6 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-#[derive(Clone)]
-pub(crate) struct CompiledQuery {
-    pub(crate) query: Arc<Query>,
-    pub(crate) plan: Plan,
-    /// Plans that take the place of `plan` if the sizes of their containers allow it.
-    pub(crate) joins: Vec<Plan>,
-    /// Set if the query reads one container, and its conditions accept only documents with this shard key.
-    pub(crate) only_key: Option<(ContainerId, String)>,
-    /// How the shards write the items.
-    pub(crate) style: Style,
-    /// How the whole result is written, as far as it is known before the query runs.
-    pub(crate) form: Option<Box<OutputForm>>,
-    /// What the query reads if it runs on this node.
-    pub(crate) sources: Sources,
-    /// What it needs of the documents that it gets from `doc()`; `None`: perhaps all.
-    pub(crate) parts: Option<Arc<Parts>>,
-}
-
-impl CompiledQuery {
-    /// The name of the plan in the summary and in metrics.
-    pub(crate) const fn kind(&self) -> &'static str {
-        match self.plan {
-            Plan::PerDocument(_) | Plan::Part(..) | Plan::Sorted(..) => "document",
-            Plan::Aggregate { .. } | Plan::Partial(..) => "aggregate",
-            Plan::Here(_) => "here",
-        }
-    }
-}
-
 /// Gives each line of a query a single character as its end. The parser does the same, so that places in the query are
 /// the same.
 pub(crate) fn with_line_ends(mut request: QueryRequest) -> QueryRequest {
@@ -61,10 +33,31 @@ pub(crate) fn with_line_ends(mut request: QueryRequest) -> QueryRequest {
     request
 }
 
-/// Compiles a query. `modules` finds what it imports.
+pub(crate) fn compile_key(request: &QueryRequest, map: &ClusterMap) -> CompileKey {
+    let keyed = map.containers.iter().filter(|known| known.is_keyed()).cloned().collect();
+    CompileKey { default_container: request.default_container.clone(), style: request.style.clone(), keyed }
+}
+
+/// The shard key paths of containers, by their names.
+fn key_paths(key: &CompileKey) -> HashMap<&str, (ContainerId, KeyPath)> {
+    let with_path = |known: &MapContainer| Some((known.id, key_path(known.shard_key_path.as_ref()?)));
+    key.keyed.iter().filter_map(|known| Some((known.name.as_str(), with_path(known)?))).collect()
+}
+
+/// The value of [`CompiledQuery::only_key`] for a query that compiles. It also depends on the variables of the request.
+pub(crate) fn only_key(request: &QueryRequest, key: &CompileKey) -> Option<(ContainerId, String)> {
+    let keyed = Some(key_paths(key)).filter(|keyed| !keyed.is_empty())?;
+    let module = parse_module(&request.text, None).ok()?;
+    let source = Source { text: &request.text, module: &module, default_container: &key.default_container };
+    let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
+    let (container, value) = only_value(&source, &path_of, &request.variables)?;
+    Some((keyed.get(container.as_str())?.0, value))
+}
+
+/// Compiles a query, and leaves its `only_key` open. `modules` finds what it imports.
 pub(crate) fn compile(
     request: &QueryRequest,
-    map: &ClusterMap,
+    key: &CompileKey,
     modules: &dyn Resolver,
 ) -> Result<CompiledQuery, CoordinatorError> {
     if request.text.len() > QUERY_BYTES_MAX {
@@ -73,13 +66,9 @@ pub(crate) fn compile(
     let fail = |error: Box<phoenixmldb_xdm::Error>| engine_error(&error, &request.text, None);
     let module = parse_module(&request.text, None).map_err(fail)?;
     let query = Query::compile(&request.text, &Options::default(), modules).map_err(fail)?;
-    let source = Source { text: &request.text, module: &module, default_container: &request.default_container };
-    let (mut style, mut form, mut joins) = (request.style.clone(), None, Vec::new());
-    let keyed: HashMap<&str, (ContainerId, KeyPath)> = map
-        .containers
-        .iter()
-        .filter_map(|known| Some((known.name.as_str(), (known.id, key_path(known.shard_key_path.as_ref()?)))))
-        .collect();
+    let source = Source { text: &request.text, module: &module, default_container: &key.default_container };
+    let (mut style, mut form, mut joins) = (key.style.clone(), None, Vec::new());
+    let keyed = key_paths(key);
     let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
     let (mut read, mut parts) = (Sources::Unknown, None);
     let plan = if query.is_updating() {
@@ -103,9 +92,7 @@ pub(crate) fn compile(
             plan => plan,
         }
     };
-    let only_key = (!keyed.is_empty()).then(|| only_value(&source, &path_of, &request.variables)).flatten();
-    let only_key = only_key.and_then(|(container, key)| Some((keyed.get(container.as_str())?.0, key)));
-    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read, parts })
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key: None, style, form, sources: read, parts })
 }
 
 /// A shard key path in the engine's type.

@@ -1,7 +1,8 @@
 //! What a query has while it runs. `run.rs` runs it, and `here.rs` evaluates it on this node.
 
 use crate::coordinator::Coordinator;
-use crate::query::plan::{CompiledQuery, ShardRestriction};
+use crate::query::compiled::CompiledQuery;
+use crate::query::plan::ShardRestriction;
 use crate::query::request::QueryRequest;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use std::sync::Arc;

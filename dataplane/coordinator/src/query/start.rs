@@ -8,11 +8,13 @@ use crate::blocking::catch_panic_async;
 use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
+use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{RUNNING, run_engine};
 use crate::query::explain_indexes::describe_indexes;
 use crate::query::modules::StoredModules;
 use crate::query::plan::{
-    CompiledQuery, ShardRestriction, compile, describe_document_parts, describe_parts, requested_key, with_line_ends,
+    ShardRestriction, compile, compile_key, describe_document_parts, describe_parts, only_key, requested_key,
+    with_line_ends,
 };
 use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
@@ -67,16 +69,40 @@ impl Coordinator {
         StoredModules { coordinator, consistency: request.consistency, at: request.at, deadline, runtime }
     }
 
+    /// Compiles a query, unless this node has done that before. Must be called on the runtime.
+    async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
+        let key = compile_key(request, &*self.visible_map()?);
+        let known = match self.kept_queries().get(&request.text, &key) {
+            Some(known) if key.keyed.is_empty() => return Ok(known),
+            known => known,
+        };
+        let (modules, request) = (self.modules(request, deadline), request.clone());
+        let with_key = move || {
+            let compiled = match known {
+                Some(known) => known,
+                None => {
+                    let compiled = compile(&request, &key, &modules)?;
+                    // A module may have changed by the next time.
+                    if !request.text.contains("import") {
+                        modules.coordinator.kept_queries().put(&request.text, key.clone(), &compiled);
+                    }
+                    compiled
+                }
+            };
+            Ok(CompiledQuery { only_key: only_key(&request, &key), ..compiled })
+        };
+        run_engine(with_key).await?
+    }
+
     /// Describes how a query would run.
     pub async fn explain(&self, request: QueryRequest) -> Result<String, CoordinatorError> {
         let request = with_line_ends(request);
-        let modules = self.modules(&request, Instant::now() + Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT));
+        let limit = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT);
         let map = self.visible_map()?;
         let requested_key = requested_key(&request)?;
         let shards = map.shards.shards.len();
-        let (to_compile, known) = (request.clone(), map.clone());
-        let mut compiled = run_engine(move || compile(&to_compile, &known, &modules)).await??;
-        self.choose_join(&mut compiled, &request, Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await;
+        let mut compiled = self.compiled(&request, Instant::now() + limit).await?;
+        self.choose_join(&mut compiled, &request, limit).await;
         let fragment = compiled.plan.fragment().cloned();
         let indexes = move || fragment.map(|part| describe_parts(&part) + &describe_indexes(&map, &part, &request));
         let indexes = run_engine(indexes).await?.unwrap_or_else(|| describe_document_parts(&compiled));
@@ -156,10 +182,8 @@ impl Coordinator {
         let shards_total = self.router().shards()?.len() as u32;
         let transaction = guard.as_ref().map(|guard| guard.transaction.clone());
         let requested_key = requested_key(&request)?;
-        let (to_compile, map) = (request.clone(), self.visible_map()?);
-        let modules = self.modules(&request, deadline);
         let prepared = async {
-            let mut compiled = run_engine(move || compile(&to_compile, &map, &modules)).await??;
+            let mut compiled = self.compiled(&request, deadline).await?;
             // In a transaction a join runs here, where its writes are.
             if guard.is_none() {
                 Box::pin(self.choose_join(&mut compiled, &request, limit)).await;

@@ -10,6 +10,7 @@
 //! The order comes from a declared index, or from a projection. Neither decides a result: only what the fragment itself finds in a document
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen.
 
+use super::compiled::CompiledFragment;
 use super::evaluate::{Evaluation, incomplete, tuple};
 use super::projection::Projection;
 use super::selection::Selection;
@@ -147,9 +148,9 @@ fn nan_texts() -> [ValueRange; 2] {
 
 impl Evaluation<'_> {
     /// The order that the fragment wants. Ranks of dates without a time zone hold only for UTC.
-    fn value_order(&self) -> Option<ValueOrder> {
+    fn value_order<'c>(&self, compiled: &'c CompiledFragment) -> Option<&'c ValueOrder> {
         let is_utc = self.request.current.zone.unwrap_or(0) == 0;
-        self.compiled.value_order.clone().filter(|_| is_utc && self.request.joined.is_empty())
+        compiled.value_order.as_ref().filter(|_| is_utc && self.request.joined.is_empty())
     }
 
     /// The keys that a query finds below a root. One that fails finds none here, and fails again when it runs over the chosen documents.
@@ -176,7 +177,7 @@ impl Evaluation<'_> {
     /// The documents that a declared index leaves. `None`: none helps.
     pub(super) fn by_index_order(&mut self) -> Result<Option<Selection>> {
         let (documents, compiled, broken) = (self.documents, self.compiled.clone(), |error: KvError| failed(&error));
-        let Some(order) = &self.value_order() else { return Ok(None) };
+        let Some(order) = self.value_order(&compiled) else { return Ok(None) };
         let Some(index) = ordering_index(&documents.indexes, order) else { return Ok(None) };
         let (shard, container, at) = (documents.shard, documents.container, documents.read_ts);
         let (_permit, view) = (documents.host.slots.cpu_permit(), documents.kv.snapshot());
@@ -203,7 +204,8 @@ impl Evaluation<'_> {
             if info.text_bytes > DOCUMENT_BYTES_MAX as u64 {
                 return Ok(None);
             }
-            let tree = documents.found(&*view, name.clone(), info).tree(&self.request.container_name, None)?;
+            let found = documents.found(&*view, name.clone(), info);
+            let tree = found.tree(&self.request.container_name, found.open(None)?)?;
             self.keys(order, &compiled.query, Node::root_of(&tree)).map(Some)
         };
         let is_enough = if order.wanted == WantedValues::Distinct {
@@ -225,8 +227,9 @@ impl Evaluation<'_> {
         query: &Query,
     ) -> Result<Option<Projection>> {
         // Conditions may leave out so much that running over all rows is faster.
-        let is_wanted = |order: &ValueOrder| !order.is_filtered && order.wanted != WantedValues::Distinct;
-        let Some(order) = &self.value_order().filter(is_wanted) else { return Ok(None) };
+        let compiled = self.compiled.clone();
+        let is_wanted = |order: &&ValueOrder| !order.is_filtered && order.wanted != WantedValues::Distinct;
+        let Some(order) = self.value_order(&compiled).filter(is_wanted) else { return Ok(None) };
         let (documents, segments) = (self.documents, &projection.segments);
         let _permit = documents.host.slots.cpu_permit();
         let columns: Vec<_> = segments.iter().map(|segment| segment.columns.get(&segment.tree, order)).collect();

@@ -2,8 +2,7 @@
 //! queries again and again.
 
 use super::projection_plan::{OverProjection, Results};
-use crate::limits::{FRAGMENT_KEPT_BYTES_MAX, FRAGMENTS_KEPT_MAX};
-use parking_lot::Mutex;
+use phoenixmldb_coordinator::KeptQueries;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_xdm::{Atomic, QName};
 use phoenixmldb_xquery::Query;
@@ -14,7 +13,6 @@ use phoenixmldb_xquery::distribute::projection::{Run, projected};
 use phoenixmldb_xquery::distribute::value_order::{ValueOrder, value_order};
 use phoenixmldb_xquery::distribute::{Combine, Needs, Reduction, combine, needs, reduction};
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// An error of the query, for the coordinator.
@@ -67,16 +65,13 @@ fn over_projection(text: &str, combine: Option<Combine>, reduction: &Reduction) 
     Some(OverProjection { parts: projected.parts, query, results })
 }
 
-/// The fragments that were used last, the newest first.
 #[derive(Default)]
-pub(crate) struct CompiledFragments {
-    kept: Mutex<VecDeque<(String, Arc<CompiledFragment>)>>,
-}
+pub(crate) struct CompiledFragments(KeptQueries<(), Arc<CompiledFragment>>);
 
 impl CompiledFragments {
     /// Error: the fragment does not compile.
     pub(super) fn get(&self, text: &str) -> Result<Arc<CompiledFragment>, TransportError> {
-        if let Some(found) = self.known(text) {
+        if let Some(found) = self.0.get(text, &()) {
             return Ok(found);
         }
         let query = compile_fragment(text).map_err(|error| query_error(&error))?;
@@ -100,21 +95,8 @@ impl CompiledFragments {
             for_each_document,
             conditions,
         });
-        if text.len() <= FRAGMENT_KEPT_BYTES_MAX {
-            let mut kept = self.kept.lock();
-            kept.truncate(FRAGMENTS_KEPT_MAX - 1);
-            kept.push_front((text.to_owned(), compiled.clone()));
-        }
+        self.0.put(text, (), &compiled);
         Ok(compiled)
-    }
-
-    fn known(&self, text: &str) -> Option<Arc<CompiledFragment>> {
-        let mut kept = self.kept.lock();
-        let place = kept.iter().position(|(known, _)| known == text)?;
-        let found = kept.remove(place)?;
-        let compiled = found.1.clone();
-        kept.push_front(found);
-        Some(compiled)
     }
 }
 
@@ -123,16 +105,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fragments_are_compiled_once_while_they_are_in_use() {
+    fn fragments_are_compiled_once() {
         let fragments = CompiledFragments::default();
-        let used = fragments.get("1 + 1").unwrap();
-        for number in 0..3 * FRAGMENTS_KEPT_MAX {
-            fragments.get(&format!("1 + {number}")).unwrap();
-            assert!(Arc::ptr_eq(&fragments.get("1 + 1").unwrap(), &used));
-        }
-        assert_eq!(fragments.kept.lock().len(), FRAGMENTS_KEPT_MAX);
-        let long = format!("'{}'", "x".repeat(FRAGMENT_KEPT_BYTES_MAX));
-        assert!(!Arc::ptr_eq(&fragments.get(&long).unwrap(), &fragments.get(&long).unwrap()));
+        assert!(Arc::ptr_eq(&fragments.get("1 + 1").unwrap(), &fragments.get("1 + 1").unwrap()));
         assert!(fragments.get("1 +").is_err());
     }
 }

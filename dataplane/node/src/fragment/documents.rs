@@ -19,7 +19,7 @@ use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::{EncodedDocument, Kv, KvError, Snapshot, keyspace, mvcc};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
-use phoenixmldb_xdm::{EventSink, Tree};
+use phoenixmldb_xdm::{EventSink, Node, Tree};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -120,30 +120,58 @@ impl Found<'_> {
         Ok(bytes)
     }
 
-    /// The tree of the document, decoded only if no query has done that before. `container` is the container's name.
+    /// Where the cache of trees has this version of the document.
+    fn in_cache(&self) -> ((ShardId, ContainerId, &DocumentName), Version) {
+        let Documents { guard, shard, container, .. } = self.documents;
+        ((*shard, *container, &self.name), Version { state: guard.state(), commit_ts: self.info.commit_ts })
+    }
+
+    /// The tree of the document if a query has decoded it before, and otherwise its blocks.
     ///
     /// Trees are in document order by their serial numbers. A tree whose number is not above `after` is decoded anew, so
     /// that documents that are evaluated together are always in the order of their names.
-    pub(super) fn tree(&self, container: &str, after: Option<u64>) -> Result<Arc<Tree>, TransportError> {
-        let Documents { host, guard, shard, container: id, .. } = self.documents;
-        let (place, version) =
-            ((*shard, *id, &self.name), Version { state: guard.state(), commit_ts: self.info.commit_ts });
+    pub(super) fn open(&self, after: Option<u64>) -> Result<Opened, TransportError> {
+        let (host, (place, version)) = (&self.documents.host, self.in_cache());
         if let Some(tree) = host.trees.get(place, version)
             && after.is_none_or(|after| tree.serial() > after)
         {
             increment(&host.counters.decoded_hits);
             increment(&host.counters.fragment_documents);
-            return Ok(tree);
+            return Ok(Opened::Tree(tree));
         }
-        increment(&host.counters.decoded_misses);
         self.reserve_memory()?;
-        let content = self.content(usize::MAX)?;
+        self.content(usize::MAX).map(Opened::Blocks)
+    }
+
+    /// The tree of what [`Self::open`] has given, which is kept for later queries. `container` is the container's name.
+    pub(super) fn tree(&self, container: &str, opened: Opened) -> Result<Arc<Tree>, TransportError> {
+        let content = match opened {
+            Opened::Tree(tree) => return Ok(tree),
+            Opened::Blocks(content) => content,
+        };
+        let (host, (place, version)) = (&self.documents.host, self.in_cache());
+        increment(&host.counters.decoded_misses);
         let tree = trees::tree(container, &stored(self.name.clone(), &self.info), &content);
         let mut tree = tree.map_err(|error| failed(&error))?;
         let has_own_names = !host.names.share(&mut tree);
-        let bytes = host.trees.put(place, version, tree.clone(), has_own_names);
+        let bytes = host.trees.put(place, version, (tree.clone(), None), has_own_names);
         host.counters.decoded_bytes.store(bytes, Ordering::Relaxed);
         Ok(tree)
+    }
+}
+
+/// A whole document in memory.
+pub(super) enum Opened {
+    Tree(Arc<Tree>),
+    Blocks(EncodedDocument),
+}
+
+impl Opened {
+    pub(super) fn send(&self, sink: &mut dyn EventSink) -> Result<(), TransportError> {
+        match self {
+            Self::Tree(tree) => Node::root_of(tree).send(sink).map_err(|error| failed(&error)),
+            Self::Blocks(content) => content.replay(sink).map_err(|error| failed(&error)),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::byte_channel;
 use super::compiled::{CompiledFragment, query_error};
 use super::concurrency::CpuPermit;
-use super::documents::{Documents, Found};
+use super::documents::{Documents, Found, Opened};
 use super::joined::Joined;
 use super::projection_plan::Left;
 use super::selection::{KEPT_PARTS, Selection};
@@ -137,21 +137,23 @@ impl<'a> Evaluation<'a> {
     }
 
     /// The root of a document, or of one without content if the fragment does not look at the content. In document
-    /// order it is behind the root `before`.
-    fn root(&mut self, found: &Found<'_>, before: Option<&Node>) -> Result<Node, TransportError> {
+    /// order it is behind the root `before`. `None`: the document does not fulfil the conditions of the fragment.
+    fn root(&mut self, found: &Found<'_>, before: Option<&Node>) -> Result<Option<Node>, TransportError> {
         let container = &self.request.container_name;
-        let tree = match self.compiled.needs {
-            Needs::Uri if !self.joined.is_in_place() => trees::without_content(container, &found.name),
-            Needs::Uri | Needs::Number(_) | Needs::Content => {
-                let tree = match self.joined.own.get(&found.name) {
-                    Some(root) => root.tree.clone(),
-                    None => found.tree(container, before.map(|root| root.tree.serial()))?,
-                };
-                self.selection.note(&found.name, &tree, self.documents.host.values.learned_bytes_max());
-                tree
-            }
+        if matches!(self.compiled.needs, Needs::Uri) && !self.joined.is_in_place() {
+            return Ok(Some(Node::root_of(&trees::without_content(container, &found.name))));
+        }
+        let opened = match self.joined.own.get(&found.name) {
+            Some(root) => Opened::Tree(root.tree.clone()),
+            None => found.open(before.map(|root| root.tree.serial()))?,
         };
-        Ok(Node::root_of(&tree))
+        if !self
+            .selection
+            .note(&found.name, self.documents.host.values.learned_bytes_max(), |sink| opened.send(sink))?
+        {
+            return Ok(None);
+        }
+        Ok(Some(Node::root_of(&found.tree(container, opened)?)))
     }
 
     /// Counts a document that the fragment comes to, and its bytes if it looks into it.
@@ -241,8 +243,9 @@ impl<'a> Evaluation<'a> {
                 return Ok(false);
             }
             self.count(&found, summary);
+            let Some(root) = self.root(&found, roots.last())? else { return Ok(true) };
             bytes += found.info.text_bytes;
-            roots.push(self.root(&found, roots.last())?);
+            roots.push(root);
             // Each run of a join begins by looking at all joined documents, which must not take longer than the rest.
             if roots.len() < AGGREGATED_DOCUMENTS_MAX && bytes < AGGREGATED_BYTES_MAX || bytes < self.joined.bytes {
                 return Ok(true);
@@ -281,7 +284,7 @@ impl<'a> Evaluation<'a> {
                 return Ok(false);
             }
             self.count(&document, summary);
-            let root = self.root(&document, None)?;
+            let Some(root) = self.root(&document, None)? else { return Ok(true) };
             let found = self.evaluate_over(vec![root.clone()])?;
             if found.is_empty() { Ok(true) } else { visit(root, found, permit) }
         })?;

@@ -95,7 +95,8 @@ impl Joined {
         }
         let mut roots: Vec<Node> = Vec::new();
         documents.for_each(None, |found, _permit| {
-            let root = Node::root_of(&found.tree(container, roots.last().map(|before| before.tree.serial()))?);
+            let opened = found.open(roots.last().map(|before| before.tree.serial()))?;
+            let root = Node::root_of(&found.tree(container, opened)?);
             self.own.insert(found.name, root.clone());
             roots.push(root);
             Ok(true)

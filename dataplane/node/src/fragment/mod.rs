@@ -31,6 +31,7 @@ mod evaluate;
 mod joined;
 mod kept;
 mod kept_counts;
+mod named_values;
 mod outlines;
 mod over_projection;
 mod over_summary;
@@ -65,6 +66,7 @@ use futures::StreamExt;
 use joined::FetchedContainers;
 use kept::Kept;
 use kept_counts::KeptCounts;
+use named_values::NamedNodes;
 use outlines::Outlines;
 use over_projection::KeptProjection;
 use passes::{PassKey, Passes, Turn};
@@ -82,7 +84,6 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tree_cache::{TreeCache, Version};
-use value_index::NamedNodes;
 
 /// What all fragments and scans of a node share.
 pub(crate) struct FragmentHost {
@@ -142,7 +143,7 @@ impl KeptTrees for FragmentHost {
         let (place, version) = ((FETCHED, container, name), Version { state: 0, commit_ts });
         // Asking counts as a use, without which a full cache never takes the tree.
         self.trees.get(place, version);
-        self.counters.decoded_bytes.store(self.trees.put_parts(place, version, (tree, parts), true), Ordering::Relaxed);
+        self.counters.decoded_bytes.store(self.trees.put(place, version, (tree, parts), true), Ordering::Relaxed);
     }
 }
 

@@ -9,6 +9,7 @@
 //! may be waiting for the next shard.
 
 use parking_lot::Mutex;
+use phoenixmldb_coordinator::run_at_process_priority;
 use phoenixmldb_coordinator::transport::FragmentRequest;
 use phoenixmldb_types::Timestamp;
 use std::collections::{HashMap, VecDeque};
@@ -67,10 +68,13 @@ impl Passes {
     fn start_thread(self: &Arc<Self>, key: PassKey, first: Job) {
         let turn = Arc::new(Turn { passes: self.clone(), key, is_held: AtomicBool::new(true) });
         tokio::task::spawn_blocking(move || {
-            first(turn.clone());
-            while let Some(job) = turn.next_job() {
-                job(turn.clone());
-            }
+            // Once for all jobs: changing the priority takes as long as a short one.
+            run_at_process_priority(|| {
+                first(turn.clone());
+                while let Some(job) = turn.next_job() {
+                    job(turn.clone());
+                }
+            });
         });
     }
 }

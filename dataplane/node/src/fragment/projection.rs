@@ -64,6 +64,10 @@ impl Places {
         place.checked_sub(1).map_or(0, |before| self.ends[before].1) + 1
     }
 
+    fn has_at(&self, place: usize, name: &str) -> bool {
+        place < self.ends.len() && self.name(place) == name
+    }
+
     /// The first place whose name is not below another one.
     fn from(&self, name: &str) -> usize {
         let (mut low, mut high) = (0, self.ends.len());
@@ -104,7 +108,7 @@ impl Projection {
         let segment =
             &self.segments[self.segments.partition_point(|segment| segment.first() <= name).checked_sub(1)?];
         let place = segment.documents.from(name);
-        (place < segment.documents.ends.len() && segment.documents.name(place) == name).then_some((segment, place))
+        segment.documents.has_at(place, name).then_some((segment, place))
     }
 
     /// How many rows a document has.
@@ -152,8 +156,7 @@ impl Projection {
             for name in changes {
                 let from = segment.documents.from(name.as_str());
                 building.copy(segment, place..from).map_err(|error| failed(&error))?;
-                let is_known = from < segment.documents.ends.len() && segment.documents.name(from) == name.as_str();
-                place = from + usize::from(is_known);
+                place = from + usize::from(segment.documents.has_at(from, name.as_str()));
                 building.add(name, |sink| read(name, sink))?;
             }
             building.copy(segment, place..segment.documents.ends.len()).map_err(|error| failed(&error))?;

@@ -1,7 +1,7 @@
 //! Chooses the documents that a fragment has to look at, by the conditions in it.
 //!
 //! ```text
-//!  the first query with [customerId = …]   looks at all documents, and notes their values of customerId
+//!  the first query with [customerId = …]   notes the values of customerId in all documents, and decodes those that match
 //!  the next ones                           look at the documents with the value, and at those that changed since
 //! ```
 //!
@@ -9,8 +9,9 @@
 
 use super::documents::Documents;
 use super::kept::{Bytes, Known, OfContainer};
+use super::named_values::{NamedNodes, NamedValues};
 use super::path_summary::PathSummary;
-use super::value_index::{NamedNodes, ValueIndex};
+use super::value_index::{ValueIndex, may_match};
 use crate::error::failed;
 use crate::limits::{NOTED_CONDITIONS_MAX, POSTINGS_READ_MAX, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::maintenance::version_gc::check_view;
@@ -20,7 +21,7 @@ use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, posting};
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_xdm::{Node, Tree};
+use phoenixmldb_xdm::{EventSink, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,6 +38,10 @@ pub(super) struct Selection {
     /// What has chosen these names, in words.
     pub(super) found_by: String,
     noted: Vec<Noted>,
+    /// Conditions on values that are not known yet. Each document is checked when the fragment comes to it.
+    unknown: Vec<(NamedNodes, ValueRange)>,
+    /// Those of the present document.
+    values: Box<NamedValues>,
     /// The summary of the documents so far, if the fragment looks at all, and the container has none.
     pub(super) paths: Option<PathSummary>,
 }
@@ -88,22 +93,34 @@ impl Selection {
 
     fn note_later(&mut self, nodes: NodesOfContainer, known: Option<(Arc<NotedValues>, BTreeSet<DocumentName>)>) {
         if !self.notes(&nodes) && self.noted.len() < NOTED_CONDITIONS_MAX {
+            self.values.want(&nodes.2);
             self.noted.push(Noted { nodes, known, values: ValueIndex::default(), documents: 0 });
         }
     }
 
-    /// Notes the values and paths of a document that the fragment looks at.
-    pub(super) fn note(&mut self, document: &DocumentName, tree: &Arc<Tree>, bytes_max: usize) {
-        if let Some(paths) = self.paths.as_mut().filter(|paths| !paths.is_full) {
-            Node::root_of(tree).send(&mut paths.adding()).expect("counting refuses no event");
+    /// Notes the values and paths of a document that the fragment comes to. `send` sends its events, if they are needed. False: the
+    /// fragment finds nothing in it.
+    pub(super) fn note(
+        &mut self,
+        document: &DocumentName,
+        bytes_max: usize,
+        send: impl FnOnce(&mut dyn EventSink) -> Result<(), TransportError>,
+    ) -> Result<bool, TransportError> {
+        let is_new = |noted: &Noted| noted.known.as_ref().is_none_or(|(_, changed)| changed.contains(document));
+        self.values.clear();
+        match self.paths.as_mut().filter(|paths| !paths.is_full) {
+            Some(paths) => send(&mut paths.adding().beside(&mut *self.values))?,
+            None if !self.unknown.is_empty() || self.noted.iter().any(is_new) => send(&mut *self.values)?,
+            None => {}
         }
         for noted in &mut self.noted {
             noted.documents += 1;
-            if noted.known.as_ref().is_none_or(|(_, changed)| changed.contains(document)) {
-                noted.values.add(document, &noted.nodes.2, tree);
+            if is_new(noted) {
+                noted.values.add(document, &self.values.of(&noted.nodes.2));
             }
         }
         self.noted.retain(|noted| noted.values.bytes() <= bytes_max);
+        Ok(self.unknown.iter().all(|(nodes, wanted)| may_match(&self.values.of(nodes), wanted)))
     }
 }
 
@@ -127,6 +144,7 @@ impl Documents {
             (selection.found_by, selection.paths) = (found_by, None);
             let is_seen = |noted: &Noted| noted.known.as_ref().is_some_and(|(_, changed)| changed.is_subset(&names));
             selection.noted.retain(is_seen);
+            selection.unknown.clear();
             selection.names = Some(names.into_iter().collect());
         }
         Ok(selection)
@@ -173,7 +191,10 @@ impl Documents {
             let nodes = (self.shard, self.container, nodes);
             let known = self.host.values.get(&nodes, self.guard.state());
             let Some(known) = known.filter(|known| known.helps(self.read_ts, last_commit)) else {
-                selection.note_later(nodes, None);
+                selection.note_later(nodes.clone(), None);
+                if selection.notes(&nodes) {
+                    selection.unknown.push((nodes.2, values.clone()));
+                }
                 continue;
             };
             let (place, since) = ((self.shard, self.container), (known.at, self.read_ts));
@@ -352,6 +373,14 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn the_first_query_decodes_only_the_documents_that_may_match() {
+        let mut replica = Replica::new();
+        (0..500).for_each(|number| replica.put(number, Some(&format!("C{}", number % 100))));
+        assert_eq!(replica.ask(&replica.host, "count($D//o[v = 'C7']/..)", 500), (Ok("5".to_owned()), 500));
+        assert_eq!(replica.host.counters.decoded_misses.load(Ordering::Relaxed), 5);
+    }
+
+    #[test]
     fn a_query_for_values_reads_what_has_changed() {
         let mut replica = Replica::new();
         for number in 0..500 {
@@ -392,12 +421,12 @@ pub(super) mod tests {
                     "count($D//o[v]/..)",
                     "sum($D//o[v > 7]/v, ())",
                 ] {
-                    let fresh = Arc::new(FragmentHost::new(Arc::default(), true));
-                    let (expected, _) = replica.ask(&fresh, query, at);
-                    let (found, _) = replica.ask(&replica.host, query, at);
+                    let [plain, fresh] = [false, true].map(|learns| Arc::new(FragmentHost::new(Arc::default(), learns)));
+                    let [expected, first, found] = [&plain, &fresh, &replica.host].map(|host| replica.ask(host, query, at).0);
                     // Documents that add nothing leave out a zero.
                     let of = |found: Result<String, String>| found.map(|found| if found.is_empty() { "0".into() } else { found });
-                    prop_assert_eq!(of(found), of(expected), "{} at {}", query, at);
+                    let expected = of(expected);
+                    prop_assert_eq!([&of(first), &of(found)], [&expected; 2], "{} at {}", query, at);
                 }
             }
         }

@@ -125,18 +125,9 @@ impl TreeCache {
     }
 
     /// Keeps a tree if it is worth its room. Returns the bytes that all kept trees take.
+    ///
+    /// A tree with only some parts is read with [`Self::any`], which tells them.
     pub(crate) fn put(
-        &self,
-        document: (ShardId, ContainerId, &DocumentName),
-        version: Version,
-        tree: Arc<Tree>,
-        has_own_names: bool,
-    ) -> u64 {
-        self.put_parts(document, version, (tree, None), has_own_names)
-    }
-
-    /// As [`Self::put`], for a tree that may have only some parts. Read it with [`Self::any`], which tells them.
-    pub(crate) fn put_parts(
         &self,
         (shard, container, name): (ShardId, ContainerId, &DocumentName),
         version: Version,
@@ -312,7 +303,7 @@ mod tests {
             match found {
                 Some(found) => assert_eq!(found.string_value(0), format!("{number:04}")),
                 None => {
-                    let bytes = cache.put((SHARD, CONTAINER, &name), version(1), tree(*number), true);
+                    let bytes = cache.put((SHARD, CONTAINER, &name), version(1), (tree(*number), None), true);
                     assert!(bytes <= cache.bytes_max);
                     return false;
                 }
@@ -327,7 +318,7 @@ mod tests {
         let cache = cache(10);
         let (one, other) = (name(1), name(2));
         let at = |shard, container, name| (ShardId(shard), ContainerId(container), name);
-        cache.put(at(1, 2, &one), version(5), tree(5), true);
+        cache.put(at(1, 2, &one), version(5), (tree(5), None), true);
         let get = |document, version| cache.get(document, version).map(|tree| tree.string_value(0).to_owned());
         assert_eq!(get(at(1, 2, &one), version(5)).as_deref(), Some("0005"));
         for (document, version) in [
@@ -340,11 +331,11 @@ mod tests {
         ] {
             assert_eq!(get(document, version), None);
         }
-        cache.put(at(1, 2, &one), version(4), tree(4), true);
+        cache.put(at(1, 2, &one), version(4), (tree(4), None), true);
         assert!(get(at(1, 2, &one), version(5)).is_some(), "an old version takes no place from a newer one");
-        cache.put(at(1, 2, &one), version(6), tree(6), true);
+        cache.put(at(1, 2, &one), version(6), (tree(6), None), true);
         assert_eq!(get(at(1, 2, &one), version(6)).as_deref(), Some("0006"));
-        cache.put(at(1, 2, &one), Version { state: 2, ..version(3) }, tree(3), true);
+        cache.put(at(1, 2, &one), Version { state: 2, ..version(3) }, (tree(3), None), true);
         assert_eq!(get(at(1, 2, &one), version(6)), None, "the state was replaced");
     }
 
@@ -393,7 +384,7 @@ mod tests {
         let large = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap().to_tree(None).unwrap();
         for (number, tree, served) in [(1, large, DECODED_USES_MAX), (2, tree(2), 3 * DECODED_USES_MAX)] {
             let name = name(number);
-            cache.put((SHARD, CONTAINER, &name), version(1), tree, true);
+            cache.put((SHARD, CONTAINER, &name), version(1), (tree, None), true);
             let times =
                 (0..3 * DECODED_USES_MAX).filter(|_| cache.get((SHARD, CONTAINER, &name), version(1)).is_some());
             assert_eq!(times.count(), served as usize);
@@ -403,7 +394,7 @@ mod tests {
     #[test]
     fn a_tree_larger_than_the_cache_is_not_kept() {
         let cache = TreeCache::new(10);
-        assert_eq!(cache.put((SHARD, CONTAINER, &name(1)), version(1), tree(1), true), 0);
+        assert_eq!(cache.put((SHARD, CONTAINER, &name(1)), version(1), (tree(1), None), true), 0);
         assert_eq!(scan(&cache, 0..3), 0);
     }
 }

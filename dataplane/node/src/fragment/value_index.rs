@@ -8,17 +8,10 @@
 
 use phoenixmldb_coordinator::limits::INDEXED_VALUES_MAX;
 use phoenixmldb_types::DocumentName;
+use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xdm::atomic::parse_double;
-use phoenixmldb_xdm::{NodeKind, QName, Tree, ValueRange};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
-
-/// The elements or attributes of a name.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct NamedNodes {
-    pub(super) name: QName,
-    pub(super) is_attribute: bool,
-}
 
 /// A place in the list of documents.
 type Place = u32;
@@ -39,22 +32,28 @@ pub(super) struct ValueIndex {
     name_bytes: usize,
 }
 
+/// Whether a document with these values has to be looked at for those in a range. [`ValueIndex::find`] names the same documents.
+pub(super) fn may_match(texts: &[&str], wanted: &ValueRange) -> bool {
+    let matches = |text: &&str| match wanted {
+        ValueRange::Numbers(from, to) => parse_double(text).is_none_or(|number| (*from..=*to).contains(&number)),
+        ValueRange::Texts(Some(from), Some(to)) if from == to => from == text,
+        ValueRange::Texts(..) => true,
+    };
+    texts.len() > INDEXED_VALUES_MAX || texts.iter().any(matches)
+}
+
 impl ValueIndex {
     /// Adds the values of a document that is not in the index.
-    pub(super) fn add(&mut self, document: &DocumentName, nodes: &NamedNodes, tree: &Tree) {
-        let Some(name) = tree.names().find(&nodes.name) else { return };
-        let kind = if nodes.is_attribute { NodeKind::Attribute } else { NodeKind::Element };
-        let is_wanted = |row: &u32| tree.kind(*row) == kind && tree.names().expanded(tree.name_id(*row)) == name;
-        let rows: Vec<u32> = (0..tree.len()).filter(is_wanted).take(INDEXED_VALUES_MAX + 1).collect();
-        if rows.is_empty() {
+    pub(super) fn add(&mut self, document: &DocumentName, texts: &[&str]) {
+        if texts.is_empty() {
             return;
         }
         let place = self.push(document.clone());
-        if rows.len() > INDEXED_VALUES_MAX {
+        if texts.len() > INDEXED_VALUES_MAX {
             self.with_any.push(place);
             return;
         }
-        for text in rows.into_iter().map(|row| tree.string_value(row)) {
+        for text in texts {
             self.texts.push((xxh3_64(text.as_bytes()), place));
             match parse_double(text) {
                 Some(number) if number.is_nan() => {}
@@ -142,25 +141,19 @@ impl ValueIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_xdm::{ParseOptions, parse_xml};
     use proptest::prelude::*;
-
-    fn nodes() -> NamedNodes {
-        NamedNodes { name: QName::local("v"), is_attribute: false }
-    }
 
     fn name(number: usize) -> DocumentName {
         DocumentName::parse(&format!("{number:02}.xml")).unwrap()
     }
 
-    fn tree(values: &[String]) -> std::sync::Arc<Tree> {
-        let values: String = values.iter().map(|value| format!("<v>{value}</v>")).collect();
-        parse_xml(format!("<r v='7'>{values}</r>").as_bytes(), &ParseOptions::default()).unwrap()
+    fn texts(values: &[String]) -> Vec<&str> {
+        values.iter().map(String::as_str).collect()
     }
 
     fn index(documents: &[(usize, Vec<String>)]) -> ValueIndex {
         let mut index = ValueIndex::default();
-        documents.iter().for_each(|(number, values)| index.add(&name(*number), &nodes(), &tree(values)));
+        documents.iter().for_each(|(number, values)| index.add(&name(*number), &texts(values)));
         index.finish()
     }
 
@@ -180,10 +173,7 @@ mod tests {
         assert_eq!(found(ValueRange::Numbers(9.0, 8.0), 9), Some(vec![1, 2]), "an empty range");
         assert_eq!(found(ValueRange::Texts(None, None), 9), Some(vec![0, 1, 2, 4]));
         assert_eq!(found(ValueRange::Texts(Some("a".into()), None), 9), None);
-        let attribute = NamedNodes { is_attribute: true, ..nodes() };
-        let mut attributes = ValueIndex::default();
-        attributes.add(&name(0), &attribute, &tree(&["8".into()]));
-        assert_eq!(attributes.find(&text("7"), 9).map(|found| found.len()), Some(1));
+        assert!(may_match(&texts(&all[2].1), &text("x")), "more values than are kept");
     }
 
     proptest! {
@@ -214,6 +204,7 @@ mod tests {
                         ValueRange::Numbers(..) => parse_double(value).is_none_or(|value| value == number),
                     });
                     prop_assert_eq!(found.contains(&name(*document)), has, "{} in {:?}", document, values);
+                    prop_assert_eq!(may_match(&texts(values), &range), has, "{} in {:?}", document, values);
                 }
             }
         }

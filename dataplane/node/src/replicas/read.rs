@@ -94,7 +94,7 @@ impl Replicas {
     }
 
     fn served(&self, group: &RaftGroup, read_ts: Timestamp, stale: bool) -> Served {
-        let (applied_index, silent_ms) = (group.status().applied, group.silent_ms());
+        let (applied_index, silent_ms) = (group.applied(), group.silent_ms());
         Served { read_ts, stale, applied_index, last_leader_contact_ms: silent_ms, node: self.own.to_string() }
     }
 

@@ -283,6 +283,8 @@ fn double(text: &str) -> Option<&str> {
         "INF" | "+INF" => return Some("inf"),
         "-INF" => return Some("-inf"),
         "NaN" => return Some("NaN"),
+        // Whoever looks for numbers among all values of documents mostly finds words.
+        _ if !text.starts_with(|first| matches!(first, '0'..='9' | '+' | '-' | '.')) => return None,
         _ => {}
     }
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));

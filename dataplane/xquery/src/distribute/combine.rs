@@ -18,7 +18,7 @@ use phoenixmldb_xdm::atomic::{Atomic, AtomicType, Moment};
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{Array, Function, Item, QName, Sequence, Str};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Local name of the variable that holds the values to combine.
 const PARTS: &str = "parts";
@@ -55,6 +55,8 @@ impl Combine {
     /// Combines one or more partial results. Errors: those of the aggregate function, without a place, such as FORG0006
     /// for values that cannot be added.
     pub fn apply(self, partial: Vec<Atomic>, current: Moment) -> Result<Sequence> {
+        // Shards combine after each batch of documents, and compiling takes longer than that.
+        static COMPILED: [OnceLock<Query>; 5] = [const { OnceLock::new() }; 5];
         let call = match self {
             Self::Sum => "sum($parts)",
             Self::Min => "min($parts)",
@@ -62,8 +64,10 @@ impl Combine {
             Self::Any => "some $p in $parts satisfies $p",
             Self::All => "every $p in $parts satisfies $p",
         };
-        let query = format!("declare variable $parts external; {call}");
-        run(&query, QName::new("", "", PARTS), partial.into_iter().map(Item::Atomic).collect(), current)
+        let query = COMPILED[self as usize].get_or_init(|| {
+            compile(&format!("declare variable $parts external; {call}")).expect("the calls above are valid")
+        });
+        run(query, QName::new("", "", PARTS), partial.into_iter().map(Item::Atomic).collect(), current)
     }
 
     pub(super) const fn name(self) -> &'static str {
@@ -159,7 +163,7 @@ impl Sorting {
             Item::Function(Function::Array(Arc::new(Array::new(members))))
         };
         let tuples = tuples.into_iter().enumerate().map(tuple).collect();
-        let order = run(&self.query, QName::new("", FRAGMENT_NAMESPACE, PARTS), tuples, current)?;
+        let order = run(&compile(&self.query)?, QName::new("", FRAGMENT_NAMESPACE, PARTS), tuples, current)?;
         let index = |value: Atomic| match value {
             Atomic::Integer(value, _) => value.to_i64().and_then(|index| usize::try_from(index).ok()),
             _ => None,
@@ -255,9 +259,12 @@ pub(super) const fn compares(declaration: &DeclarationKind) -> bool {
     )
 }
 
+fn compile(text: &str) -> Result<Query> {
+    Query::compile(text, &Options::default(), &NoResolver)
+}
+
 /// Runs a query of this file. Whoever reads its errors has not written it, so that they have no place.
-fn run(text: &str, variable: QName, parts: Vec<Item>, current: Moment) -> Result<Sequence> {
-    let query = Query::compile(text, &Options::default(), &NoResolver)?;
+fn run(query: &Query, variable: QName, parts: Vec<Item>, current: Moment) -> Result<Sequence> {
     let mut context = DynamicContext::new(current, Arc::new(NoResolver));
     context.variables.insert(variable, Sequence::from(parts));
     query.run(&context).map_err(without_place)
