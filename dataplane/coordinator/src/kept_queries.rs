@@ -46,7 +46,8 @@ mod tests {
             kept.put(&number.to_string(), 'a', &number);
             assert_eq!(kept.get("used", &'a'), Some(0));
         }
-        assert_eq!((kept.0.lock().len(), kept.get("1", &'a'), kept.get("used", &'b')), (KEPT_QUERIES_MAX, None, None));
+        assert_eq!(kept.0.lock().len(), KEPT_QUERIES_MAX);
+        assert_eq!((kept.get("1", &'a'), kept.get("used", &'b')), (None, None));
         let long = "x".repeat(KEPT_QUERY_BYTES_MAX + 1);
         kept.put(&long, 'a', &1);
         assert_eq!(kept.get(&long, &'a'), None);
