@@ -129,6 +129,8 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
             let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
             format!("{case}: {query:.400}\n  on the shards: {found:.300}\n  in one place:  {expected:.300}")
         });
+        // The long run has hundreds of thousands of queries. With `--nocapture`, one that is stopped early has shown what it found.
+        difference.iter().for_each(|difference| println!("{difference}"));
         (difference, is_split)
     });
     let compared: Vec<_> = compared.buffered(4).collect().await;
