@@ -125,12 +125,12 @@ impl Process {
             None => identity.answers_near_only,
         };
         let protects = (config.tls.is_required, answers_near_only);
-        let security = NodeSecurity::open(dir.path(), protects, ports.0, ports.1).map_err(StartError::Tls)?;
-        let mut requires_login = config.callers.require_auth || config.access.is_some();
-        if let Some(map) = dir.read::<ClusterMap>("map.json")? {
-            security.follow(&map).map_err(StartError::Tls)?;
-            requires_login |= map.access.requires_login;
-        }
+        let saved = dir.read::<ClusterMap>("map.json")?;
+        let security =
+            NodeSecurity::open(dir.path(), saved.as_ref(), protects, ports.0, ports.1).map_err(StartError::Tls)?;
+        let requires_login = config.callers.require_auth
+            || config.access.is_some()
+            || saved.is_some_and(|map| map.access.requires_login);
         let token = config.tls.join_token.as_deref();
         security.use_token(token, &config.node_id, config.clock.wall_ms()).map_err(StartError::Tls)?;
         if let Some(files) = CertificateFiles::show(&config.tls, &security).map_err(StartError::Tls)? {

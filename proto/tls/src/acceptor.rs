@@ -16,7 +16,10 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 #[derive(Clone)]
-pub struct Acceptor(Arc<ServerConfig>);
+pub struct Acceptor {
+    config: Arc<ServerConfig>,
+    asks_for_certificate: bool,
+}
 
 impl Acceptor {
     /// Shows the certificate of a pair. Callers may show one that an authority of `callers` has signed, and need not:
@@ -42,7 +45,13 @@ impl Acceptor {
         config.alpn_protocols = crate::PROTOCOLS.map(<[u8]>::to_vec).to_vec();
         // Connections are kept. To take an earlier one up again would save little, and skip what has changed since.
         config.send_tls13_tickets = 0;
-        Ok(Self(Arc::new(config)))
+        Ok(Self { config: Arc::new(config), asks_for_certificate: !callers.is_empty() })
+    }
+
+    /// Whether callers are asked for a certificate. If not, one who has a certificate is taken for one who has none.
+    #[must_use]
+    pub fn asks_for_certificate(&self) -> bool {
+        self.asks_for_certificate
     }
 
     /// Encrypts a connection. The name in the caller's certificate comes with it, if it has shown one of this cluster.
@@ -50,7 +59,7 @@ impl Acceptor {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let accepted = TlsAcceptor::from(self.0.clone()).accept(stream).await;
+        let accepted = TlsAcceptor::from(self.config.clone()).accept(stream).await;
         let stream = accepted.map_err(|error| handshake(&error))?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let identity = match shown {

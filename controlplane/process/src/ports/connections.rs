@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -162,6 +162,30 @@ async fn begins(stream: &TcpStream) -> Option<Begins> {
     tokio::time::timeout(ms(FIRST_BYTES_MS_MAX), begins).await.unwrap_or(None)
 }
 
+/// Encrypts the connection if the client begins to. `None`: it does not go on.
+async fn encrypt(
+    stream: PeerStream,
+    begins: Begins,
+    peer: SocketAddr,
+    rules: &Encryption,
+) -> Option<(impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Connection)> {
+    if begins == Begins::Plain {
+        return Some((Either::Left(stream), Connection::plain(peer)));
+    }
+    // Without a certificate the connection is closed, by which clients know that there is no TLS here.
+    let acceptor = rules.acceptor.as_ref()?;
+    let opened = async {
+        let accepted = acceptor.accept(stream).await;
+        let (stream, identity) =
+            accepted.inspect_err(|error| tracing::debug!(%error, %peer, "a connection was not encrypted")).ok()?;
+        // As without encryption, the timeouts of the protocols begin only after the first bytes.
+        let mut stream = BufReader::with_capacity(HTTP2.len(), stream);
+        stream.fill_buf().await.ok()?;
+        Some((Either::Right(stream), Connection::tls(peer, identity)))
+    };
+    tokio::time::timeout(ms(FIRST_BYTES_MS_MAX), opened).await.unwrap_or(None)
+}
+
 impl Server {
     fn new(users: Users, follows: Follows) -> Self {
         let mut http = auto::Builder::new(TokioExecutor::new());
@@ -202,36 +226,10 @@ impl Server {
         }
     }
 
-    /// Encrypts the connection if the client begins to. `None`: it does not go on.
-    async fn encrypt(
-        &self,
-        stream: PeerStream,
-        begins: Begins,
-        peer: SocketAddr,
-    ) -> Option<(impl AsyncRead + AsyncWrite + Send + Unpin + 'static, Connection)> {
-        if begins == Begins::Plain {
-            return Some((Either::Left(stream), Connection::plain(peer)));
-        }
-        // Without a certificate the connection is closed, by which clients know that there is no TLS here.
-        let acceptor = self.encryption.borrow().acceptor.clone()?;
-        match tokio::time::timeout(ms(FIRST_BYTES_MS_MAX), acceptor.accept(stream)).await {
-            Ok(Ok((stream, identity))) => Some((Either::Right(stream), Connection::tls(peer, identity))),
-            Ok(Err(error)) => {
-                tracing::debug!(%error, %peer, "a connection was not encrypted");
-                None
-            }
-            Err(_) => None,
-        }
-    }
-
-    /// Waits until the port does not want a connection any more that it has accepted. One that it never wanted gets refusals
-    /// that say why.
-    async fn unwanted(&self, by: &Connection) {
-        if !self.encryption.borrow().keeps(self.users, by) {
-            std::future::pending::<()>().await;
-        }
+    /// Waits until the rules of the port are such that `holds`.
+    async fn until_rules(&self, holds: impl FnMut(&Encryption) -> bool) {
         // The sender lives as long as the port.
-        drop(self.encryption.clone().wait_for(|encryption| !encryption.keeps(self.users, by)).await);
+        drop(self.encryption.clone().wait_for(holds).await);
     }
 
     /// Serves a connection until the client closes it, or until the port stops and the calls have ended.
@@ -242,7 +240,9 @@ impl Server {
         let Some(begins) = begins(&stream).await else { return };
         // A drill can cut a node off from others, and not from clients.
         let direction = (self.users == Users::Nodes).then_some(Direction::Incoming);
-        let encrypted = self.encrypt(PeerStream::new(stream, direction), begins, peer);
+        // The rules may change during the handshake, and the connection has to notice that too.
+        let rules = self.encryption.borrow().clone();
+        let encrypted = encrypt(PeerStream::new(stream, direction), begins, peer, &rules);
         let Some((stream, came_by)) = encrypted.await else { return };
         let (server, kept) = (self.clone(), came_by.clone());
         let service = service_fn(move |request| server.answer(request, &came_by));
@@ -253,10 +253,14 @@ impl Server {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
-            () = self.unwanted(&kept) => {
+            () = self.until_rules(|now| now.outdates(&rules, self.users, &kept)) => {
                 connection.as_mut().graceful_shutdown();
                 // Streams that never end are cut: their caller opens new ones in the way that is wanted now.
-                tokio::time::timeout(ms(UNWANTED_MS_MAX), connection).await.unwrap_or(Ok(()))
+                let cut = async {
+                    self.until_rules(|now| !now.keeps(self.users, &kept)).await;
+                    tokio::time::sleep(ms(UNWANTED_MS_MAX)).await;
+                };
+                tokio::select! { ended = connection => ended, () = cut => Ok(()) }
             }
         };
         if let Err(error) = ended {
@@ -305,155 +309,5 @@ pub(crate) async fn serve(listener: TcpListener, users: Users, connections_max: 
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::port::Port;
-    use super::*;
-    use axum::routing::get;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-    const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
-
-    async fn port(router: Router, connections_max: usize) -> (Port, String) {
-        let here = tokio::runtime::Handle::current();
-        let port = Port::open(Users::Clients, ("127.0.0.1", 0), router, connections_max, &here).await.unwrap();
-        let address = port.address().to_string();
-        (port, address)
-    }
-
-    /// Sends a request on a new connection. Returns the connection and the beginning of the answer, which is empty if
-    /// it was closed.
-    async fn ask(address: &str) -> (TcpStream, String) {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        // A refused connection may already be closed.
-        drop(stream.write_all(REQUEST).await);
-        let mut answer = [0; 1_024];
-        let length = stream.read(&mut answer).await.unwrap_or(0);
-        (stream, String::from_utf8_lossy(&answer[..length]).into_owned())
-    }
-
-    #[tokio::test]
-    async fn connections_beyond_the_bound_are_refused() {
-        let (_port, address) = port(Router::new().route("/", get(|| async { "here" })), 2).await;
-        let (first, answer) = ask(&address).await;
-        assert!(answer.ends_with("here"), "{answer}");
-        let (_second, answer) = ask(&address).await;
-        assert!(answer.ends_with("here"), "{answer}");
-        assert_eq!(ask(&address).await.1, "");
-        drop(first);
-        while ask(&address).await.1.is_empty() {}
-    }
-
-    #[tokio::test]
-    async fn each_request_says_which_connection_it_came_by() {
-        let shows = |axum::Extension(by): axum::Extension<Connection>| async move { format!("{by:?}") };
-        let (_port, address) = port(Router::new().route("/", get(shows)), 8).await;
-        let (stream, answer) = ask(&address).await;
-        let by = Connection::plain(stream.local_addr().unwrap());
-        assert!(answer.ends_with(&format!("{by:?}")), "{answer}");
-    }
-
-    #[tokio::test]
-    async fn long_headers_are_refused() {
-        let (_port, address) = port(Router::new().route("/", get(|| async { "here" })), 8).await;
-        for (length, status) in [(12_000, "200"), (20_000, "431")] {
-            let mut stream = TcpStream::connect(&address).await.unwrap();
-            let request = format!("GET / HTTP/1.1\r\nhost: x\r\ncookie: {}\r\n\r\n", "a".repeat(length));
-            stream.write_all(request.as_bytes()).await.unwrap();
-            let mut answer = [0; 12];
-            stream.read_exact(&mut answer).await.unwrap();
-            assert_eq!(String::from_utf8_lossy(&answer), format!("HTTP/1.1 {status}"), "{length}");
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn silent_connections_are_closed() {
-        let (_port, address) = port(Router::new(), 8).await;
-        for beginning in [&b""[..], b"PRI * HT", b"GET / HTTP/1.1\r\nhost"] {
-            let mut stream = TcpStream::connect(&address).await.unwrap();
-            stream.write_all(beginning).await.unwrap();
-            let begun = Instant::now();
-            // The answer may be an error, or empty.
-            drop(stream.read_to_end(&mut Vec::new()).await);
-            assert!(begun.elapsed() >= ms(FIRST_BYTES_MS_MAX.min(IDLE_MS_MAX)), "{beginning:?}");
-        }
-    }
-
-    /// A frame of HTTP/2.
-    fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
-        let length = u32::try_from(body.len()).unwrap().to_be_bytes();
-        [&length[1..], &[kind, flags], &stream.to_be_bytes(), body].concat()
-    }
-
-    #[tokio::test]
-    async fn cancelling_many_calls_does_not_close_the_connection() {
-        let (_port, address) = port(Router::new(), 8).await;
-        let mut stream = TcpStream::connect(&address).await.unwrap();
-        let mut sent = [HTTP2, &frame(4, 0, 0, &[])].concat();
-        // GET http://…/ in numbers of the static table, then a reset. All of this arrives before the server reads the
-        // first call.
-        for call in (1..1_000).step_by(2) {
-            sent.extend(frame(1, 5, call, &[0x82, 0x86, 0x84]));
-            sent.extend(frame(3, 0, call, &8u32.to_be_bytes()));
-        }
-        sent.extend(frame(6, 0, 0, b"are you?"));
-        stream.write_all(&sent).await.unwrap();
-        let mut calls_max = 0;
-        loop {
-            let mut head = [0; 9];
-            stream.read_exact(&mut head).await.unwrap();
-            let mut body = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-            stream.read_exact(&mut body).await.unwrap();
-            match (head[3], head[4]) {
-                (4, 0) => {
-                    let most = body.chunks(6).find(|setting| setting[..2] == [0, 3]).expect("it tells how many");
-                    calls_max = u32::from_be_bytes(most[2..].try_into().unwrap());
-                }
-                (6, 1) => break,
-                (7, _) => panic!("the connection is closed: {:?}", String::from_utf8_lossy(&body[8..])),
-                _ => {}
-            }
-        }
-        assert_eq!(calls_max, STREAMS_MAX);
-    }
-
-    #[tokio::test]
-    async fn a_stopping_port_waits_for_calls_but_not_for_watches() {
-        let (begun, go_on) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-        let (begins, goes_on) = (begun.clone(), go_on.clone());
-        let slow = move || {
-            begins.notify_one();
-            let goes_on = goes_on.clone();
-            async move {
-                goes_on.notified().await;
-                "whole"
-            }
-        };
-        let endless = || async { std::future::pending::<()>().await };
-        let (port, address) = port(Router::new().route("/", get(slow)).route("/a/WatchAll", get(endless)), 8).await;
-        let mut watching = TcpStream::connect(&address).await.unwrap();
-        watching.write_all(b"GET /a/WatchAll HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-        let at = address.clone();
-        let asked = tokio::spawn(async move { ask(&at).await.1 });
-        begun.notified().await;
-        let stopping = tokio::spawn(port.stop(Instant::now() + ms(60_000)));
-        while TcpStream::connect(&address).await.is_ok() {}
-        assert!(!stopping.is_finished(), "a call is open");
-        go_on.notify_one();
-        assert!(asked.await.unwrap().ends_with("whole"));
-        tokio::time::timeout(ms(30_000), stopping).await.unwrap().unwrap();
-        assert_eq!(watching.read(&mut [0; 8]).await.unwrap_or(0), 0, "the watch is closed");
-    }
-
-    #[test]
-    fn watches_do_not_end_by_themselves() {
-        for path in [
-            "/phoenixmldb.internal.v1.RaftService/Exchange",
-            "/phoenixmldb.internal.v1.ControlService/WatchMap",
-            "/phoenixmldb.admin.v1.ClusterService/WatchCluster",
-            "/grpc.health.v1.Health/Watch",
-        ] {
-            assert!(!ends_by_itself(path), "{path}");
-        }
-        assert!(ends_by_itself("/phoenixmldb.v1.DocumentService/PutDocument") && ends_by_itself("/metrics"));
-    }
-}
+#[path = "connections_test.rs"]
+mod tests;

@@ -85,6 +85,15 @@ impl Encryption {
         users == Users::Clients || (!lacks_certificate && self.refuses(users, by).is_none())
     }
 
+    /// Whether a connection that was accepted under the rules `before` should be opened anew. One that was never wanted stays,
+    /// and gets refusals that say why.
+    pub(super) fn outdates(&self, before: &Self, users: Users, by: &Connection) -> bool {
+        let asks = |rules: &Self| rules.acceptor.as_ref().is_some_and(Acceptor::asks_for_certificate);
+        // Only a handshake can show a certificate.
+        let was_not_asked = by.is_tls && !asks(before) && asks(self);
+        was_not_asked || (before.keeps(users, by) && !self.keeps(users, by))
+    }
+
     /// The answer to a request that is not served.
     pub(super) fn refuse<B>(&self, users: Users, by: &Connection, request: &Request<B>) -> Option<Response<Body>> {
         let path = request.uri().path();

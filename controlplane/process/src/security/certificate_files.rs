@@ -109,7 +109,7 @@ mod tests {
             fs_err::set_permissions(file("node.key"), private).unwrap();
         };
         let port = Arc::new(tokio::sync::watch::Sender::default());
-        let security = NodeSecurity::open(folder.path(), (false, false), port.clone(), Arc::default()).unwrap();
+        let security = NodeSecurity::open(folder.path(), None, (false, false), port.clone(), Arc::default()).unwrap();
         assert!(CertificateFiles::show(&TlsConfig::default(), &security).unwrap().is_none());
         write(true);
         let mut files = CertificateFiles::show(&config, &security).unwrap().unwrap();

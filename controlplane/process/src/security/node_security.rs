@@ -25,6 +25,14 @@ struct Known {
     has_users: bool,
 }
 
+impl Known {
+    fn follow(&mut self, map: &ClusterMap) {
+        self.security = map.security.clone();
+        self.removed = Arc::new(map.removed.clone());
+        self.has_users = !map.access.is_open();
+    }
+}
+
 pub struct NodeSecurity {
     known: Mutex<Known>,
     pub(super) folder: TlsFolder,
@@ -38,9 +46,11 @@ pub struct NodeSecurity {
 }
 
 impl NodeSecurity {
-    /// Reads the certificate of the node, if it has one.
+    /// Reads the certificate of the node, if it has one. The ports show it together with the rules of the `saved` map, since
+    /// without them they would not ask callers for their certificates.
     pub fn open(
         data: &Path,
+        saved: Option<&ClusterMap>,
         (is_required_here, answers_near_only): (bool, bool),
         client_port: Arc<watch::Sender<Encryption>>,
         raft_port: Arc<watch::Sender<Encryption>>,
@@ -49,7 +59,7 @@ impl NodeSecurity {
         let known = Mutex::new(Known { own: folder.own()?, ..Known::default() });
         let callers = Callers::default();
         let open = Self { known, folder, is_required_here, answers_near_only, client_port, raft_port, callers };
-        open.change(|_| ())?;
+        open.change(|known| saved.into_iter().for_each(|map| known.follow(map)))?;
         Ok(Arc::new(open))
     }
 
@@ -107,11 +117,7 @@ impl NodeSecurity {
         if is_known {
             return Ok(());
         }
-        self.change(|known| {
-            known.security = map.security.clone();
-            known.removed = Arc::new(map.removed.clone());
-            known.has_users = !map.access.is_open();
-        })
+        self.change(|known| known.follow(map))
     }
 
     /// When the node's certificate ends, in milliseconds since 1970. `None`: it has none of the newest authority in the map.
