@@ -277,6 +277,12 @@ async fn the_output_that_a_query_declares_holds_in_a_cluster() {
     assert_eq!(ok(&cli(&at, &["query", &import("shop:half(count(collection('c')//n))")])), "1\n");
     let (_, why) = refused(&cli(&at, &["query", &import("shop:half('x')")]));
     assert!(why.contains("(line 3, column 3 of phoenixmldb:///xquery-modules/urn_3Ashop.xqm)"), "{why}");
+    // A node that keeps compiled queries still runs the module as it is now.
+    for divisor in [2, 4] {
+        std::fs::write(&module, text.replace("div 2", &format!("div {divisor}"))).unwrap();
+        ok(&cli(&at, &["module", "put", module.to_str().unwrap()])).clear();
+        assert_eq!(ok(&cli(&at, &["query", &import("shop:half(8)")])), format!("{}\n", 8 / divisor));
+    }
     ok(&cli(&at, &["module", "rm", "urn:shop"])).clear();
     assert_eq!(ok(&cli(&at, &["module", "ls"])), "");
 

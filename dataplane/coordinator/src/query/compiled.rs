@@ -1,7 +1,7 @@
 //! A query as this node has compiled it.
 
 use crate::shards::items::{OutputForm, Style};
-use phoenixmldb_types::{ContainerId, MapContainer};
+use phoenixmldb_types::{ContainerId, ContainerName, ShardKeyPath};
 use phoenixmldb_xquery::Query;
 use phoenixmldb_xquery::distribute::Plan;
 use phoenixmldb_xquery::distribute::projection::Parts;
@@ -14,7 +14,15 @@ pub(crate) struct CompileKey {
     pub(crate) default_container: String,
     pub(crate) style: Style,
     /// The containers with a shard key path that the caller sees.
-    pub(crate) keyed: Vec<MapContainer>,
+    pub(crate) keyed: Vec<(ContainerId, ContainerName, ShardKeyPath)>,
+}
+
+impl CompileKey {
+    /// Whether the variables of a request can restrict this query to one shard.
+    pub(crate) fn may_restrict(&self, compiled: &CompiledQuery) -> bool {
+        let read = compiled.plan.fragment().map(|fragment| fragment.container.as_str());
+        self.keyed.iter().any(|(_, name, _)| read.is_none_or(|read| read == name.as_str()))
+    }
 }
 
 #[derive(Clone)]

@@ -8,6 +8,7 @@ use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xquery::Resolver;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -19,6 +20,8 @@ pub(crate) struct StoredModules {
     pub(crate) at: Option<u64>,
     pub(crate) deadline: Instant,
     pub(crate) runtime: Handle,
+    /// Whether the compiler has asked for a module.
+    pub(crate) was_asked: AtomicBool,
 }
 
 impl StoredModules {
@@ -43,6 +46,7 @@ impl StoredModules {
 impl Resolver for StoredModules {
     /// Locations have no meaning in a cluster: the namespace is enough.
     fn module(&self, namespace: &str, _: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
+        self.was_asked.store(true, Ordering::Relaxed);
         let wrong = |why: &dyn std::fmt::Display| fail("XQST0059", format!("namespace {namespace}: {why}"));
         let document = document_of(namespace).map_err(|error| wrong(&error))?;
         let text = self.runtime.block_on(self.text(document.as_str())).map_err(|error| wrong(&error))?;

@@ -11,7 +11,7 @@ use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{
     ClusterMap, ContainerId, ContainerName, DocumentName, KeyName, MapContainer, ShardId, ShardKeyPath,
 };
-use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::{Atomic, QName};
 use phoenixmldb_xquery::distribute::joins::join_plans;
 use phoenixmldb_xquery::distribute::projection::{Parts, Projected, document_parts, projected};
 use phoenixmldb_xquery::distribute::shard_pruning::{KeyPath, only_value};
@@ -34,27 +34,37 @@ pub(crate) fn with_line_ends(mut request: QueryRequest) -> QueryRequest {
 }
 
 pub(crate) fn compile_key(request: &QueryRequest, map: &ClusterMap) -> CompileKey {
-    let keyed = map.containers.iter().filter(|known| known.is_keyed()).cloned().collect();
+    let with_path =
+        |known: &MapContainer| known.shard_key_path.clone().map(|path| (known.id, known.name.clone(), path));
+    let keyed = map.containers.iter().filter_map(with_path).collect();
     CompileKey { default_container: request.default_container.clone(), style: request.style.clone(), keyed }
 }
 
 /// The shard key paths of containers, by their names.
 fn key_paths(key: &CompileKey) -> HashMap<&str, (ContainerId, KeyPath)> {
-    let with_path = |known: &MapContainer| Some((known.id, key_path(known.shard_key_path.as_ref()?)));
-    key.keyed.iter().filter_map(|known| Some((known.name.as_str(), with_path(known)?))).collect()
+    key.keyed.iter().map(|(id, name, path)| (name.as_str(), (*id, key_path(path)))).collect()
 }
 
-/// The value of [`CompiledQuery::only_key`] for a query that compiles. It also depends on the variables of the request.
+/// The value of [`CompiledQuery::only_key`] for a query that compiles, with the variables of the request.
 pub(crate) fn only_key(request: &QueryRequest, key: &CompileKey) -> Option<(ContainerId, String)> {
-    let keyed = Some(key_paths(key)).filter(|keyed| !keyed.is_empty())?;
     let module = parse_module(&request.text, None).ok()?;
     let source = Source { text: &request.text, module: &module, default_container: &key.default_container };
-    let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
-    let (container, value) = only_value(&source, &path_of, &request.variables)?;
+    only_key_of(&source, &key_paths(key), &request.variables)
+}
+
+fn only_key_of(
+    source: &Source<'_>,
+    keyed: &HashMap<&str, (ContainerId, KeyPath)>,
+    variables: &[(QName, Vec<Atomic>)],
+) -> Option<(ContainerId, String)> {
+    if keyed.is_empty() {
+        return None;
+    }
+    let (container, value) = only_value(source, &|container| keyed.get(container).map(|(_, path)| path), variables)?;
     Some((keyed.get(container.as_str())?.0, value))
 }
 
-/// Compiles a query, and leaves its `only_key` open. `modules` finds what it imports.
+/// Compiles a query. Its `only_key` is that of a request without variables. `modules` finds what it imports.
 pub(crate) fn compile(
     request: &QueryRequest,
     key: &CompileKey,
@@ -92,7 +102,8 @@ pub(crate) fn compile(
             plan => plan,
         }
     };
-    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key: None, style, form, sources: read, parts })
+    let only_key = only_key_of(&source, &keyed, &[]);
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read, parts })
 }
 
 /// A shard key path in the engine's type.

@@ -645,7 +645,8 @@ impl Resolver for ClusterResolver {
             Read::StaleAt(at) => (ReadConsistency::Stale, Some(at.0)),
         };
         let (coordinator, runtime, deadline) = (self.coordinator.clone(), self.runtime.clone(), self.scope.deadline);
-        StoredModules { coordinator, consistency, at, deadline, runtime }.module(namespace, hints)
+        StoredModules { coordinator, consistency, at, deadline, runtime, was_asked: false.into() }
+            .module(namespace, hints)
     }
 
     fn uri_of_name(&self, name: &str) -> Option<String> {

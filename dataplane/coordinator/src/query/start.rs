@@ -25,8 +25,9 @@ use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{ContainerName, TxnHandle};
+use phoenixmldb_types::{ClusterMap, ContainerName, TxnHandle};
 use phoenixmldb_xquery::distribute::Plan;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -66,32 +67,38 @@ impl Coordinator {
     /// The modules that a query can import. Must be called on the runtime.
     fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
         let (coordinator, runtime) = (self.clone(), Handle::current());
-        StoredModules { coordinator, consistency: request.consistency, at: request.at, deadline, runtime }
+        let (consistency, at) = (request.consistency, request.at);
+        StoredModules { coordinator, consistency, at, deadline, runtime, was_asked: AtomicBool::new(false) }
     }
 
-    /// Compiles a query, unless this node has done that before. Must be called on the runtime.
-    async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
-        let key = compile_key(request, &*self.visible_map()?);
-        let known = match self.kept_queries().get(&request.text, &key) {
-            Some(known) if key.keyed.is_empty() => return Ok(known),
-            known => known,
-        };
-        let (modules, request) = (self.modules(request, deadline), request.clone());
-        let with_key = move || {
-            let compiled = match known {
-                Some(known) => known,
-                None => {
+    /// Compiles a query, unless this node has done that before. `map` is what the caller sees. Must be called on the runtime.
+    async fn compiled(
+        &self,
+        request: &QueryRequest,
+        map: &ClusterMap,
+        deadline: Instant,
+    ) -> Result<CompiledQuery, CoordinatorError> {
+        let key = compile_key(request, map);
+        let compiled = match self.kept_queries().get(&request.text, &key) {
+            Some(known) => known,
+            None => {
+                let (modules, request, key) = (self.modules(request, deadline), request.clone(), key.clone());
+                let compile_and_keep = move || {
                     let compiled = compile(&request, &key, &modules)?;
                     // A module may have changed by the next time.
-                    if !request.text.contains("import") {
-                        modules.coordinator.kept_queries().put(&request.text, key.clone(), &compiled);
+                    if !modules.was_asked.load(Ordering::Relaxed) {
+                        modules.coordinator.kept_queries().put(&request.text, key, &compiled);
                     }
-                    compiled
-                }
-            };
-            Ok(CompiledQuery { only_key: only_key(&request, &key), ..compiled })
+                    Ok::<_, CoordinatorError>(compiled)
+                };
+                run_engine(compile_and_keep).await??
+            }
         };
-        run_engine(with_key).await?
+        if request.variables.is_empty() || !key.may_restrict(&compiled) {
+            return Ok(compiled);
+        }
+        let request = request.clone();
+        Ok(CompiledQuery { only_key: run_engine(move || only_key(&request, &key)).await?, ..compiled })
     }
 
     /// Describes how a query would run.
@@ -101,7 +108,7 @@ impl Coordinator {
         let map = self.visible_map()?;
         let requested_key = requested_key(&request)?;
         let shards = map.shards.shards.len();
-        let mut compiled = self.compiled(&request, Instant::now() + limit).await?;
+        let mut compiled = self.compiled(&request, &map, Instant::now() + limit).await?;
         self.choose_join(&mut compiled, &request, limit).await;
         let fragment = compiled.plan.fragment().cloned();
         let indexes = move || fragment.map(|part| describe_parts(&part) + &describe_indexes(&map, &part, &request));
@@ -183,7 +190,7 @@ impl Coordinator {
         let transaction = guard.as_ref().map(|guard| guard.transaction.clone());
         let requested_key = requested_key(&request)?;
         let prepared = async {
-            let mut compiled = self.compiled(&request, deadline).await?;
+            let mut compiled = self.compiled(&request, &*self.visible_map()?, deadline).await?;
             // In a transaction a join runs here, where its writes are.
             if guard.is_none() {
                 Box::pin(self.choose_join(&mut compiled, &request, limit)).await;
