@@ -117,6 +117,14 @@ pub const RECENT_COMMITS_BYTES_MAX: usize = 512 << 10;
 /// in their order costs less beyond it.
 pub const SELECTED_PART_MAX: usize = 4;
 
+/// Part of the documents from which a repeated query runs over a projection although an index names them, in documents of a container
+/// for each of them: looking at a document costs about as much as passing a hundred in a projection.
+pub const PROJECTED_PART_MIN: u64 = 100;
+
+/// Part of its time that a query may spend on a projection that it can do without, in milliseconds left for each that it spends: the
+/// rest is for its answer.
+pub const PROJECTING_TIME_PART_MAX: u32 = 3;
+
 /// Documents that a query looks for one by one in any container, in documents.
 pub const SELECTED_DOCUMENTS_MIN: usize = 64;
 

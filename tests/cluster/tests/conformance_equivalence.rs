@@ -1,4 +1,4 @@
-//! The queries of the W3C suite QT3 give the same result on sixteen shards of three nodes as in one place over fetched documents.
+//! The queries of the W3C suite QT3 give the same result on four shards of three nodes as in one place over fetched documents.
 //!
 //! The suite has few queries over collections, so each query is made into some:
 //!
@@ -109,7 +109,8 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
     let _alone = alone().await;
     let (queries, containers) = queries(&suite);
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    // More shards would only be empty, and each of them compiles every query.
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
     let client = &formed(&mut cluster).await;
     let texts = containers.iter().map(|(file, container)| (container.as_str(), std::fs::read(file).unwrap()));
     for (container, text) in texts.chain([("plain", b"<a>1</a>".to_vec())]) {

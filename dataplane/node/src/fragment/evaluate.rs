@@ -45,7 +45,7 @@ pub(super) fn evaluate(
         None => {
             evaluation.join(Joined::of(documents, request, deadline)?);
             KEPT_PARTS.clone_into(&mut summary.found_by);
-            evaluation.over_projection(&mut summary, sender)?
+            evaluation.over_projection(deadline, &mut summary, sender)?
         }
     };
     let values = match left {

@@ -6,59 +6,31 @@
 //!  order by, the first N    the projection tells which documents have them; the fragment runs over those
 //! ```
 //!
-//! The first such query reads all documents and keeps their parts. Later ones only read what has changed since. After an error the
-//! fragment runs over the documents, so that the message names the one to blame.
+//! `kept_projection.rs` provides the projection. After an error the fragment runs over the documents, so that the message names the one
+//! to blame.
 
 use super::compiled::query_error;
 use super::evaluate::{Evaluation, PartSender, incomplete, tuple};
-use super::kept::{Bytes, Known};
-use super::projection::{Building, Projection, Segment};
+use super::kept_projection::KeptProjection;
+use super::projection::{Projection, Segment};
 use super::projection_plan::{Left, Results};
 use super::reduce::KeySender;
 use super::selection::{KEPT_PARTS, Selection};
 use crate::error::failed;
-use crate::limits::PROJECTION_RETRIED_MS;
-use crate::maintenance::version_gc::check_view;
 use phoenixmldb_coordinator::transport::{FragmentSummary, TransportError};
-use phoenixmldb_shard::{meta, read};
-use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::{Item, Node, Sequence, Str};
 use phoenixmldb_xquery::Query;
-use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::distribute::{Combine, Kinds, SortKeys, Sorting};
 use std::collections::HashSet;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-
-/// What queries keep of a container.
-pub(super) enum KeptProjection {
-    Whole(Projection),
-    /// There was no memory for it.
-    TooLarge,
-}
-
-impl Bytes for KeptProjection {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Whole(projection) => projection.bytes(),
-            Self::TooLarge => 0,
-        }
-    }
-}
-
-impl Bytes for Parts {
-    fn bytes(&self) -> usize {
-        let names = [&self.places, &self.contents, &self.attributes];
-        names.into_iter().flatten().map(|name| size_of_val(name) + name.uri.len() + name.local.len()).sum()
-    }
-}
+use tokio::time::Instant;
 
 impl Evaluation<'_> {
     /// Runs the fragment over a projection if it can, and sends the results.
     pub(super) fn over_projection(
         &mut self,
+        deadline: Instant,
         summary: &mut FragmentSummary,
         sender: &PartSender,
     ) -> Result<Left, TransportError> {
@@ -67,7 +39,7 @@ impl Evaluation<'_> {
         let Some(over) = compiled.over_projection.as_ref().filter(|_| !self.joined.is_in_place()) else {
             return self.select().map(Left::Documents);
         };
-        let projection = match self.projection(&over.parts, summary)? {
+        let projection = match self.projection(&over.parts, deadline, summary)? {
             Ok(projection) => projection,
             Err(selection) => return Ok(Left::Documents(selection)),
         };
@@ -86,86 +58,6 @@ impl Evaluation<'_> {
             Err(TransportError::Query { .. }) => Err(incomplete()),
             done => done,
         }
-    }
-
-    /// The projection as the reader sees it. `Err`: these few documents are all that has to be looked at.
-    fn projection(
-        &mut self,
-        parts: &Parts,
-        summary: &mut FragmentSummary,
-    ) -> Result<Result<Arc<KeptProjection>, Selection>, TransportError> {
-        let documents = self.documents;
-        if !documents.may_learn() {
-            return self.select().map(Err);
-        }
-        let (place, kept) = ((documents.shard, documents.container), &documents.host.projections);
-        let about = (place.0, place.1, parts.clone());
-        if let Some(known) = kept.get(&about, documents.guard.state()) {
-            let view = documents.kv.snapshot();
-            check_view(&*view, &documents.guard, place, documents.read_ts)?;
-            let last_commit = meta::timestamp(&*view, place.0, MetaTag::LastCommit).map_err(|error| failed(&error))?;
-            match &*known.what {
-                KeptProjection::TooLarge if documents.read_ts.ms() < known.at.ms() + PROJECTION_RETRIED_MS => {
-                    return Ok(Ok(known.what));
-                }
-                KeptProjection::Whole(projection) if known.helps(documents.read_ts, last_commit) => {
-                    let since = (known.at, documents.read_ts);
-                    let changed = documents.guard.commits().between(&*view, last_commit, place, since);
-                    let changed = changed.map_err(|error| failed(&error))?;
-                    if changed.is_empty() {
-                        return Ok(Ok(known.what));
-                    }
-                    let _permit = documents.host.slots.cpu_permit();
-                    let updated = projection.updated(parts, &changed, |name, sink| {
-                        let info = read::info(&*view, place.0, place.1, name, documents.read_ts);
-                        let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(()) };
-                        let found = documents.found(&*view, name.clone(), info);
-                        self.count(&found, summary);
-                        found.reserve_memory()?;
-                        found.send_parts(parts, sink)
-                    })?;
-                    return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
-                }
-                _ => {}
-            }
-        }
-        let mut selection = self.select()?;
-        if selection.names.is_some() {
-            return Ok(Err(selection));
-        }
-        let (mut building, mut is_too_large, mut reserved) = (Building::new(parts), false, 0);
-        let is_complete = documents.for_each(None, |found, _permit| {
-            if !self.should_continue() {
-                return Ok(false);
-            }
-            self.count(&found, summary);
-            reserved = found.reserve_memory()?.max(reserved);
-            building.add(&found.name, |sink| match &mut selection.paths {
-                Some(paths) => found.send(&mut paths.adding().beside(sink)),
-                None => found.send_parts(parts, sink),
-            })?;
-            is_too_large = building.bytes() as u64 > kept.learned_bytes_max() as u64 + reserved;
-            Ok(!is_too_large)
-        })?;
-        if is_too_large {
-            return Ok(Ok(self.keep_projection(parts, KeptProjection::TooLarge)));
-        }
-        if !is_complete {
-            return Err(incomplete());
-        }
-        documents.keep_paths(selection.paths);
-        Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(building.finish()))))
-    }
-
-    fn keep_projection(&self, parts: &Parts, projection: KeptProjection) -> Arc<KeptProjection> {
-        let (documents, what) = (self.documents, Arc::new(projection));
-        if documents.guard.is_intact() {
-            let known = Known { state: documents.guard.state(), at: documents.read_ts, what: what.clone() };
-            let kept = &documents.host.projections;
-            kept.put((documents.shard, documents.container, parts.clone()), known);
-            documents.host.counters.projections_bytes.store(kept.bytes() as u64, Ordering::Relaxed);
-        }
-        what
     }
 
     /// Runs a query over one segment after the other.
