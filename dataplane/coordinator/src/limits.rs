@@ -188,3 +188,6 @@ pub const KEPT_QUERIES_MAX: usize = 128;
 
 /// Longest query that is kept compiled, in bytes of text. Longer ones are written by programs, and rarely come twice.
 pub const KEPT_QUERY_BYTES_MAX: usize = 16 << 10;
+
+/// Names of the documents that a query asks one shard for, in bytes: they travel in one message. Beyond that it asks for all.
+pub const SCANNED_NAMES_BYTES_MAX: usize = 8 << 20;

@@ -138,6 +138,7 @@ impl ShardTransport for Shards {
         _: &MapNode,
         shard: ShardId,
         _: ContainerId,
+        _: Option<&[DocumentName]>,
         _: Read,
         _: Duration,
     ) -> Result<DocumentStream, TransportError> {

@@ -43,3 +43,9 @@ pub const JOINED_CONTAINERS_MAX: usize = 4;
 
 /// Steps of a path that a shard looks up in its path summary, in steps: each is one bit of a word.
 pub const SUMMARY_STEPS_MAX: usize = 63;
+
+/// Aggregates or document filters of one query that the shards run, in fragments: each is a call to every shard, one after the other.
+pub const FRAGMENTS_MAX: usize = 64;
+
+/// Values of one condition that an index looks up, in values: each is a search, and each document may be compared with all.
+pub const CONDITION_VALUES_MAX: usize = 1_000;

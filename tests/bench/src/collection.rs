@@ -20,7 +20,7 @@ use std::path::Path;
 use tokio::time::Instant;
 
 /// Each query: its name, in XQuery, and in SQL.
-const QUERIES: [(&str, &str, &str); 10] = [
+const QUERIES: [(&str, &str, &str); 12] = [
     ("count documents", "count(collection('orders'))", "select count(*) from orders"),
     (
         "count elements",
@@ -66,6 +66,16 @@ const QUERIES: [(&str, &str, &str); 10] = [
         "average",
         "round(avg(collection('orders')//order/total), 2)",
         "select trim_scale(round(avg(total), 2)) from orders, xmltable('//order' passing doc columns total numeric)",
+    ),
+    (
+        "found orders in a new element",
+        "let $c := 'C00026' return <r>{collection('orders')//order[customerId = $c]/total}</r> ! count(total)",
+        "select count(*) from orders where xpath_exists('//order[customerId = \"C00026\"]', doc)",
+    ),
+    (
+        "two aggregates",
+        "count(collection('orders')//order[total > 1000]) || ' of ' || count(collection('orders'))",
+        "select count(*) filter (where xpath_exists('//order[total > 1000]', doc)) || ' of ' || count(*) from orders",
     ),
 ];
 

@@ -23,6 +23,7 @@ mod documented_commands;
 mod drills;
 mod failover;
 mod fair_sharing;
+mod filtered_queries;
 mod full_disk;
 mod grpc;
 mod import_export;

@@ -192,6 +192,47 @@ const QUERIES: &[(&str, &str)] = &[
     ("for $s in distinct-values(collection('orders')//status) order by $s return upper-case($s)", ""),
     ("string-join(collection('odds')//s, '|')", "a|B"),
     ("some $o in collection('orders')//order satisfies $o/total > 1000", "true"),
+    // What is bound around a part of the query.
+    ("<r xmlns='u'>{count(collection('odds')/odd)}</r>", "<r xmlns=\"u\">0<"),
+    (
+        "for $o in collection('odds')/odd group by $k := $o/@kind return <g xmlns='u'>{count($o/s)}</g>",
+        "<g xmlns=\"u\">0<",
+    ),
+    ("declare context item := 9; (1, 30) ! count(for $o in collection('odds')/odd where $o/@n > . return 1)", "10"),
+    ("(1, 30) ! count(for $o in collection('odds')/odd where $o/@n > . return 1)", "10"),
+    ("count(for $o in collection('odds')return $o)", "12"),
+    // Several aggregates.
+    (
+        "<r n='{count(collection('odds'))}'>{avg(collection('odds')//x), collection('orders')//quantity => max()}</r>",
+        "<r n=\"12\">2",
+    ),
+    (
+        "distinct-values(collection('odds')//x), exists(collection('keyed')//none), distinct-values(collection('orders')//status)",
+        "2",
+    ),
+    ("map { 'n': count(collection('odds')), 'sum': sum(collection('odds')//none) }?sum", "0"),
+    ("if (count(collection('odds')) > 99) then count(collection('nowhere')) else 'few'", "few"),
+    ("count(collection('odds')), try { sum(collection('odds')//s) } catch * { 'caught' }", "12"),
+    ("count(collection('odds')), sum(collection('odds')//s)", "FORG0001"),
+    // In one place, over the documents that filters name.
+    ("<r>{collection('odds')/odd[@kind = '1']/s}</r>", "<r><s id=\"01\">B</s><s id=\"05\">"),
+    ("<r>{collection('keyed')/odd[x = (1, 4) or x = 2]/s/text()}</r>", "<r>B"),
+    ("<r>{collection('odds')/odd[s = 'nobody']}</r>", "<r/>"),
+    ("let $all := collection('odds')/odd return ($all[@n = 7] | $all[s = 'c'])/s/string()", "c"),
+    ("for $k in ('3', '1') return collection('odds')/odd[@kind = $k][1]/s/string()", "D"),
+    ("string-join(for $o in collection('odds')/odd where $o/x > 2 count $p return $p || $o/s)", "1c"),
+    ("try { <r>{collection('odds')/odd[s > 1]}</r> } catch err:FORG0001 { 'caught' }", "caught"),
+    ("<r>{collection('odds')/odd[s > 1]}</r>", "FORG0001"),
+    ("<r>{collection('nowhere')/odd[s = 'a']}</r>", "FODC0002"),
+    (
+        "<r>{(for $o in collection('odds')/odd order by $o/x descending return $o/s/text())[position() le 3]}</r>",
+        "<r>cH",
+    ),
+    ("<r>{(for $o in collection('odds')/odd order by (if ($o/x) then 1 else 'a') return $o)[1]}</r>", "XPTY0004"),
+    ("<r>{subsequence(collection('odds')//x, 3, 2)}</r>", "<r><x>3</x><x>0</x></r>"),
+    ("uri-collection('keyed')", "phoenixmldb:///keyed/00.xml"),
+    ("uri-collection()[last()] ! doc(.)/odd/s/string()", "L"),
+    ("uri-collection('nowhere')", "FODC0002"),
     // Errors.
     ("collection('nowhere')//a", "FODC0002"),
     ("for $a in collection('nowhere')//a order by $a return $a", "FODC0002"),

@@ -20,11 +20,19 @@ async fn each_shard_says_how_it_found_its_documents() {
     let joined = "count(for $a in collection('orders')/o, $b in collection('orders')/o where $a is $b return 1)";
     for (query, found_by, expected, looked_at, bytes) in [
         ("collection('orders')/o[total = 107]", "the index total", Some(1), 1, one),
+        (
+            "<r>{collection('orders')/o[total = (107, 109)]}</r>",
+            "the index total; matches sent to the node that was asked",
+            Some(2),
+            2,
+            2 * one,
+        ),
         (by_id, "all documents", None, 40, all),
         (by_id, "the known values of @id", Some(1), 1, one),
         ("sum(collection('orders')/o/total)", "the parts that the shard keeps", None, 40, all),
         ("max(collection('orders')/o/total)", "the parts that the shard keeps", None, 0, 0),
         ("count(collection('orders'))", "names alone", None, 40, 0),
+        ("count(uri-collection('orders'))", "names alone", None, 40, 0),
         (joined, "all documents, sent to the node that was asked", None, 40, all),
     ] {
         let shards = client.query(query).await.unwrap().summary.shards;
@@ -44,6 +52,11 @@ async fn each_shard_says_how_it_found_its_documents() {
             .iter()
             .all(|part| profile.contains(part)),
         "{profile}"
+    );
+    let explained = ok(&run(&["query", "--explain", "delete node collection('orders')/o[total = 107]/@id"]));
+    assert!(
+        explained.contains("the documents in which the shards find:") && explained.contains("by the index total"),
+        "{explained}"
     );
     assert_eq!(refused(&run(&["query", "--profile", "--local", "1"])).0, 2);
 

@@ -48,18 +48,25 @@ pub(crate) fn unreadable(error: DecodeError) -> CoordinatorError {
 
 /// The conditions that one of these indexes can answer, each with the values that it accepts.
 #[must_use]
-pub fn indexed_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<(DeclaredIndex, ValueRange)> {
-    let with_index =
-        |condition: &Condition| indexes.iter().find_map(|index| Some((index.clone(), searched(index, condition)?)));
+pub fn indexed_conditions(
+    indexes: &[DeclaredIndex],
+    conditions: &[Condition],
+) -> Vec<(DeclaredIndex, Vec<ValueRange>)> {
+    let with_index = |condition: &Condition| {
+        indexes.iter().find_map(|index| {
+            let ranges = condition.values.iter().map(|range| searched(index, condition, range));
+            Some((index.clone(), ranges.collect::<Option<_>>()?))
+        })
+    };
     conditions.iter().filter_map(with_index).collect()
 }
 
-/// The values to look for in an index to find all documents that a condition accepts. `None`: the index may lack some.
-fn searched(index: &DeclaredIndex, condition: &Condition) -> Option<ValueRange> {
+/// The values to look for in an index to find all documents that one range of a condition accepts. `None`: the index may lack some.
+fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) -> Option<ValueRange> {
     index.definition.paths().iter().find(|path| has_all(path, condition))?;
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
-    let exists = condition.values == ValueRange::Texts(None, None);
-    let (is_text, values) = (matches!(condition.values, ValueRange::Texts(..)), || condition.values.clone());
+    let exists = *range == ValueRange::Texts(None, None);
+    let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
     match (index.definition.value_type(), condition.compared_as) {
         (IndexType::Any, ComparedAs::Untyped) => Some(values()),
         (IndexType::String, ComparedAs::Untyped) => is_text.then(values),

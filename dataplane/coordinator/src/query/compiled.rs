@@ -4,6 +4,7 @@ use crate::shards::items::{OutputForm, Style};
 use phoenixmldb_types::{ContainerId, ContainerName, ShardKeyPath};
 use phoenixmldb_xquery::Query;
 use phoenixmldb_xquery::distribute::Plan;
+use phoenixmldb_xquery::distribute::document_filters::DocumentFilter;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::distribute::sources::Sources;
 use std::sync::Arc;
@@ -41,6 +42,8 @@ pub(crate) struct CompiledQuery {
     pub(crate) sources: Sources,
     /// What it needs of the documents that it gets from `doc()`; `None`: perhaps all.
     pub(crate) parts: Option<Arc<Parts>>,
+    /// Which documents of its collections it needs if it runs on this node.
+    pub(crate) filters: Arc<[DocumentFilter]>,
 }
 
 impl CompiledQuery {

@@ -9,9 +9,12 @@
 
 use crate::documents::index_order::{ordering_index, why_no_index};
 use crate::documents::index_values::indexed_conditions;
+use crate::query::compiled::CompiledQuery;
+use crate::query::plan::{describe_document_parts, describe_parts};
 use crate::query::request::QueryRequest;
 use phoenixmldb_types::{ClusterMap, DeclaredIndex, MapContainer};
 use phoenixmldb_xquery::distribute::Fragment;
+use phoenixmldb_xquery::distribute::document_filters::DocumentFilter;
 use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
 use phoenixmldb_xquery::distribute::pragmas::is_without_indexes;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
@@ -19,8 +22,22 @@ use phoenixmldb_xquery::distribute::value_order::{ValueOrder, value_order};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
+/// Lines that say which documents a query reads, and how the shards find them.
+pub(crate) fn describe_reading(map: &ClusterMap, compiled: &CompiledQuery, request: &QueryRequest) -> String {
+    if compiled.plan.fragment().is_some() {
+        let describe = |fragment| describe_parts(fragment) + &describe_indexes(map, fragment, request);
+        return compiled.plan.fragments().map(describe).collect();
+    }
+    let describe = |DocumentFilter { fragment, .. }: &DocumentFilter| {
+        let (text, indexes) = (fragment.text.trim().replace('\n', "\n  "), describe_indexes(map, fragment, request));
+        format!("\nof container {}, the documents in which the shards find:\n  {text}{indexes}", fragment.container)
+    };
+    let filters = compiled.filters.iter().filter(|_| !request.allow_partial);
+    filters.map(describe).collect::<String>() + &describe_document_parts(compiled)
+}
+
 /// One line for each condition of the fragment, and one for the order of its values.
-pub(crate) fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryRequest) -> String {
+fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryRequest) -> String {
     let Some(container) = map.containers.iter().find(|known| known.name.as_str() == fragment.container) else {
         return String::new();
     };

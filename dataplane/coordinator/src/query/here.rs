@@ -13,6 +13,7 @@ use crate::error::{CoordinatorError, engine_error};
 use crate::memory_pool::EvaluationMemory;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::evaluate::{CancelOnDrop, bindings, run_engine};
+use crate::query::filters::Filters;
 use crate::query::query_run::QueryRun;
 use crate::query::resolver::{ClusterResolver, ReadScope};
 use crate::query::results::ResultSender;
@@ -91,6 +92,11 @@ impl QueryRun<'_> {
             writes: writes.unwrap_or_default(),
             is_updating: compiled.query.is_updating(),
             parts: compiled.parts.clone(),
+            filters: Filters {
+                all: compiled.filters.clone(),
+                variables: request.variables.clone(),
+                current: utc(request.now_ms),
+            },
         };
         let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope));
         let reservation = coordinator.queries().reservation();

@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::error::{CoordinatorError, engine_error};
 use crate::limits::JOINED_BYTES_MAX;
 use crate::query::compiled::CompiledQuery;
+use crate::query::filters::Filters;
 use crate::query::request::QueryRequest;
 use crate::query::resolver::{ClusterResolver, ReadScope};
 use crate::shards::transport::{Read, ReadConsistency};
@@ -42,6 +43,7 @@ impl Coordinator {
             writes,
             is_updating,
             parts: None,
+            filters: Filters::default(),
         };
         let resolver = ClusterResolver::new(self.clone(), scope);
         match resolver.collection(Some(container)) {

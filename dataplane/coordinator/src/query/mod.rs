@@ -12,6 +12,7 @@
 //! | `here` | evaluates a query on this node |
 //! | `joins` | whether a join runs on the shards; the documents that they get for it |
 //! | `resolver` | fetches documents for queries that run on this node, and turns updates into writes |
+//! | `filters` | asks the shards which documents such a query needs |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results` | merges the results of the shards, and hands them to the reader |
 //! | `evaluate` | the engine's work on this node |
@@ -27,6 +28,7 @@ pub(crate) mod compiled;
 mod document_parts;
 pub(crate) mod evaluate;
 mod explain_indexes;
+mod filters;
 mod here;
 pub(crate) mod joins;
 pub(crate) mod modules;

@@ -12,6 +12,7 @@ use phoenixmldb_types::{
     ClusterMap, ContainerId, ContainerName, DocumentName, KeyName, MapContainer, ShardId, ShardKeyPath,
 };
 use phoenixmldb_xdm::{Atomic, QName};
+use phoenixmldb_xquery::distribute::document_filters::document_filters;
 use phoenixmldb_xquery::distribute::joins::join_plans;
 use phoenixmldb_xquery::distribute::projection::{Parts, Projected, document_parts, projected};
 use phoenixmldb_xquery::distribute::shard_pruning::{KeyPath, only_value};
@@ -91,7 +92,7 @@ pub(crate) fn compile(
         style = Style { method: parameters.method.name().to_owned(), indent: parameters.indent };
         (form, read) = (OutputForm::of(&parameters), sources(&source));
         match split(&source) {
-            plan if plan.fragment().is_some_and(|part| ContainerName::parse(&part.container).is_err()) => {
+            plan if plan.fragments().any(|part| ContainerName::parse(&part.container).is_err()) => {
                 Plan::Here("it names its collection by a URI, or by a name that no container can have")
             }
             plan @ Plan::Here(_) => {
@@ -102,8 +103,9 @@ pub(crate) fn compile(
             plan => plan,
         }
     };
+    let filters = document_filters(&source, &|name| ContainerName::parse(name).is_ok()).into();
     let only_key = only_key_of(&source, &keyed, &[]);
-    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read, parts })
+    Ok(CompiledQuery { query: Arc::new(query), plan, joins, only_key, style, form, sources: read, parts, filters })
 }
 
 /// A shard key path in the engine's type.

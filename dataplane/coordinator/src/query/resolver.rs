@@ -14,12 +14,13 @@ use crate::kept_trees::{KeptTree, KeptTrees};
 use crate::limits::{FAN_OUT_MAX, FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
 use crate::memory_pool::MemoryReservation;
 use crate::query::document_parts::LargeDocument;
+use crate::query::filters::{Asking, Filters};
 use crate::query::modules::StoredModules;
 use crate::query::plan::ShardRestriction;
 use crate::query::request::Summary;
 use crate::query::results::cut_off;
 use crate::query::trees::{tree, unreadable};
-use crate::query::uris::{is_absolute, path_of};
+use crate::query::uris::{document_uri, is_absolute, path_of};
 use crate::shards::transport::{ContentWanted, FragmentSummary, Read, ReadConsistency, Stored};
 use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
@@ -64,6 +65,8 @@ pub(crate) struct ReadScope {
     pub(crate) is_updating: bool,
     /// What the query needs of documents; `None`: perhaps all.
     pub(crate) parts: Option<Arc<Parts>>,
+    /// Which documents of its collections it needs.
+    pub(crate) filters: Filters,
 }
 
 /// The document that a tree belongs to.
@@ -105,6 +108,8 @@ pub(crate) struct ClusterResolver {
     runtime: Handle,
     /// Results of `collection()`, by the argument.
     collections: Mutex<HashMap<String, Sequence>>,
+    /// Results of `uri-collection()`, by the argument.
+    uris: Mutex<HashMap<String, Vec<Str>>>,
     /// Results of `doc()`, by the argument.
     documents: Mutex<HashMap<String, Node>>,
     trees: Mutex<Trees>,
@@ -124,6 +129,7 @@ impl ClusterResolver {
             scope,
             runtime: Handle::current(),
             collections: Mutex::default(),
+            uris: Mutex::default(),
             documents: Mutex::default(),
             trees: Mutex::default(),
             reads: Mutex::default(),
@@ -289,17 +295,66 @@ impl ClusterResolver {
         self.coordinator.stored_metadata(document, self.scope.read, self.scope.deadline).await
     }
 
-    /// Fetches all documents of a container, in name order.
-    async fn fetch_collection(&self, name: &str) -> Fetched<Sequence> {
+    /// A container, the only shard that the query reads of it if there is one, and all that it reads.
+    async fn shards_of(&self, name: &str) -> Fetched<(MapContainer, Option<ShardId>, Vec<ShardId>)> {
         let container = self.find_container(&ContainerName::parse(name)?).await?;
         let only = self.restricted_shard(&container.name).await?;
         let shards = match only {
             Some(shard) => vec![shard],
             None => self.coordinator.router().shards()?,
         };
-        let (id, scanned) = (container.id, &container);
-        let scanned =
-            futures::stream::iter(shards).map(|shard| async move { (shard, self.scan(shard, scanned).await) });
+        Ok((container, only, shards))
+    }
+
+    /// `None`: the query goes on without shards that are out of reach, which only a scan does.
+    fn asking<'a>(&'a self, container: &'a MapContainer, shards: &'a [ShardId]) -> Option<Asking<'a>> {
+        let ReadScope { read, deadline, allow_partial, .. } = self.scope;
+        (!allow_partial).then_some(Asking { coordinator: &self.coordinator, container, shards, read, deadline })
+    }
+
+    fn is_written(&self, container: &MapContainer) -> bool {
+        self.scope.writes.keys().any(|key| key.container == container.id)
+    }
+
+    /// The URIs of all documents of a container, in name order. `None`: the shards cannot tell them.
+    async fn list_collection(&self, name: &str) -> Fetched<Option<Vec<Str>>> {
+        let (container, _, shards) = self.shards_of(name).await?;
+        let Some(asking) = self.asking(&container, &shards).filter(|_| !self.is_written(&container)) else {
+            return Ok(None);
+        };
+        let named = asking.all().await?;
+        let mut names: Vec<&DocumentName> = named.names.values().flatten().collect();
+        names.sort_unstable();
+        let uris: Vec<Str> =
+            names.iter().map(|name| document_uri(container.name.as_str(), name.as_str()).into()).collect();
+        self.count_text(uris.iter().map(|uri| uri.len() as u64).sum(), &format!("uri-collection({name:?})"))?;
+        self.reads.lock().containers.insert(container.id);
+        let mut asked = self.asked.lock();
+        asked.collections.extend(shards);
+        asked.scans.extend(named.summaries);
+        Ok(Some(uris))
+    }
+
+    /// Fetches the documents of a container that the query needs, in name order.
+    async fn fetch_collection(&self, name: &str) -> Fetched<Sequence> {
+        let (container, only, shards) = self.shards_of(name).await?;
+        let mut needed = match self.asking(&container, &shards) {
+            Some(asking) => asking.needed(&self.scope.filters, self.is_written(&container)).await?,
+            None => None,
+        };
+        for (shard, mut summary) in needed.iter_mut().flat_map(|needed| needed.summaries.drain(..)) {
+            summary.found_by += "; matches sent to the node that was asked";
+            self.asked.lock().scans.push((shard, summary));
+        }
+        // What the transaction has put without metadata keeps that of the stored document.
+        let keeps_metadata = |write: &Write| matches!(&write.change, Change::Put(put) if put.metadata.is_none());
+        let written =
+            self.scope.writes.iter().filter(|(key, write)| key.container == container.id && keeps_metadata(write));
+        let written = &written.map(|(key, _)| key.name.clone()).collect();
+        let (id, scanned, needed) = (container.id, &container, needed.as_ref());
+        let scanned = futures::stream::iter(shards).map(|shard| async move {
+            (shard, self.scan(shard, scanned, needed.and_then(|needed| needed.of(shard, written))).await)
+        });
         let mut scanned = std::pin::pin!(scanned.buffer_unordered(FAN_OUT_MAX));
         let mut found = Vec::new();
         while let Some((shard, documents)) = scanned.next().await {
@@ -360,15 +415,27 @@ impl ClusterResolver {
         Ok(found)
     }
 
-    /// Fetches the documents of a container from one shard.
-    async fn scan(&self, shard: ShardId, container: &MapContainer) -> Fetched<Vec<(Stored, EncodedDocument)>> {
+    /// Fetches the documents of a container from one shard: all, or at least those with these `names`.
+    async fn scan(
+        &self,
+        shard: ShardId,
+        container: &MapContainer,
+        names: Option<Vec<DocumentName>>,
+    ) -> Fetched<Vec<(Stored, EncodedDocument)>> {
+        let names = names.as_deref();
+        if names.is_some_and(<[_]>::is_empty) {
+            return Ok(Vec::new());
+        }
         let (name, container) = (&container.name, container.id);
         let source = format!("collection({:?})", name.as_str());
         let ReadScope { read, deadline, .. } = self.scope;
         let transport = self.coordinator.transport();
         let (begun, found_by) = (Instant::now(), "all documents, sent to the node that was asked".to_owned());
         let stream = self.coordinator.ask_reader(shard, deadline, read, |node, left| async move {
-            transport.scan(&node, shard, container, read, left).await.map(|stream| (node.name.to_string(), stream))
+            transport
+                .scan(&node, shard, container, names, read, left)
+                .await
+                .map(|stream| (node.name.to_string(), stream))
         });
         let (node, mut stream) = stream.await?;
         let mut summary = FragmentSummary { node, found_by, ..FragmentSummary::default() };
@@ -384,7 +451,8 @@ impl ClusterResolver {
                 }
                 Some(None) => {
                     summary.elapsed_us = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-                    self.asked.lock().scans.push((shard, summary));
+                    // The filters have told how they found these names.
+                    self.asked.lock().scans.extend(names.is_none().then_some((shard, summary)));
                     return Ok(found);
                 }
                 // The stream ended without its end mark, so documents may be missing.
@@ -546,6 +614,20 @@ impl ClusterResolver {
         Ok(Some((container, name)))
     }
 
+    /// The name of the container that the URI of a collection means.
+    fn container_of(&self, uri: Option<&str>) -> Result<String> {
+        let path = path_of(uri.unwrap_or(&self.scope.default_container)).unwrap_or_default();
+        let name = path.trim_end_matches('/');
+        // From a stored module, as in `place`. No container has a slash in its name.
+        let name = name.strip_prefix(MODULES_CONTAINER).and_then(|name| name.strip_prefix('/')).unwrap_or(name);
+        if name.is_empty() {
+            let message =
+                "there is no default collection; name a container: collection('orders'), or --container orders";
+            return Err(fail("FODC0002", message));
+        }
+        Ok(name.to_owned())
+    }
+
     /// Container and name of a document's URI. A URI without a slash is a name in the default container.
     fn split_uri(&self, uri: &str) -> Option<(String, String)> {
         let path = path_of(uri)?;
@@ -604,15 +686,7 @@ impl Resolver for ClusterResolver {
     }
 
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        let path = path_of(uri.unwrap_or(&self.scope.default_container)).unwrap_or_default();
-        let name = path.trim_end_matches('/');
-        // From a stored module, as in `place`. No container has a slash in its name.
-        let name = name.strip_prefix(MODULES_CONTAINER).and_then(|name| name.strip_prefix('/')).unwrap_or(name);
-        if name.is_empty() {
-            let message =
-                "there is no default collection; name a container: collection('orders'), or --container orders";
-            return Err(fail("FODC0002", message));
-        }
+        let name = &self.container_of(uri)?;
         if let Some(known) = self.collections.lock().get(name) {
             return Ok(known.clone());
         }
@@ -622,6 +696,17 @@ impl Resolver for ClusterResolver {
     }
 
     fn uri_collection(&self, uri: Option<&str>) -> Result<Vec<Str>> {
+        let name = self.container_of(uri)?;
+        if let Some(known) = self.uris.lock().get(&name) {
+            return Ok(known.clone());
+        }
+        if let Some(uris) =
+            self.runtime.block_on(self.list_collection(&name)).map_err(|error| self.query_error(error))?
+        {
+            self.uris.lock().insert(name, uris.clone());
+            return Ok(uris);
+        }
+        // A query with this function has no filters.
         let documents = self.collection(uri)?;
         Ok(documents.iter().filter_map(|document| document.as_node()?.tree.document_uri().cloned()).collect())
     }

@@ -13,6 +13,7 @@ use crate::time::utc;
 use futures::StreamExt;
 use phoenixmldb_types::{ContainerName, ShardId};
 use phoenixmldb_xquery::distribute::{Fragment, Kinds, Plan, Slice};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -48,10 +49,11 @@ impl QueryRun<'_> {
                 ended => return ended,
             }
         }
-        let shards = match self.compiled.plan.fragment() {
-            Some(fragment) => self.shards_of(&fragment.container).await?,
-            None => self.coordinator.router().shards()?,
-        };
+        let mut shards = BTreeSet::new();
+        for fragment in self.compiled.plan.fragments() {
+            shards.extend(self.shards_of(&fragment.container).await?);
+        }
+        let shards = if shards.is_empty() { self.coordinator.router().shards()? } else { Vec::from_iter(shards) };
         // A query that runs on this node may not need all shards. One that is out of reach is an error only when the
         // query reads it.
         let allow_partial = self.request.allow_partial || self.compiled.plan.fragment().is_none();
@@ -127,9 +129,16 @@ impl QueryRun<'_> {
                 output.send_all(sorted.skip(items(skip)).take(items(take))).await
             }
             Plan::Partial(fragment, finish) => {
-                let merge = Merge::new(self.start_fragments(fragment, point, output).await?, fragment, text);
-                let held = self.coordinator.queries().reservation();
-                let partial = merge.partial_results(finish.is_distinct, &held, &mut output.summary).await?;
+                let (mut partial, mut held) = (Vec::new(), Vec::new());
+                let further = finish.further.iter().map(|(fragment, is_distinct)| (fragment, *is_distinct));
+                let all: Vec<_> = [(fragment, finish.is_distinct)].into_iter().chain(further).collect();
+                for (number, (fragment, is_distinct)) in all.into_iter().enumerate() {
+                    let merge = Merge::new(self.start_fragments(fragment, point, output).await?, fragment, text);
+                    let memory = self.coordinator.queries().reservation();
+                    let found = merge.partial_results(is_distinct, &memory, &mut output.summary).await?;
+                    partial.extend(found.into_iter().map(|columns| finish.in_its_column(number, columns)));
+                    held.push(memory);
+                }
                 let (compiled, request, deadline) = (self.compiled.clone(), self.request.clone(), self.deadline);
                 let reservation = self.coordinator.queries().reservation();
                 let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
@@ -230,6 +239,7 @@ impl QueryRun<'_> {
             return Err(error);
         }
         output.summary.missing.sort();
+        output.summary.missing.dedup();
         output.summary.shards_queried = streams.len() as u32;
         Ok(streams)
     }

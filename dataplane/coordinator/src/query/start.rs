@@ -10,12 +10,9 @@ use crate::error::CoordinatorError;
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{RUNNING, run_engine};
-use crate::query::explain_indexes::describe_indexes;
+use crate::query::explain_indexes::describe_reading;
 use crate::query::modules::StoredModules;
-use crate::query::plan::{
-    ShardRestriction, compile, compile_key, describe_document_parts, describe_parts, only_key, requested_key,
-    with_line_ends,
-};
+use crate::query::plan::{ShardRestriction, compile, compile_key, only_key, requested_key, with_line_ends};
 use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
@@ -110,13 +107,13 @@ impl Coordinator {
         let shards = map.shards.shards.len();
         let mut compiled = self.compiled(&request, &map, Instant::now() + limit).await?;
         self.choose_join(&mut compiled, &request, limit).await;
-        let fragment = compiled.plan.fragment().cloned();
-        let indexes = move || fragment.map(|part| describe_parts(&part) + &describe_indexes(&map, &part, &request));
-        let indexes = run_engine(indexes).await?.unwrap_or_else(|| describe_document_parts(&compiled));
-        if let Some(Ok(read)) = compiled.plan.fragment().map(|fragment| ContainerName::parse(&fragment.container)) {
+        let read = compiled.plan.fragments().filter_map(|fragment| ContainerName::parse(&fragment.container).ok());
+        for container in read {
             // A plan can be made for a container that does not exist, and so for one that the caller does not see.
-            self.call().sees(read.as_str())?;
+            self.call().sees(container.as_str())?;
         }
+        let planned = compiled.clone();
+        let indexes = run_engine(move || describe_reading(&map, &planned, &request)).await?;
         let on_one_shard = |key: &str, why: &str| {
             let plan = compiled.plan.describe(1) + &indexes;
             format!(
@@ -307,15 +304,27 @@ impl Coordinator {
         if is_updating && transaction.request.read_only {
             return Err(CoordinatorError::TransactionReadOnly { txn: transaction.handle });
         }
-        let Some(fragment) = compiled.plan.fragment() else { return Ok(Some(guard)) };
-        let container = self.find_collection(Some(&transaction), &fragment.container).await?.id;
+        let mut containers = Vec::new();
+        for fragment in compiled.plan.fragments() {
+            match self.find_collection(Some(&transaction), &fragment.container).await {
+                Ok(container) => containers.push(container.id),
+                // The query may never come to this aggregate.
+                Err(_) if compiled.plan.fragments().count() > 1 => {
+                    containers.clear();
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
+        }
         let buffer = guard.buffer();
-        if buffer.writes.keys().any(|written| written.container == container) {
-            compiled.plan = Plan::Here("the transaction has written to its container");
+        if containers.is_empty() || buffer.writes.keys().any(|written| containers.contains(&written.container)) {
+            if compiled.plan.fragment().is_some() {
+                compiled.plan = Plan::Here("the transaction sees other documents than the shards");
+            }
             return Ok(Some(guard));
         }
         if transaction.is_serializable() {
-            buffer.reads.containers.insert(container);
+            buffer.reads.containers.extend(containers);
         }
         Ok(None)
     }

@@ -433,12 +433,14 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<FragmentStream, TransportError>;
 
-    /// Reads all documents of a container.
+    /// Reads all documents of a container, or those with these `names`, which are in their order. A node of an earlier release sends
+    /// all.
     async fn scan(
         &self,
         node: &MapNode,
         shard: ShardId,
         container: ContainerId,
+        names: Option<&[DocumentName]>,
         read: Read,
         limit: Duration,
     ) -> Result<DocumentStream, TransportError>;

@@ -187,7 +187,7 @@ impl Evaluation<'_> {
             return Ok(None);
         }
         let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);
-        let mut exceptions = ranges(&order.nodes.values);
+        let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
         let Some(values) = exceptions.pop() else { return Ok(None) };
         exceptions.extend(nan_texts().iter().filter(|_| order.nan_is_first).flat_map(ranges));
         let items = if let WantedValues::First(items) = order.wanted { items as usize } else { 0 };

@@ -155,14 +155,18 @@ fn fail_on_panic<T>(work: impl FnOnce() -> Result<T, TransportError>) -> Result<
     run_at_process_priority(work).unwrap_or_else(|error| Err(failed(&error)))
 }
 
-/// Starts a scan, which holds `slot` until it ends.
-pub(crate) fn scan(documents: Documents, slot: OwnedSemaphorePermit) -> DocumentStream {
+/// Starts a scan of all documents, or of those with these `names`, which are in their order. It holds `slot` until it ends.
+pub(crate) fn scan(
+    documents: Documents,
+    names: Option<Vec<DocumentName>>,
+    slot: OwnedSemaphorePermit,
+) -> DocumentStream {
     let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
     let running = documents.host.counters.begin_fragment();
     tokio::task::spawn_blocking(move || {
         let (_slot, _running) = (slot, running);
         let is_complete = fail_on_panic(|| {
-            documents.for_each(None, |found, permit| {
+            documents.for_each(names, |found, permit| {
                 let content = found.content(DOCUMENT_BYTES_MAX)?;
                 drop(permit);
                 let bytes = content.encoded_bytes();
@@ -259,7 +263,7 @@ mod tests {
             let [Err(TransportError::Failed(reason))] = &parts[..] else { panic!("{parts:?}") };
             assert!(reason.contains("nobody has foreseen this"), "{reason}");
         }
-        let scanned: Vec<_> = scan(documents(), slots.open().unwrap()).collect().await;
+        let scanned: Vec<_> = scan(documents(), None, slots.open().unwrap()).collect().await;
         assert!(matches!(scanned[..], [Err(TransportError::Failed(_))]), "{scanned:?}");
         while slots.free() != free {
             tokio::task::yield_now().await;

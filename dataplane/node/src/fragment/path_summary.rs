@@ -119,13 +119,14 @@ impl PathSummary {
     pub(super) fn documents_with(&self, wanted: Option<&LeadingPath>, conditions: &[Condition]) -> u64 {
         let fulfilling = |condition: &Condition| {
             let may_fulfil = |path: &&Path| {
-                let has_value = match condition.values {
+                let may_have = |range: &ValueRange| match *range {
                     ValueRange::Numbers(from, to) => {
                         path.not_numbers > 0 || from <= path.largest && path.smallest <= to
                     }
                     ValueRange::Texts(..) => true,
                 };
-                path.step.is_attribute == condition.is_attribute && path.step.name == condition.name && has_value
+                let is_named = path.step.is_attribute == condition.is_attribute && path.step.name == condition.name;
+                is_named && condition.values.iter().any(may_have)
             };
             self.paths.iter().skip(1).filter(may_fulfil).map(|path| path.documents).sum()
         };

@@ -39,7 +39,7 @@ pub(super) struct Selection {
     pub(super) found_by: String,
     noted: Vec<Noted>,
     /// Conditions on values that are not known yet. Each document is checked when the fragment comes to it.
-    unknown: Vec<(NamedNodes, ValueRange)>,
+    unknown: Vec<(NamedNodes, Vec<ValueRange>)>,
     /// Those of the present document.
     values: Box<NamedValues>,
     /// The summary of the documents so far, if the fragment looks at all, and the container has none.
@@ -120,7 +120,10 @@ impl Selection {
             }
         }
         self.noted.retain(|noted| noted.values.bytes() <= bytes_max);
-        Ok(self.unknown.iter().all(|(nodes, wanted)| may_match(&self.values.of(nodes), wanted)))
+        Ok(self.unknown.iter().all(|(nodes, wanted)| {
+            let values = self.values.of(nodes);
+            wanted.iter().any(|range| may_match(&values, range))
+        }))
     }
 }
 
@@ -163,7 +166,7 @@ impl Documents {
             if !index_state::is_usable(state.as_ref(), index.key, index.since, self.read_ts) {
                 continue;
             }
-            let ranges = posting::ranges(&values, &container, index.key).into_iter();
+            let ranges = values.iter().flat_map(|range| posting::ranges(range, &container, index.key));
             let mut postings = ranges.flat_map(|range| view.scan(Cf::Index, range));
             let most = best.as_ref().map_or(POSTINGS_READ_MAX, |(names, _)| names.len());
             let read = postings.by_ref().take(most);
@@ -201,11 +204,14 @@ impl Documents {
             let changed = self.guard.commits().between(view, last_commit, place, since)?;
             // Looking for a document costs more than reading the next one.
             let most = SELECTED_DOCUMENTS_MIN.max(known.what.documents / SELECTED_PART_MAX);
-            if let Some(mut found) = known.what.index.find(values, most) {
-                found.extend(changed.iter().cloned());
-                if found.len() <= most && best.as_ref().is_none_or(|(best, _)| found.len() < best.len()) {
-                    best = Some((found, format!("the known values of {}{name}", if *is_attribute { "@" } else { "" })));
-                }
+            let add = |mut found: BTreeSet<DocumentName>, range| {
+                found.extend(known.what.index.find(range, most)?);
+                Some(found).filter(|found| found.len() <= most)
+            };
+            if let Some(found) = values.iter().try_fold(changed.clone(), add)
+                && best.as_ref().is_none_or(|(best, _)| found.len() < best.len())
+            {
+                best = Some((found, format!("the known values of {}{name}", if *is_attribute { "@" } else { "" })));
             }
             if !changed.is_empty() {
                 selection.note_later(nodes, Some((known.what, changed)));
@@ -418,6 +424,7 @@ pub(super) mod tests {
                     "count($D//o[v = '3']/..)",
                     "count($D//o[v = 3]/..)",
                     "count($D//o[v > 7]/..)",
+                    "count($D//o[v = ('3', 'x') or v = '40']/..)",
                     "count($D//o[v]/..)",
                     "sum($D//o[v > 7]/v, ())",
                 ] {

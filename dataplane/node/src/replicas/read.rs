@@ -239,12 +239,13 @@ impl Replicas {
         &self,
         shard: ShardId,
         container: ContainerId,
+        names: Option<Vec<DocumentName>>,
         read: Read,
     ) -> Result<DocumentStream, TransportError> {
         let ready = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
         let documents = self.documents(shard, container, ready);
         let slot = self.fragments.slots.open()?;
-        Ok(fragment::scan(documents, slot))
+        Ok(fragment::scan(documents, names, slot))
     }
 
     fn documents(&self, shard: ShardId, container: ContainerId, ready: PreparedRead) -> Documents {

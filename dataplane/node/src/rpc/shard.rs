@@ -123,7 +123,9 @@ impl ShardService for ShardRpc {
         self.serve(request.context, async {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
             let read = read_from_wire(request.read_timestamp, request.stale);
-            let documents = self.replicas.scan(shard, container, read).await?;
+            let names = request.names.iter().map(|text| name(text)).collect::<Result<Vec<_>, _>>()?;
+            let documents =
+                self.replicas.scan(shard, container, Some(names).filter(|names| !names.is_empty()), read).await?;
             let documents = documents.map(|document| match document {
                 Ok(Some((stored, content))) => {
                     let (info, encoded) = (Some(stored_to_wire(&stored)), Bytes::from(content.to_bytes()));

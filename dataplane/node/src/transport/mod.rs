@@ -40,7 +40,7 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -259,16 +259,17 @@ impl ShardTransport for NodeTransport {
         node: &MapNode,
         shard: ShardId,
         container: ContainerId,
+        names: Option<&[DocumentName]>,
         read: Read,
         limit: Duration,
     ) -> Result<DocumentStream, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.scan(shard, container, read)).await;
+            return with_limit(limit, self.replicas.scan(shard, container, names.map(<[_]>::to_vec), read)).await;
         }
         let opening = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
-        let request =
-            ScanRequest { context: self.context(limit), shard: shard.0, container: container.0, read_timestamp, stale };
+        let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
+        let request = ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, names };
         let mut client = self.peers.query_client(&node.peer_address)?;
         self.call_remote(shard, opening, async move {
             let stream = open_stream(async move { client.scan(request).await })

@@ -6,11 +6,16 @@
 //!  on the coordinator  the query itself, with the sum of the sums divided by the sum of the numbers in place of avg(…)
 //! ```
 //!
-//! A part of a query can only be taken out if it means the same alone: it uses no variable that is bound around it.
+//! A part of a query can only be taken out if it means the same alone: it uses no variable, context item or namespace that is bound
+//! around it.
 
 use super::locality::inner;
 use super::{Source, parts_variable};
-use crate::syntax::ast::{Argument, AttributePart, Clause, ContentPart, Expr, ExprKind, Name, Span};
+use crate::syntax::ast::{
+    Argument, ArrowTarget, Axis, Clause, DeclarationKind, DirectNamespace, Expr, ExprKind, Name, NameTest, NodeTest,
+    Qualifier, Span,
+};
+use crate::syntax::parse_module;
 use phoenixmldb_xdm::Str;
 
 /// An aggregate function whose result can be made of partial results.
@@ -90,10 +95,17 @@ pub(super) struct Part {
     pub(super) whole: String,
     /// Number of columns in the arrays that the fragment gives.
     pub(super) columns: usize,
-    /// Of equal arrays, the coordinator needs only the first.
-    pub(super) is_distinct: bool,
+    /// `None`: the part makes groups.
+    pub(super) aggregate: Option<Aggregate>,
     /// See [`super::Finish::group_keys`].
     pub(super) group_keys: usize,
+}
+
+/// What is bound around a place in the query.
+#[derive(Default)]
+pub(super) struct Around<'e> {
+    variables: Vec<Str>,
+    namespaces: Vec<&'e DirectNamespace>,
 }
 
 impl Source<'_> {
@@ -101,76 +113,76 @@ impl Source<'_> {
     pub(super) fn aggregate_call<'e>(&self, expr: &'e Expr) -> Option<(Aggregate, &'e Expr)> {
         let ExprKind::Call { name, args } = &expr.kind else { return None };
         let [Argument::Expr(over)] = args.as_slice() else { return None };
-        let name = self.function(name).filter(|name| *name.uri == *crate::context::FN_NAMESPACE)?;
-        Some((Aggregate::of(&name.local)?, over))
+        Some((self.aggregate_named(name)?, over))
     }
 
-    /// The first part of an expression that the shards can compute. `bound` has the variables that are bound around the
-    /// expression.
-    pub(super) fn part(&self, expr: &Expr, bound: &mut Vec<Str>) -> Option<Part> {
+    fn aggregate_named(&self, name: &Name) -> Option<Aggregate> {
+        Aggregate::of(&self.function(name).filter(|name| *name.uri == *crate::context::FN_NAMESPACE)?.local)
+    }
+
+    /// Finds the parts of an expression that the shards can compute.
+    pub(super) fn find_parts<'e>(&self, expr: &'e Expr, around: &mut Around<'e>, found: &mut Vec<Part>) {
         if let Some(part) = self.aggregate_part(expr).or_else(|| self.groups(expr)) {
-            return (!mentions(self.text_of(expr.span), bound)).then_some(part);
+            if !mentions(self.text_of(expr.span), &around.variables) && !self.needs_namespaces(&part, around) {
+                found.push(part);
+            }
+            return;
         }
-        let mut first = |parts: &[&Expr]| parts.iter().find_map(|part| self.part(part, bound));
+        let outside = (around.variables.len(), around.namespaces.len());
+        let mut operands = expr.operands();
         match &expr.kind {
-            ExprKind::Ordered(inside)
-            | ExprKind::Unordered(inside)
-            | ExprKind::Unary(_, inside)
-            | ExprKind::InstanceOf(inside, _)
-            | ExprKind::CastAs(inside, _)
-            | ExprKind::CastableAs(inside, _)
-            | ExprKind::CurlyArray(inside)
-            | ExprKind::ComputedText(inside)
-            | ExprKind::ComputedElement { content: inside, .. }
-            | ExprKind::ComputedAttribute { content: inside, .. } => self.part(inside, bound),
-            ExprKind::Sequence(parts)
-            | ExprKind::Concat(parts)
-            | ExprKind::And(parts)
-            | ExprKind::Or(parts)
-            | ExprKind::SquareArray(parts)
-            | ExprKind::SimpleMap(parts) => first(&parts.iter().collect::<Vec<_>>()),
-            ExprKind::Binary(_, left, right) => first(&[left, right]),
-            ExprKind::If { condition, then, otherwise } => first(&[condition, then, otherwise]),
-            ExprKind::Map(entries) => first(&entries.iter().flat_map(|(key, value)| [key, value]).collect::<Vec<_>>()),
-            ExprKind::Call { args, .. } => first(&args.iter().filter_map(expression).collect::<Vec<_>>()),
-            ExprKind::Filter { base, predicates } => {
-                first(&[&**base].into_iter().chain(predicates).collect::<Vec<_>>())
-            }
-            ExprKind::DirectElement(element) => first(&enclosed(element)),
             ExprKind::Flwor { clauses, result } => {
-                let outside = bound.len();
-                let found = clauses.iter().find_map(|clause| self.part_of_clause(clause, bound));
-                let found = found.or_else(|| self.part(result, bound));
-                bound.truncate(outside);
-                found
+                for clause in clauses {
+                    // These see variables of their own clause.
+                    let is_searched = !matches!(clause, Clause::Window(_) | Clause::GroupBy(_));
+                    let operands = clause.operands().into_iter().filter(|_| is_searched);
+                    operands.for_each(|operand| self.find_parts(operand, around, found));
+                    around.variables.extend(clause.variables().into_iter().map(|name| name.local.clone()));
+                }
+                operands = vec![result];
             }
-            // Nothing is looked for in other expressions: those that bind variables in other ways, for example.
-            _ => None,
+            ExprKind::DirectElement(element) => around.namespaces.extend(&element.namespaces),
+            // The variables that describe an error are bound without being named.
+            ExprKind::TryCatch { .. } => operands.truncate(1),
+            ExprKind::SimpleMap(_)
+            | ExprKind::Filter { .. }
+            | ExprKind::Path(_)
+            | ExprKind::Step(_)
+            | ExprKind::TransformWith { .. }
+            | ExprKind::InlineFunction(_)
+                if !self.fails_without_focus() =>
+            {
+                operands.clear();
+            }
+            _ => around.variables.extend(expr.variables().into_iter().map(|name| name.local.clone())),
         }
+        operands.into_iter().for_each(|operand| self.find_parts(operand, around, found));
+        around.variables.truncate(outside.0);
+        around.namespaces.truncate(outside.1);
     }
 
-    fn part_of_clause(&self, clause: &Clause, bound: &mut Vec<Str>) -> Option<Part> {
-        let (found, variables): (_, Vec<&Name>) = match clause {
-            Clause::For(binding) => {
-                (self.part(&binding.input, bound), [&binding.variable].into_iter().chain(&binding.position).collect())
-            }
-            Clause::Let(binding) => (self.part(&binding.value, bound), vec![&binding.variable]),
-            Clause::Where(condition) => (self.part(condition, bound), Vec::new()),
-            Clause::OrderBy { specs, .. } => (specs.iter().find_map(|spec| self.part(&spec.key, bound)), Vec::new()),
-            Clause::GroupBy(specs) => (None, specs.iter().map(|spec| &spec.variable).collect()),
-            Clause::Count(variable) => (None, vec![variable]),
-            Clause::Window(window) => {
-                let conditions = [Some(&window.start), window.end.as_ref()].into_iter().flatten();
-                let others = conditions.flat_map(|at| [&at.current, &at.position, &at.previous, &at.next]);
-                (None, [&window.variable].into_iter().chain(others.flatten()).collect())
-            }
-        };
-        bound.extend(variables.into_iter().map(|variable| variable.local.clone()));
-        found
+    /// Whether a part that uses the context item fails on the shards, so that the query then runs in one place.
+    fn fails_without_focus(&self) -> bool {
+        let declares = self.module.prolog.iter().any(|known| matches!(known.kind, DeclarationKind::ContextItem(_)));
+        !declares && !self.text.contains("catch")
+    }
+
+    fn needs_namespaces(&self, part: &Part, around: &Around<'_>) -> bool {
+        if around.namespaces.is_empty() {
+            return false;
+        }
+        let text = [&part.before, self.text_of(part.copied), &part.after].concat();
+        let Ok(module) = parse_module(&text, None) else { return true };
+        module.body().is_none_or(|body| depends_on(&around.namespaces, &text, body))
     }
 
     fn aggregate_part(&self, expr: &Expr) -> Option<Part> {
-        let (aggregate, over) = self.aggregate_call(expr)?;
+        let (aggregate, over) = match &expr.kind {
+            ExprKind::Arrow { input, target: ArrowTarget::Name(name), args } if args.is_empty() => {
+                (self.aggregate_named(name)?, &**input)
+            }
+            _ => self.aggregate_call(expr)?,
+        };
         let (container, collection) = self.local(over)?;
         let ((open, close), whole) = (aggregate.around(), aggregate.whole(&parts_variable(), 1));
         // The order of different values is that of the documents, so each value has to come with its document.
@@ -178,41 +190,28 @@ impl Source<'_> {
             Aggregate::Distinct => (super::reduction::opening("distinct") + open, format!("{close} ! [., ()] }}")),
             _ => (super::reduction::opening("merge") + "[(" + open, format!("{close}), ()] }}")),
         };
-        let copied = inner(over).span;
-        let is_distinct = aggregate == Aggregate::Distinct;
-        Some(Part {
-            container,
-            collection,
-            span: expr.span,
-            before,
-            copied,
-            after,
-            whole,
-            columns: 1,
-            is_distinct,
-            group_keys: 0,
-        })
+        let (span, copied, aggregate) = (expr.span, inner(over).span, Some(aggregate));
+        Some(Part { container, collection, span, before, copied, after, whole, columns: 1, aggregate, group_keys: 0 })
     }
 }
 
-fn expression(argument: &Argument) -> Option<&Expr> {
-    match argument {
-        Argument::Expr(expr) => Some(expr),
-        Argument::Placeholder(_) => None,
-    }
-}
-
-/// The expressions in an element constructor.
-pub(super) fn enclosed(element: &crate::syntax::ast::DirectElement) -> Vec<&Expr> {
-    let values = element.attributes.iter().flat_map(|attribute| &attribute.value).filter_map(|part| match part {
-        AttributePart::Expr(expr) => Some(expr),
-        AttributePart::Text(_) => None,
-    });
-    let content = element.content.iter().filter_map(|part| match part {
-        ContentPart::Enclosed(expr) | ContentPart::Direct(expr) => Some(expr),
-        ContentPart::Text { .. } => None,
-    });
-    values.chain(content).collect()
+/// Whether an expression with this text may mean something else without the namespace declarations of constructors around it.
+pub(super) fn depends_on(namespaces: &[&DirectNamespace], text: &str, expr: &Expr) -> bool {
+    let has_no_prefix = |expr: &Expr| match &expr.kind {
+        ExprKind::Step(step) if step.axis != Axis::Attribute => {
+            matches!(&step.test, NodeTest::Name(NameTest::Name(name)) if name.qualifier == Qualifier::None)
+        }
+        _ => false,
+    };
+    // Names that are made at run time, tests for kinds of elements, and new elements.
+    let takes_any = || {
+        ["QName", "element"].iter().any(|word| text.contains(word))
+            || expr.find(|inside| matches!(inside.kind, ExprKind::DirectElement(_))).is_some()
+    };
+    namespaces.iter().any(|declared| match &declared.prefix {
+        Some(prefix) => text.contains(&format!("{prefix}:")) || takes_any(),
+        None => expr.find(has_no_prefix).is_some() || takes_any(),
+    })
 }
 
 /// Whether a text may mention one of these variables. Compares local names, and looks into strings and comments as well:
@@ -220,6 +219,10 @@ pub(super) fn enclosed(element: &crate::syntax::ast::DirectElement) -> Vec<&Expr
 pub(super) fn mentions(text: &str, variables: &[Str]) -> bool {
     text.split('$').skip(1).any(|rest| {
         let rest = rest.trim_start();
+        // A comment hides the name.
+        if rest.starts_with("(:") {
+            return !variables.is_empty();
+        }
         let rest = rest.strip_prefix("Q{").and_then(|rest| rest.split_once('}')).map_or(rest, |(_, local)| local);
         let end = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '-' | '_' | '.' | ':' | '\u{B7}'));
         let name = rest[..end.unwrap_or(rest.len())].trim_end_matches([':', '.']);

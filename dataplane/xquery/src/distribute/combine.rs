@@ -10,6 +10,7 @@
 //! a query that runs in one place.
 
 use super::FRAGMENT_NAMESPACE;
+use super::fragment::Fragment;
 use super::partial_groups::merged;
 use crate::context::{DynamicContext, NoResolver, Options};
 use crate::query::Query;
@@ -222,9 +223,22 @@ pub struct Finish {
     pub group_keys: usize,
     /// The query, in which the partial results stand for what the shards have computed.
     pub text: String,
+    /// The fragments of the other aggregates of a query that has several, each with its own `is_distinct`. All have one column.
+    pub further: Vec<(Fragment, bool)>,
 }
 
 impl Finish {
+    /// A partial result as [`Self::run`] takes it. `fragment` is 0 for the first one, and then counts those in `further`: each has its
+    /// own column.
+    #[must_use]
+    pub fn in_its_column(&self, fragment: usize, mut partial: SortKeys) -> SortKeys {
+        if !self.further.is_empty() {
+            partial.resize(1 + self.further.len(), Vec::new());
+            partial.swap(0, fragment);
+        }
+        partial
+    }
+
     /// Runs the query over partial results in the order of the documents. `context` has the query's variables. Errors:
     /// those of the query, without a place.
     pub fn run(&self, partial: Vec<SortKeys>, mut context: DynamicContext) -> Result<Sequence> {

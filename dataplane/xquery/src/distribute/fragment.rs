@@ -20,15 +20,23 @@ pub struct Fragment {
     spliced: Vec<(Span, u32)>,
 }
 
+fn blank_between(left: &str, right: &str) -> &'static str {
+    let is_of_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
+    if left.ends_with(is_of_name) && right.starts_with(is_of_name) { " " } else { "" }
+}
+
 impl Fragment {
     /// Replaces parts of a query, which are given in their order. `None` when a part is outside of the query.
     pub(super) fn new(container: &str, query: &str, splices: &[Splice]) -> Option<Self> {
         let (mut text, mut spliced, mut at) = (String::new(), Vec::new(), 0);
         for (span, instead) in splices {
             text.push_str(query.get(at..span.start as usize)?);
-            text.push_str(instead);
-            spliced.push((*span, u32::try_from(instead.len()).ok()?));
             at = span.end as usize;
+            // A keyword may touch a parenthesis, as in `collection('c')return`, but not a name.
+            let (before, after) = (blank_between(&text, instead), blank_between(instead, query.get(at..)?));
+            let instead = [before, instead, after].concat();
+            text.push_str(&instead);
+            spliced.push((*span, u32::try_from(instead.len()).ok()?));
         }
         text.push_str(query.get(at..)?);
         if is_without_indexes(query) && !is_without_indexes(&text) {

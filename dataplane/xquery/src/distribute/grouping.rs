@@ -9,11 +9,11 @@
 //! After `group by`, a query may use the variables from before only in aggregates. Groups are in the order in which they
 //! first appear, so that every partial group comes with its first document.
 
-use super::aggregates::{Part, enclosed, mentions};
+use super::aggregates::{Part, depends_on, mentions};
 use super::combine::quoted_collation;
 use super::locality::asks_for_position;
 use super::{Source, parts_variable};
-use crate::syntax::ast::{Argument, Clause, EmptyOrder, Expr, ExprKind, GroupSpec, Span};
+use crate::syntax::ast::{Argument, Clause, DirectNamespace, EmptyOrder, Expr, ExprKind, GroupSpec, Span};
 use phoenixmldb_xdm::Str;
 
 /// The variable that holds the partial groups of a group, for the coordinator.
@@ -28,6 +28,8 @@ struct Rest<'a> {
     nodes: Vec<Str>,
     /// Variables that the clauses behind `group by` bind.
     behind: Vec<Str>,
+    /// What the constructors around the present place declare.
+    namespaces: Vec<DirectNamespace>,
     keys: usize,
     /// The expressions that give the partial results.
     columns: Vec<String>,
@@ -48,6 +50,7 @@ impl Source<'_> {
             before: Vec::new(),
             nodes: Vec::new(),
             behind: Vec::new(),
+            namespaces: Vec::new(),
             keys: specs.len(),
             columns: Vec::new(),
         };
@@ -121,8 +124,8 @@ impl Source<'_> {
         let before = super::reduction::opening("merge");
         // A collation makes different texts equal, and only the engine knows which.
         let group_keys = if self.text.contains("collation") { 0 } else { specs.len() };
-        let (span, is_distinct) = (expr.span, false);
-        Some(Part { container, collection, span, before, copied, after, whole, columns, is_distinct, group_keys })
+        let (span, aggregate) = (expr.span, None);
+        Some(Part { container, collection, span, before, copied, after, whole, columns, aggregate, group_keys })
     }
 
     /// Whether an expression gives nothing but nodes of the documents; `known` has variables that do.
@@ -187,6 +190,7 @@ impl Rest<'_> {
     fn aggregates(&mut self, expr: &Expr, replaced: &mut Vec<(Span, String)>) {
         if let Some((aggregate, over)) = self.source.aggregate_call(expr)
             && self.is_local(over)
+            && !depends_on(&self.namespaces.iter().collect::<Vec<_>>(), self.source.text_of(expr.span), over)
         {
             let (open, close) = aggregate.around();
             self.columns.push(format!("({open}{}{close})", self.source.text_of(over.span)));
@@ -215,7 +219,12 @@ impl Rest<'_> {
                 Argument::Expr(expr) => Some(expr),
                 Argument::Placeholder(_) => None,
             })),
-            ExprKind::DirectElement(element) => all(&mut enclosed(element).into_iter()),
+            ExprKind::DirectElement(element) => {
+                let outside = self.namespaces.len();
+                self.namespaces.extend(element.namespaces.iter().cloned());
+                expr.operands().into_iter().for_each(|part| self.aggregates(part, replaced));
+                self.namespaces.truncate(outside);
+            }
             _ => {}
         }
     }

@@ -3,6 +3,7 @@
 //! ```text
 //!  $documents//order[total > 1000]                                    total: numbers from 1000 on
 //!  for $o in $documents//order where $o/@status = 'new' return $o     @status: the text "new"
+//!  $documents//order[id = ('a', 'b') or id = 'c']                     id: one of three texts
 //!  $documents/order[date >= xs:date('2026-01-01')]                    /order/date: dates from this one on
 //!  $documents/order[dbxml:metadata('status') = 'paid']                metadata status: the text "paid"
 //! ```
@@ -10,20 +11,24 @@
 //! Sound rather than complete: a condition is only reported if a document without a matching node adds nothing to the
 //! result. Ranges of numbers are a little wider than the query says, so that rounding in the index does no harm.
 
+use super::compared_values::Value;
 use super::locality::inner;
 use super::pragmas::is_without_indexes;
 use super::prolog::Prolog;
-use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, number_of, typed_number};
+use super::typed_values::ComparedAs;
 use super::{Source, is_documents};
 use crate::context::{DATABASE_NAMESPACE, FN_NAMESPACE, FULL_TEXT_NAMESPACE, SLEEPYCAT_NAMESPACE};
 use crate::fulltext::{NeededWord, Search as TextSearch, needed_words, plain};
+use crate::limits::CONDITION_VALUES_MAX;
 use crate::syntax::ast::{
-    Argument, Axis, AxisStep, BinaryOp, Clause, Expr, ExprKind, Name, NameTest, NodeTest, PathExpr, Qualifier, Sign,
+    Argument, Axis, AxisStep, BinaryOp, Clause, DeclarationKind, Expr, ExprKind, Name, NameTest, NodeTest, PathExpr,
+    Qualifier, Sign,
 };
 use crate::syntax::parse_module;
 use crate::syntax::{SELECT, parse_selection};
-use phoenixmldb_xdm::atomic::{Atomic, SCHEMA_NAMESPACE};
+use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{QName, Str, ValueRange};
+use std::rc::Rc;
 
 /// A document has to contain a node with this name and one of these values.
 #[derive(Clone, PartialEq, Debug)]
@@ -40,8 +45,8 @@ pub struct Condition {
     pub is_metadata: bool,
     /// What the value is compared as. Dates, times and booleans are numbers, see [`super::typed_values`].
     pub compared_as: ComparedAs,
-    /// Range that the node's value has to be in.
-    pub values: ValueRange,
+    /// The node's value has to be in one of these ranges. There is at least one.
+    pub values: Vec<ValueRange>,
 }
 
 impl Condition {
@@ -49,6 +54,12 @@ impl Condition {
     #[must_use]
     pub fn is_untyped_node(&self) -> bool {
         !self.is_metadata && self.compared_as == ComparedAs::Untyped
+    }
+
+    /// Whether both compare the same nodes in the same way.
+    fn is_like(&self, other: &Self) -> bool {
+        let about = |of: &Self| (of.is_attribute, of.is_rooted, of.is_metadata, of.compared_as);
+        self.name == other.name && self.parents == other.parents && about(self) == about(other)
     }
 }
 
@@ -70,7 +81,17 @@ pub fn conditions(fragment: &str, bound: &[(QName, Vec<Atomic>)]) -> Vec<Conditi
         body = only;
     }
     let mut search = Search { source: &source, prolog, bound, found: Vec::new() };
-    search.results(source.aggregate(body).map_or(body, |(_, over, _)| over), &Scope::default());
+    let mut scope = Scope::default();
+    for declared in &module.prolog {
+        if let DeclarationKind::Variable(variable) = &declared.kind
+            && !variable.external
+        {
+            let value = variable.value.as_ref().filter(|_| variable.declared_type.is_none());
+            let values = value.and_then(|value| search.values(value, &scope));
+            scope.variables.push((&variable.name, values.map_or(Bound::Other, |values| Bound::Values(values.into()))));
+        }
+    }
+    search.results(source.aggregate(body).map_or(body, |(_, over, _)| over), &scope);
     search.found
 }
 
@@ -103,12 +124,29 @@ impl DocumentNodes {
     }
 }
 
-/// What variables and the context item stand for at a place in the fragment; `None` when that may be anything but nodes
+/// What a variable stands for.
+#[derive(Clone)]
+enum Bound {
+    Nodes(DocumentNodes),
+    /// Some of these values.
+    Values(Rc<[Value]>),
+    Other,
+}
+
+/// What variables and the context item stand for at a place in the fragment. The context is `None` when it may be anything but nodes
 /// of the document.
 #[derive(Clone, Default)]
 struct Scope<'a> {
-    variables: Vec<(&'a Name, Option<DocumentNodes>)>,
+    variables: Vec<(&'a Name, Bound)>,
     context: Option<DocumentNodes>,
+}
+
+impl Scope<'_> {
+    /// `None`: the query does not bind the variable itself.
+    fn find(&self, name: &Name) -> Option<&Bound> {
+        let (innermost, bound) = self.variables.iter().rev().find(|(known, _)| known.local == name.local)?;
+        Some(if *innermost == name { bound } else { &Bound::Other })
+    }
 }
 
 struct Search<'a> {
@@ -138,14 +176,16 @@ impl Search<'_> {
         for clause in clauses {
             match clause {
                 Clause::For(binding) => {
-                    let nodes = self.nodes(&binding.input, &scope, !binding.allowing_empty);
-                    let one = nodes.map(|nodes| DocumentNodes { is_one: true, ..nodes });
-                    scope.variables.push((&binding.variable, one));
-                    scope.variables.extend(binding.position.iter().map(|position| (position, None)));
+                    let mut bound = self.bound_to(&binding.input, &scope, !binding.allowing_empty);
+                    if let Bound::Nodes(nodes) = &mut bound {
+                        nodes.is_one = true;
+                    }
+                    scope.variables.push((&binding.variable, bound));
+                    scope.variables.extend(binding.position.iter().map(|position| (position, Bound::Other)));
                 }
                 Clause::Let(binding) => {
-                    let nodes = self.nodes(&binding.value, &scope, false);
-                    scope.variables.push((&binding.variable, nodes));
+                    let bound = self.bound_to(&binding.value, &scope, false);
+                    scope.variables.push((&binding.variable, bound));
                 }
                 Clause::Where(condition) => self.require(condition, &scope),
                 Clause::OrderBy { .. } => {}
@@ -161,10 +201,10 @@ impl Search<'_> {
             ExprKind::ContextItem => scope.context.clone(),
             ExprKind::Variable(name) if is_documents(name) => Some(DocumentNodes::documents()),
             ExprKind::Call { name, args } => self.metadata(name, args, scope),
-            ExprKind::Variable(name) => {
-                let innermost = scope.variables.iter().rev().find(|(bound, _)| bound.local == name.local);
-                innermost.filter(|(bound, _)| *bound == name)?.1.clone()
-            }
+            ExprKind::Variable(name) => match scope.find(name)? {
+                Bound::Nodes(nodes) => Some(nodes.clone()),
+                Bound::Values(_) | Bound::Other => None,
+            },
             ExprKind::Step(step) => {
                 let from = scope.context.clone()?;
                 self.step(step, (&from, false), scope, some)
@@ -251,6 +291,7 @@ impl Search<'_> {
         use BinaryOp::{ValueEq, ValueGe, ValueGt, ValueLe, ValueLt};
         match &condition.kind {
             ExprKind::And(parts) => parts.iter().for_each(|part| self.require(part, scope)),
+            ExprKind::Or(parts) => self.require_one(parts, scope),
             ExprKind::Binary(op, left, right) => {
                 // Each operator, and what it is with its sides exchanged. Whether a bound belongs to the range makes no difference here.
                 let (op, exchanged, is_general) = match op {
@@ -264,11 +305,15 @@ impl Search<'_> {
                 };
                 for (nodes, op, value) in [(left, op, right), (right, exchanged, left)] {
                     let Some(nodes) = self.nodes(nodes, scope, true) else { continue };
-                    let Some(value) = self.value(value, scope) else { continue };
+                    let Some(values) = self.values(value, scope) else { continue };
                     // `eq` and the like raise an error for several nodes, and for a number beside a node.
-                    if is_general || nodes.is_one && matches!(value, Value::Text(_)) {
-                        let (compared_as, values) = value.range(op);
-                        self.add(nodes, compared_as, values);
+                    if is_general || nodes.is_one && matches!(values[..], [Value::Text(_)]) {
+                        let (types, ranges): (Vec<_>, _) = values.into_iter().map(|value| value.range(op)).unzip();
+                        if let [compared_as, others @ ..] = types.as_slice()
+                            && others.iter().all(|other| other == compared_as)
+                        {
+                            self.add(nodes, *compared_as, ranges);
+                        }
                     }
                 }
             }
@@ -278,10 +323,28 @@ impl Search<'_> {
             // Nodes as a condition: at least one has to exist.
             _ => {
                 if let Some(nodes) = self.nodes(condition, scope, true) {
-                    self.add(nodes, ComparedAs::Untyped, ValueRange::Texts(None, None));
+                    self.add(nodes, ComparedAs::Untyped, vec![ValueRange::Texts(None, None)]);
                 }
             }
         }
+    }
+
+    /// Collects what has to be in a document for one of these conditions to hold: what all of them ask of the same nodes.
+    fn require_one(&mut self, alternatives: &[Expr], scope: &Scope<'_>) {
+        let before = self.found.len();
+        let mut each = alternatives.iter().map(|alternative| {
+            self.require(alternative, scope);
+            self.found.split_off(before)
+        });
+        let mut common = each.next().unwrap_or_default();
+        for others in each {
+            common.retain_mut(|condition| {
+                let Some(other) = others.iter().find(|other| other.is_like(condition)) else { return false };
+                condition.values.extend(other.values.iter().cloned());
+                condition.values.len() <= CONDITION_VALUES_MAX
+            });
+        }
+        self.found.extend(common);
     }
 
     fn is_search(&self, name: &Name) -> bool {
@@ -298,9 +361,10 @@ impl Search<'_> {
         let (selection, values) = match &*name.local {
             SELECT => {
                 let text = |text: &Argument| match text {
-                    Argument::Expr(text) => match self.value(text, scope)? {
-                        Value::Text(text) => Some(vec![text]),
-                        Value::Number(_) | Value::Typed(..) => None,
+                    // Of several texts, a variable may stand for only some.
+                    Argument::Expr(text) => match self.values(text, scope)?.as_slice() {
+                        [Value::Text(text)] => Some(vec![text.clone()]),
+                        _ => None,
                     },
                     Argument::Placeholder(_) => None,
                 };
@@ -319,92 +383,47 @@ impl Search<'_> {
                     (ComparedAs::Word, ValueRange::Texts(Some(prefix), Some(last)))
                 }
             };
-            self.add(nodes.clone(), compared_as, values);
+            self.add(nodes.clone(), compared_as, vec![values]);
         }
         Some(())
     }
 
-    fn add(&mut self, nodes: DocumentNodes, compared_as: ComparedAs, values: ValueRange) {
+    fn add(&mut self, nodes: DocumentNodes, compared_as: ComparedAs, values: Vec<ValueRange>) {
         let DocumentNodes { name, parents, is_rooted, is_metadata, .. } = nodes;
         if let Some((name, is_attribute)) = name {
             self.found.push(Condition { name, is_attribute, parents, is_rooted, is_metadata, compared_as, values });
         }
     }
 
-    /// The value that an expression stands for: a literal, or an external variable that is bound to one value.
-    fn value(&self, expr: &Expr, scope: &Scope<'_>) -> Option<Value> {
-        match &expr.kind {
-            ExprKind::String(text) => Some(Value::Text(text.to_string())),
-            ExprKind::Integer(digits) | ExprKind::Decimal(digits) | ExprKind::Double(digits) => {
-                digits.parse().ok().map(Value::Number)
+    /// The values that an expression may stand for: literals, and variables that are bound to such.
+    fn values(&self, expr: &Expr, scope: &Scope<'_>) -> Option<Vec<Value>> {
+        let all = match &expr.kind {
+            ExprKind::Sequence(parts) => {
+                parts.iter().map(|part| self.values(part, scope)).collect::<Option<Vec<_>>>()?.concat()
             }
-            ExprKind::Unary(sign, inside) => match (self.value(inside, scope)?, sign) {
-                (Value::Number(number), Sign::Minus) => Some(Value::Number(-number)),
-                (Value::Number(number), Sign::Plus) => Some(Value::Number(number)),
-                (Value::Text(_) | Value::Typed(..), _) => None,
+            ExprKind::Unary(sign, inside) => match (self.values(inside, scope)?.as_slice(), sign) {
+                ([Value::Number(number)], Sign::Minus) => vec![Value::Number(-number)],
+                ([Value::Number(number)], Sign::Plus) => vec![Value::Number(*number)],
+                _ => return None,
             },
-            ExprKind::Call { name, args } => {
-                let function = self.source.function(name)?;
-                match (&*function.uri, &*function.local, args.as_slice()) {
-                    (FN_NAMESPACE, "true", []) => Some(Value::Typed(ComparedAs::Boolean, 1.0)),
-                    (FN_NAMESPACE, "false", []) => Some(Value::Typed(ComparedAs::Boolean, 0.0)),
-                    (SCHEMA_NAMESPACE, wanted @ ("date" | "dateTime"), [Argument::Expr(text)]) => {
-                        let ExprKind::String(text) = &text.kind else { return None };
-                        let compared_as = if wanted == "date" { ComparedAs::Date } else { ComparedAs::DateTime };
-                        number_of(text, compared_as).map(|number| Value::Typed(compared_as, number))
-                    }
-                    _ => None,
+            ExprKind::Variable(name) => match scope.find(name) {
+                Some(Bound::Values(values)) => values.to_vec(),
+                Some(Bound::Nodes(_) | Bound::Other) => return None,
+                None => {
+                    let (values, is_typed) = self.prolog.external_values(name, self.bound)?;
+                    values.iter().map(|value| Value::of_atomic(value, is_typed)).collect::<Option<_>>()?
                 }
-            }
-            ExprKind::Variable(name) if scope.variables.iter().all(|(bound, _)| bound.local != name.local) => {
-                match self.prolog.external(name, self.bound)? {
-                    (value @ (Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_)), _) => {
-                        value.to_str().parse().ok().map(Value::Number)
-                    }
-                    (value @ (Atomic::Date(_) | Atomic::DateTime(..) | Atomic::Boolean(_)), _) => {
-                        typed_number(value).map(|(compared_as, number)| Value::Typed(compared_as, number))
-                    }
-                    (value @ Atomic::String(..), _) => Some(Value::Text(value.to_str().to_string())),
-                    // An untyped value takes the declared type, which may be a number.
-                    (value @ Atomic::Untyped(_), false) => Some(Value::Text(value.to_str().to_string())),
-                    _ => None,
-                }
-            }
-            _ => None,
-        }
+            },
+            _ => vec![Value::of_literal(self.source, expr)?],
+        };
+        Some(all).filter(|all| (1..=CONDITION_VALUES_MAX).contains(&all.len()))
     }
-}
 
-enum Value {
-    Number(f64),
-    Text(String),
-    /// A date, a time or a boolean, as a number.
-    Typed(ComparedAs, f64),
-}
-
-impl Value {
-    /// The values `v` for which `v op self` holds, or a few more, and what they are compared as.
-    fn range(self, op: BinaryOp) -> (ComparedAs, ValueRange) {
-        // Only general comparisons get here; what is left is equality.
-        let (from, to) = match op {
-            BinaryOp::GeneralGt | BinaryOp::GeneralGe => (true, false),
-            BinaryOp::GeneralLt | BinaryOp::GeneralLe => (false, true),
-            _ => (true, true),
-        };
-        let numbers = |low: f64, high: f64| {
-            ValueRange::Numbers(if from { low } else { f64::NEG_INFINITY }, if to { high } else { f64::INFINITY })
-        };
-        match self {
-            Self::Number(number) => (ComparedAs::Untyped, numbers(number.next_down(), number.next_up())),
-            Self::Typed(ComparedAs::Boolean, number) => (ComparedAs::Boolean, numbers(number, number)),
-            Self::Typed(compared_as, number) => {
-                // A second more, because doubles do not have all fractions.
-                let around = ZONE_SECONDS_MAX + 1.0;
-                (compared_as, numbers(number - around, number + around))
-            }
-            Self::Text(text) => {
-                (ComparedAs::Untyped, ValueRange::Texts(from.then(|| text.clone()), to.then_some(text)))
-            }
+    /// What a variable stands for that is bound to an expression, or to each of its items. `some` is as for [`Self::nodes`].
+    fn bound_to(&mut self, expr: &Expr, scope: &Scope<'_>, some: bool) -> Bound {
+        match self.nodes(expr, scope, some) {
+            Some(nodes) => Bound::Nodes(nodes),
+            None => self.values(expr, scope).map_or(Bound::Other, |values| Bound::Values(values.into())),
         }
     }
 }
@@ -418,11 +437,14 @@ mod tests {
         let fragment = query.replace("$D", "$Q{urn:phoenixmldb:fragment}documents");
         let bound = [("n", Atomic::integer(5)), ("s", Atomic::string("x"))];
         let bound = bound.map(|(name, value)| (QName::local(Str::from(name)), vec![value]));
+        let list = (QName::local("list"), vec![Atomic::integer(1), Atomic::integer(2)]);
+        let bound = [&bound[..], &[list]].concat();
         let shown = |condition: Condition| {
-            let values = match condition.values {
+            let range = |range: ValueRange| match range {
                 ValueRange::Numbers(from, to) => format!("{}..{}", from as f32, to as f32),
                 ValueRange::Texts(from, to) => format!("{:?}..{:?}", from.unwrap_or_default(), to.unwrap_or_default()),
             };
+            let values = condition.values.into_iter().map(range).collect::<Vec<_>>().join("|");
             let at = if condition.is_attribute { "@" } else { "" };
             let uri = if condition.name.uri.is_empty() { String::new() } else { format!("{}:", condition.name.uri) };
             let compared = match condition.compared_as {
@@ -454,6 +476,12 @@ mod tests {
             ("declare variable $s external; $D//a[b = $s]", "b \"x\"..\"x\""),
             ("declare default element namespace 'u'; $D//a[b = 1 and @c = 1]", "u:b 1..1, @c 1..1"),
             ("declare namespace p = 'u'; $D//a[p:b/@p:c = 1]", "@u:c 1..1"),
+            ("$D//a[b = (1, 3)]", "b 1..1|3..3"),
+            ("declare variable $list external; $D//a[b = $list]", "b 1..1|2..2"),
+            ("$D//a[b = 1 and c = 2 or b > 5 or b = (2, 'x')]", "b 1..1|5..inf|2..2|\"x\"..\"x\""),
+            ("declare variable $least := 7; $D//a[b >= $least]", "b 7..inf"),
+            ("let $x := 2 for $a in $D//a where $a/b = -$x return $a", "b -2..-2"),
+            ("for $x in (1, 2), $a in $D//a[b = $x] return $a", "b 1..1|2..2"),
             ("$D//a[b = true()]", "b 1..1 as Boolean"),
             ("$D//a[b >= xs:date('1970-01-02Z')]", "b 35999..inf as Date"),
             ("$D//a[xs:dateTime('1970-01-01T00:00:00Z') > b]", "b -inf..50401 as DateTime"),
@@ -512,6 +540,12 @@ mod tests {
         for query in [
             "$D//a[not(b = 1)]",
             "$D//a[b = 1 or c]",
+            "$D//a[b = 1 or c/b = 1]",
+            "$D//a[b = (1, c)]",
+            "$D//a[b = (1, true())]",
+            "$D//a[@b eq ('x', 'y')]",
+            "let $x := 1 for $a in $D//a let $x := $a/c return $a[b = $x]",
+            "declare variable $x := 1; for $a in $D//a, $x in $a/@* where $a/b = $x return $a",
             "$D//a[b != 1]",
             "$D//a[b eq 'x']",
             "$D//a[@b eq 1]",

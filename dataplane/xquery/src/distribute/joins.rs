@@ -9,14 +9,14 @@
 //! query is split like any other. Two documents of one container with equal shard keys are on one shard, so a join on the key needs no
 //! documents of other shards.
 
-use super::aggregates::{Aggregate, enclosed, mentions};
+use super::aggregates::{Aggregate, mentions};
 use super::fragment::{Fragment, Splice};
 use super::locality::inner;
 use super::prolog::Prolog;
 use super::shard_pruning::KeyPath;
 use super::{FRAGMENT_NAMESPACE, Plan, Source, documents, split_rewritten};
 use crate::limits::JOINED_CONTAINERS_MAX;
-use crate::syntax::ast::{Argument, Axis, BinaryOp, Clause, Expr, ExprKind, ForBinding, NameTest, NodeTest, Span};
+use crate::syntax::ast::{Axis, BinaryOp, Clause, Expr, ExprKind, ForBinding, NameTest, NodeTest, Span};
 use crate::syntax::parse_module;
 use crate::{NoResolver, Options, Query};
 use phoenixmldb_xdm::QName;
@@ -110,7 +110,6 @@ impl Source<'_> {
                 joined.push(container.clone());
             }
             let place = joined.iter().position(|known| known == container)?;
-            // The blank keeps it apart from a keyword, which may follow a call without one.
             splices.push((*span, format!("${} ", joined_variable(place))));
         }
         let text = Fragment::new(staying, self.text, &splices).filter(|_| joined.len() <= JOINED_CONTAINERS_MAX)?.text;
@@ -119,7 +118,9 @@ impl Source<'_> {
             split_rewritten(&Source { text: &text, module: &module, default_container: self.default_container });
         let fragment = match &mut plan {
             // Only the shards have the joined documents.
-            Plan::Partial(_, finish) if mentions_of_joined(&finish.text) > 0 => return None,
+            Plan::Partial(_, finish) if mentions_of_joined(&finish.text) > 0 || !finish.further.is_empty() => {
+                return None;
+            }
             Plan::Here(_) => return None,
             Plan::PerDocument(fragment)
             | Plan::Part(fragment, _)
@@ -135,7 +136,9 @@ impl Source<'_> {
     fn collections(&self, expr: &Expr, found: &mut Vec<(String, Span)>) {
         match self.collection(expr) {
             Some(call) => found.push(call),
-            None => operands(expr).into_iter().for_each(|operand| self.collections(operand, found)),
+            // The query may catch the error of a container that cannot be read.
+            None if matches!(expr.kind, ExprKind::TryCatch { .. }) => {}
+            None => expr.operands().into_iter().for_each(|operand| self.collections(operand, found)),
         }
     }
 
@@ -226,52 +229,6 @@ fn is_key_path(prolog: &Prolog<'_>, path: &KeyPath, steps: &[&Expr]) -> bool {
         step.axis == *axis && *name.local == *wanted.local && prolog.uri(name, default) == Some(&*wanted.uri)
     };
     steps.len() == wanted.len() && steps.iter().zip(&wanted).all(is_step)
-}
-
-/// The operands of the common kinds of expressions.
-fn operands(expr: &Expr) -> Vec<&Expr> {
-    match &expr.kind {
-        ExprKind::Ordered(inside)
-        | ExprKind::Unordered(inside)
-        | ExprKind::Unary(_, inside)
-        | ExprKind::CastAs(inside, _)
-        | ExprKind::CurlyArray(inside)
-        | ExprKind::ComputedText(inside)
-        | ExprKind::ComputedElement { content: inside, .. }
-        | ExprKind::ComputedAttribute { content: inside, .. } => vec![inside],
-        ExprKind::Sequence(parts)
-        | ExprKind::Concat(parts)
-        | ExprKind::And(parts)
-        | ExprKind::Or(parts)
-        | ExprKind::SquareArray(parts)
-        | ExprKind::SimpleMap(parts) => parts.iter().collect(),
-        ExprKind::Binary(_, left, right) => vec![left, right],
-        ExprKind::If { condition, then, otherwise } => vec![condition, then, otherwise],
-        ExprKind::Map(entries) => entries.iter().flat_map(|(key, value)| [key, value]).collect(),
-        ExprKind::Call { args, .. } => {
-            args.iter().filter_map(|arg| if let Argument::Expr(arg) = arg { Some(arg) } else { None }).collect()
-        }
-        ExprKind::Filter { base, predicates } => [&**base].into_iter().chain(predicates).collect(),
-        ExprKind::Path(path) => path.steps.iter().map(|step| &step.expr).collect(),
-        ExprKind::Step(step) => step.predicates.iter().collect(),
-        ExprKind::DirectElement(element) => enclosed(element),
-        ExprKind::Quantified { bindings, satisfies, .. } => {
-            bindings.iter().map(|binding| &binding.input).chain([&**satisfies]).collect()
-        }
-        ExprKind::Flwor { clauses, result } => clauses.iter().flat_map(operands_of_clause).chain([&**result]).collect(),
-        _ => Vec::new(),
-    }
-}
-
-fn operands_of_clause(clause: &Clause) -> Vec<&Expr> {
-    match clause {
-        Clause::For(binding) => vec![&binding.input],
-        Clause::Let(binding) => vec![&binding.value],
-        Clause::Where(condition) => vec![condition],
-        Clause::GroupBy(specs) => specs.iter().filter_map(|spec| spec.value.as_ref()).collect(),
-        Clause::OrderBy { specs, .. } => specs.iter().map(|spec| &spec.key).collect(),
-        Clause::Window(_) | Clause::Count(_) => Vec::new(),
-    }
 }
 
 #[cfg(test)]

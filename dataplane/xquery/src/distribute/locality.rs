@@ -34,8 +34,8 @@ enum Gives {
     Values,
 }
 
-impl Source<'_> {
-    pub(super) fn text_of(&self, span: Span) -> &str {
+impl<'a> Source<'a> {
+    pub(super) fn text_of(&self, span: Span) -> &'a str {
         self.text.get(span.start as usize..span.end as usize).unwrap_or_default()
     }
 

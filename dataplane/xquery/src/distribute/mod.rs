@@ -7,7 +7,8 @@
 //!  count(collection('orders')//order)                       ─► on each shard, partial counts added up
 //!  avg, distinct-values, group by with aggregates           ─► on each shard, partial results for the rest of the query
 //!  one of these with a second collection in it              ─► the same, and the shards get the smaller one (joins.rs)
-//!  anything else                                            ─► the documents are fetched and the query runs here
+//!  anything else                                            ─► the documents are fetched and the query runs here; the shards
+//!                                                               leave out those that cannot matter (document_filters.rs)
 //! ```
 //!
 //! A fragment is the query itself with the call of `collection` replaced by the variable [`documents_variable`], which
@@ -22,6 +23,12 @@
 
 mod aggregates;
 mod combine;
+mod compared_values;
+pub mod document_filters;
+#[cfg(test)]
+mod document_filters_test;
+mod filter_scope;
+mod filtered_path;
 mod fragment;
 mod grouping;
 pub mod index_predicates;
@@ -46,10 +53,10 @@ pub use fragment::Fragment;
 pub use needs::{Counting, Needs};
 pub use reduction::{Reduction, reduction};
 
-use crate::limits::FIRST_ITEMS_MAX;
+use crate::limits::{FIRST_ITEMS_MAX, FRAGMENTS_MAX};
 use crate::syntax::ast::{Clause, DeclarationKind, Expr, ExprKind, Module, Name, OrderSpec, Qualifier, Span};
 use crate::syntax::parse_module;
-use aggregates::Part;
+use aggregates::{Aggregate, Around, Part};
 use combine::parts_variable;
 use fragment::Splice;
 use locality::{inner, reads_other_documents};
@@ -106,6 +113,12 @@ impl Plan {
         }
     }
 
+    /// All parts that run on the shards: more than one if the query has several aggregates.
+    pub fn fragments(&self) -> impl Iterator<Item = &Fragment> {
+        let further = if let Self::Partial(_, finish) = self { finish.further.as_slice() } else { &[] };
+        self.fragment().into_iter().chain(further.iter().map(|(fragment, _)| fragment))
+    }
+
     /// Whether the shards compute something else than the query says, so that its errors can be others.
     #[must_use]
     pub fn is_rearranged(&self) -> bool {
@@ -143,7 +156,8 @@ impl Plan {
             }
             Self::Partial(fragment, finish) => {
                 let then = format!("the rest of the query over the partial results:\n{}", indent(&finish.text));
-                on_shards("over its documents", fragment, &then)
+                let describe = |then: String, fragment| on_shards("over its documents", fragment, &then);
+                describe(finish.further.iter().rev().map(|(further, _)| further).fold(then, describe), fragment)
             }
             Self::Aggregate { fragment, combine, .. } => {
                 on_shards("over its documents", fragment, &format!("{} of the partial results", combine.name()))
@@ -190,10 +204,12 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     }
     let body = inner(body);
     let (found, splices, then) = parts(source, body);
-    if found.is_none()
-        && let Some(part) = crate::stack::for_tree(|| source.part(body, &mut Vec::new()))
-    {
-        return partial(source, &part);
+    if found.is_none() {
+        let mut parts = Vec::new();
+        crate::stack::for_tree(|| source.find_parts(body, &mut Around::default(), &mut parts));
+        if !parts.is_empty() {
+            return partial(source, parts);
+        }
     }
     if matches!(then, Then::Combine(Combine::Min | Combine::Max))
         && declares(|kind| matches!(kind, DeclarationKind::DefaultCollation(_)))
@@ -203,7 +219,7 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     let Some((container, span)) = found else {
         return Plan::Here("its shape does not let every document be looked at alone");
     };
-    if source.reads_more_than(span) {
+    if source.reads_more_than(&[span]) {
         return Plan::Here(MORE_DOCUMENTS);
     }
     let documents = [(span, documents())];
@@ -226,33 +242,47 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
 const MORE_DOCUMENTS: &str = "it looks at other documents too";
 
 impl Source<'_> {
-    /// Whether anything besides the call of `collection` at this place may read documents.
-    fn reads_more_than(&self, collection: Span) -> bool {
-        let parts = [self.text.get(..collection.start as usize), self.text.get(collection.end as usize..)];
-        parts.into_iter().any(|part| part.is_none_or(reads_other_documents))
+    /// Whether anything besides the calls of `collection` at these places, which are in their order, may read documents.
+    fn reads_more_than(&self, collections: &[Span]) -> bool {
+        let starts = [0].into_iter().chain(collections.iter().map(|call| call.end as usize));
+        let ends = collections.iter().map(|call| call.start as usize).chain([self.text.len()]);
+        starts.zip(ends).any(|(start, end)| self.text.get(start..end).is_none_or(reads_other_documents))
     }
 }
 
-/// The plan for a query of which the shards compute a part.
-fn partial(source: &Source<'_>, part: &Part) -> Plan {
-    if source.reads_more_than(part.collection) {
+/// The plan for a query of which the shards compute some parts.
+fn partial(source: &Source<'_>, mut parts: Vec<Part>) -> Plan {
+    parts.sort_by_key(|part| part.span.start);
+    let has_groups = parts.iter().any(|part| part.aggregate.is_none());
+    let calls: Vec<Span> = parts.iter().map(|part| part.collection).collect();
+    if source.reads_more_than(&calls) || has_groups && parts.len() > 1 {
         return Plan::Here(MORE_DOCUMENTS);
+    }
+    if parts.len() > FRAGMENTS_MAX {
+        return Plan::Here("it has too many aggregates");
     }
     let prolog_end = source.module.prolog.last().map_or(0, |declared| declared.span.end);
     let end = u32::try_from(source.text.len()).unwrap_or(u32::MAX);
-    let splices = [
-        (Span::new(prolog_end, part.copied.start), part.before.clone()),
-        (part.collection, documents()),
-        (Span::new(part.copied.end, end), part.after.clone()),
-    ];
-    let whole = Fragment::new(&part.container, source.text, &[(part.span, part.whole.clone())]);
-    match (Fragment::new(&part.container, source.text, &splices), whole) {
-        (Some(fragment), Some(whole)) => {
-            let Part { columns, is_distinct, group_keys, .. } = *part;
-            Plan::Partial(fragment, Finish { columns, is_distinct, group_keys, text: whole.text })
-        }
-        _ => Plan::Here("its text cannot be split"),
-    }
+    let fragment = |part: &Part| {
+        let splices = [
+            (Span::new(prolog_end, part.copied.start), part.before.clone()),
+            (part.collection, documents()),
+            (Span::new(part.copied.end, end), part.after.clone()),
+        ];
+        Some((Fragment::new(&part.container, source.text, &splices)?, part.aggregate == Some(Aggregate::Distinct)))
+    };
+    let whole = |(column, part): (usize, &Part)| {
+        (part.span, part.aggregate.map_or_else(|| part.whole.clone(), |known| known.whole(&parts_variable(), column)))
+    };
+    let plan = || {
+        let text = Fragment::new("", source.text, &(1..).zip(&parts).map(whole).collect::<Vec<_>>())?.text;
+        let (first, others) = parts.split_first()?;
+        let ((fragment, is_distinct), further) =
+            (fragment(first)?, others.iter().map(fragment).collect::<Option<_>>()?);
+        let Part { columns, group_keys, .. } = *first;
+        Some(Plan::Partial(fragment, Finish { columns, is_distinct, group_keys, text, further }))
+    };
+    plan().unwrap_or(Plan::Here("its text cannot be split"))
 }
 
 /// The text that stands for the documents in a fragment.
@@ -572,14 +602,50 @@ mod tests {
         for query in [
             "for $x in 1 to 3 return count(collection('c')//a[. = $x])",
             "let $x := 1 return <r>{count(collection('c')//a[. = $x])}</r>",
-            "some $x in 1 to 3 satisfies $x = count(collection('c')//a)",
-            "avg(collection('c')//a) + avg(collection('c')//b)",
+            "some $x in 1 to 3 satisfies 1 = count(collection('c')//a[. = $x])",
+            "count(collection('c')//a), for $a in collection('c')//a group by $k := $a/@k return $k",
+            "count(collection('c')//a), collection('c')//b",
+            "let $x := 1 return <r>{count(collection('c')//a[. = $(: hidden :)x])}</r>",
+            "<r xmlns='u'>{count(collection('c')//a)}</r>",
+            "declare namespace p = 'u'; <r xmlns:p='v'>{count(collection('c')//p:a)}</r>",
+            "for $a in collection('c')//a group by $k := $a/@k return <g xmlns='u'>{count($a/b)}</g>",
+            "declare context item := 5; (1, 2) ! count(for $a in collection('c')//a where $a = . return 1)",
             "avg((collection('c')//a)[1])",
             "(collection('c')//a)[1]/b",
             "(# Q{urn:phoenixmldb:fragment}first 1 #) { for $a in collection('c')//a order by $a return $a }",
         ] {
             assert!(matches!(plan(query), Plan::Here(_)), "{query}: {:?}", plan(query));
         }
+    }
+
+    #[test]
+    fn each_of_several_aggregates_has_a_fragment_and_a_column() {
+        let query = "map { 'n': collection('c')//a => count(), 'all': distinct-values(collection('d')//b) }?*";
+        assert_eq!(partial(query).1, "map { 'n': sum($parts ! .(1)), 'all': distinct-values($parts ! .(2)) }?*");
+        let plan = plan(query);
+        assert_eq!(plan.fragments().map(|fragment| fragment.container.as_str()).collect::<Vec<_>>(), ["c", "d"]);
+        assert!(plan.describe(2).contains("\nthen: on each of 2 shards, over its documents of container d:"));
+        let Plan::Partial(_, finish) = plan else { panic!() };
+        let columns = finish.in_its_column(1, vec![vec![phoenixmldb_xdm::Atomic::integer(7)]]);
+        assert_eq!((columns.iter().map(Vec::len).collect::<Vec<_>>(), finish.further[0].1), (vec![0, 1], true));
+    }
+
+    #[test]
+    fn namespaces_that_a_part_does_not_use_leave_it_on_the_shards() {
+        for query in [
+            "<r xmlns='u'>{count(collection('c')//*:a[@b = 1])}</r>",
+            "<r xmlns:p='u'>{count(collection('c')//a)}</r>",
+            "<r xmlns:p='u'>{for $a in collection('c')//a group by $k := $a/@k return <p:g>{count($a/b)}</p:g>}</r>",
+            "for $a in collection('c')//a group by $k := $a/@k return <g xmlns='u'>{count($a)}</g>",
+        ] {
+            assert!(matches!(plan(query), Plan::Partial(..)), "{query}: {:?}", plan(query));
+        }
+    }
+
+    #[test]
+    fn a_keyword_may_touch_what_is_replaced() {
+        assert_eq!(fragment("for $a in collection('c')return $a"), "for $a in $D return $a");
+        assert_eq!(partial("let $x := 1 return(collection('c'))=>count()").1, "let $x := 1 return sum($parts ! .(1))");
     }
 
     #[test]

@@ -69,12 +69,19 @@ impl<'a> Prolog<'a> {
     /// The value of an external variable that is bound to exactly one, and whether the variable is declared with a
     /// type. An untyped value takes that type.
     pub(crate) fn external<'b>(&self, name: &Name, bound: &'b [(QName, Vec<Atomic>)]) -> Option<(&'b Atomic, bool)> {
+        let ([value], typed) = self.external_values(name, bound)? else { return None };
+        Some((value, typed))
+    }
+
+    /// As [`Self::external`], for any number of values.
+    pub(crate) fn external_values<'b>(
+        &self,
+        name: &Name,
+        bound: &'b [(QName, Vec<Atomic>)],
+    ) -> Option<(&'b [Atomic], bool)> {
         let uri = self.uri(name, "")?;
         let is_meant = |bound: &QName| *bound.local == *name.local && *bound.uri == *uri;
         let (_, typed) = self.externals.iter().find(|(external, _)| external.local == name.local)?;
-        match bound.iter().find(|(bound, _)| is_meant(bound))?.1.as_slice() {
-            [value] => Some((value, *typed)),
-            _ => None,
-        }
+        Some((&bound.iter().find(|(bound, _)| is_meant(bound))?.1, *typed))
     }
 }

@@ -224,7 +224,7 @@ impl<'a> Search<'a> {
             parents,
             is_metadata: false,
             compared_as: key_type.compared_as(),
-            values,
+            values: vec![values],
         };
         Some(ValueOrder {
             nodes,

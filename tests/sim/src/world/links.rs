@@ -18,7 +18,7 @@ use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
 use std::future::Future;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -229,10 +229,12 @@ impl ShardTransport for Links {
         node: &MapNode,
         shard: ShardId,
         container: ContainerId,
+        names: Option<&[DocumentName]>,
         read: Read,
         limit: Duration,
     ) -> Result<DocumentStream, TransportError> {
-        let scan = move |replicas: Arc<Replicas>, _| async move { replicas.scan(shard, container, read).await };
+        let names = names.map(<[_]>::to_vec);
+        let scan = move |replicas: Arc<Replicas>, _| async move { replicas.scan(shard, container, names, read).await };
         Ok(self.ask(&node.name, limit, scan).await?.boxed())
     }
 

@@ -17,6 +17,7 @@
 
 mod construct;
 mod flwor;
+mod operands;
 mod prolog;
 mod types;
 
