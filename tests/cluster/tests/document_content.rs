@@ -134,12 +134,12 @@ async fn ids_and_links_lead_to_stored_documents() {
     assert_eq!(error.code(), Some(Code::MalformedDocument));
     assert!(error.to_string().contains("cannot be read without other files"), "{error}");
 
-    // The document in which a query failed is named, on the shards as well as here.
-    for query in
-        ["collection('c')//t/(1 idiv string-length(.[. != 'D']))", "for $t in (collection('c'))//t return error()"]
-    {
-        let error = client.query(query).await.unwrap_err().to_string();
-        assert!(error.contains("(in c/docs/"), "{error}");
+    // The document in which a query failed is named, on the shards as well as here. Only one fails: of several, any may be named.
+    let failing = "collection('c')//t/(1 idiv string-length(.[. != 'D']))";
+    let in_a_loop = "for $t in collection('c')//t[. = 'D'] return error()";
+    for query in [failing.to_owned(), format!("<r>{{{failing}}}</r>"), in_a_loop.to_owned()] {
+        let error = client.query(&query).await.unwrap_err().to_string();
+        assert!(error.contains("(in c/docs/sub/d.xml)"), "{query}: {error}");
     }
 }
 
