@@ -37,9 +37,9 @@ const SHAPES: [&str; 8] = [
     "subsequence(DOCUMENTS ! (QUERY), 2, 3)",
 ];
 
-/// A query with one of these gives another result each time.
-const UNREPEATABLE: [&str; 5] =
-    ["current-date", "current-time", "generate-id", "random-number", "environment-variable"];
+/// A query with one of these gives another result each time. The column of a caught error is the one in the text that has run.
+const UNREPEATABLE: [&str; 6] =
+    ["current-date", "current-time", "generate-id", "random-number", "environment-variable", "err:column-number"];
 
 /// Whether a case works for seconds, as those do that fill maps with hundreds of thousands of keys.
 fn is_slow(name: &str, text: &str) -> bool {
