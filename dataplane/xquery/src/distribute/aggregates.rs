@@ -102,10 +102,21 @@ pub(super) struct Part {
 }
 
 /// What is bound around a place in the query.
-#[derive(Default)]
 pub(super) struct Around<'e> {
     variables: Vec<Str>,
     namespaces: Vec<&'e DirectNamespace>,
+    /// A part that uses the context item fails on the shards, so that the query then runs in one place. Finding that out reads the
+    /// whole text, and every path asks.
+    fails_without_focus: bool,
+}
+
+impl Around<'_> {
+    /// At the body of a query.
+    pub(super) fn body(source: &Source<'_>) -> Self {
+        let declares = source.module.prolog.iter().any(|known| matches!(known.kind, DeclarationKind::ContextItem(_)));
+        let fails_without_focus = !declares && !source.text.contains("catch");
+        Self { variables: Vec::new(), namespaces: Vec::new(), fails_without_focus }
+    }
 }
 
 impl Source<'_> {
@@ -150,7 +161,7 @@ impl Source<'_> {
             | ExprKind::Step(_)
             | ExprKind::TransformWith { .. }
             | ExprKind::InlineFunction(_)
-                if !self.fails_without_focus() =>
+                if !around.fails_without_focus =>
             {
                 operands.clear();
             }
@@ -159,12 +170,6 @@ impl Source<'_> {
         operands.into_iter().for_each(|operand| self.find_parts(operand, around, found));
         around.variables.truncate(outside.0);
         around.namespaces.truncate(outside.1);
-    }
-
-    /// Whether a part that uses the context item fails on the shards, so that the query then runs in one place.
-    fn fails_without_focus(&self) -> bool {
-        let declares = self.module.prolog.iter().any(|known| matches!(known.kind, DeclarationKind::ContextItem(_)));
-        !declares && !self.text.contains("catch")
     }
 
     fn needs_namespaces(&self, part: &Part, around: &Around<'_>) -> bool {

@@ -206,7 +206,7 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     let (found, splices, then) = parts(source, body);
     if found.is_none() {
         let mut parts = Vec::new();
-        crate::stack::for_tree(|| source.find_parts(body, &mut Around::default(), &mut parts));
+        crate::stack::for_tree(|| source.find_parts(body, &mut Around::body(source), &mut parts));
         if !parts.is_empty() {
             return partial(source, parts);
         }
