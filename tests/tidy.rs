@@ -49,8 +49,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("backup", &["types"]),
     ("drills", &["client", "types"]),
     ("server", &["node", "process", "proto", "types", "usage"]),
-    ("tui", &["client", "types", "usage"]),
-    ("cli", &["access", "client", "backup", "drills", "types", "usage", "tui", "xquery", "xdm"]),
+    ("status", &["client", "drills"]),
+    ("local", &["client", "status"]),
+    ("tui", &["client", "status", "types", "usage"]),
+    ("cli", &["access", "client", "backup", "drills", "local", "status", "types", "usage", "tui", "xquery", "xdm"]),
 ];
 
 /// Libraries whose types stay behind a border, and the crates that may use them.
@@ -189,6 +191,57 @@ fn no_build_has_planted_bugs_unless_it_asks_for_them() {
         }
     }
     assert_eq!(asking, BTreeSet::from(["phoenixmldb-sim/planted".to_owned()]));
+}
+
+/// Every third-party package in the build of `selection`, with its features.
+fn features(selection: &str) -> BTreeSet<String> {
+    let arguments = ["tree", "--locked", "--prefix=none", "--edges=normal,build,dev", "--format={p} {f}", selection];
+    let output = std::process::Command::new(env!("CARGO")).args(arguments).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).unwrap();
+    let packages = tree.lines().map(|line| line.trim_end_matches("(*)").trim_end());
+    // Our crates matter only if they have features.
+    packages
+        .filter(|line| !line.is_empty() && !(line.starts_with("phoenixmldb-") && line.ends_with(')')))
+        .map(String::from)
+        .collect()
+}
+
+#[test]
+fn testing_one_crate_rebuilds_no_dependency() {
+    let workspace = features("--workspace");
+    let missing: Vec<_> = workspace.difference(&features("--package=phoenixmldb-features")).cloned().collect();
+    assert!(missing.is_empty(), "add these, with their features, to tests/features/Cargo.toml: {missing:#?}");
+}
+
+/// With `autotests = false`, cargo silently ignores a file that `main.rs` does not declare.
+#[test]
+fn every_integration_test_file_is_part_of_its_binary() {
+    for main in files("main.rs").iter().filter(|path| path.ends_with("tests/main.rs")) {
+        let declared = fs::read_to_string(main).unwrap();
+        for entry in fs::read_dir(main.parent().unwrap()).unwrap() {
+            let path = entry.unwrap().path();
+            let module = path.file_stem().unwrap().to_string_lossy();
+            if path.extension().is_some_and(|extension| extension == "rs") && path != *main {
+                assert!(declared.contains(&format!("\nmod {module};")), "{} lacks `mod {module};`", name(main));
+            }
+        }
+    }
+}
+
+/// `alone()` cannot exclude tests in other processes, so nextest has to be told.
+#[test]
+fn nextest_isolates_the_cluster_tests_that_must_run_alone() {
+    let calls_alone = |path: &&PathBuf| fs::read_to_string(path).unwrap().contains("alone().await");
+    let sources = files(".rs");
+    let modules: BTreeSet<String> = sources
+        .iter()
+        .filter(calls_alone)
+        .filter_map(|path| Some(name(path).strip_prefix("tests/cluster/tests/")?.split(['/', '.']).next()?.to_owned()))
+        .collect();
+    let filter = format!("test(/^({})::/)", Vec::from_iter(modules).join("|"));
+    let config = fs::read_to_string(root().join(".config/nextest.toml")).unwrap();
+    assert!(config.contains(&filter), ".config/nextest.toml needs the filter {filter}");
 }
 
 /// All files with this ending, without build output.

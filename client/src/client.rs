@@ -9,11 +9,14 @@ use crate::pool::Pool;
 use crate::retry::{self, Backoff};
 use crate::session::Session;
 use crate::sign_in::Channel;
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Topology;
 use phoenixmldb_proto::call_outcome::{leaves_open, may_have_happened};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
+use std::any::Any;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +41,9 @@ pub(crate) struct Inner {
     pub(crate) session: Session,
     pub(crate) leaders: LeaderCache,
 }
+
+type AnyAnswer = Box<dyn Any + Send>;
+type AnyCall<'a> = dyn Fn(Channel) -> BoxFuture<'a, Result<AnyAnswer, tonic::Status>> + Sync + 'a;
 
 /// Whether a call can be repeated after its answer was lost.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,19 +92,21 @@ impl Client {
     /// the server notices and stops.
     pub(crate) async fn run<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
     where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt(preferred, Effect::None, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::None, call).await?.0)
     }
 
     /// As [`Client::run`]. Also returns the address of the node that has answered.
     pub(crate) async fn run_on<T, F, Fut>(&self, call: F) -> Result<(T, String), ClientError>
     where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        self.attempt(None, Effect::None, call).await
+        self.attempt_erased(None, Effect::None, call).await
     }
 
     /// As [`Client::run`], for a write with a number.
@@ -106,10 +114,11 @@ impl Client {
     /// Refusal: `OUTCOME_UNKNOWN`, when an earlier attempt may have been applied, and the last answer does not tell.
     pub(crate) async fn run_write<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
     where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt(preferred, Effect::Once, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::Once, call).await?.0)
     }
 
     /// As [`Client::run_write`], for a stream.
@@ -129,20 +138,49 @@ impl Client {
     /// As [`Client::run_write`], for a call that creates or deletes a container.
     pub(crate) async fn run_on_container<T, F, Fut>(&self, call: F) -> Result<T, ClientError>
     where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt(None, Effect::OnceToContainer, call).await?.0)
+        Ok(self.attempt_erased(None, Effect::OnceToContainer, call).await?.0)
     }
 
     /// As [`Client::run`], for a call that must not be applied twice. It is sent again only after a refusal which
     /// proves that nothing has happened.
     pub(crate) async fn run_once<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
     where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<T, tonic::Status>>,
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt(preferred, Effect::Unknown, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::Unknown, call).await?.0)
+    }
+
+    /// As [`Client::attempt`], with the types of the call erased. Otherwise the retry loop would be compiled once per
+    /// RPC, in every crate that awaits one. Uploads cannot use this, because their readers need not be `Send`.
+    async fn attempt_erased<T, F, Fut>(
+        &self,
+        preferred: Option<&str>,
+        effect: Effect,
+        call: F,
+    ) -> Result<(T, String), ClientError>
+    where
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
+    {
+        let erased = |channel| call(channel).map_ok(|answer| Box::new(answer) as AnyAnswer).boxed();
+        let (answer, node) = self.attempt_any(preferred, effect, &erased).await?;
+        Ok((*answer.downcast().expect("the answer is the one that `call` returned"), node))
+    }
+
+    fn attempt_any<'a>(
+        &'a self,
+        preferred: Option<&'a str>,
+        effect: Effect,
+        call: &'a AnyCall<'_>,
+    ) -> BoxFuture<'a, Result<(AnyAnswer, String), ClientError>> {
+        self.attempt(preferred, effect, call).boxed()
     }
 
     async fn attempt<T, F, Fut>(

@@ -1,7 +1,7 @@
 //! Build script of the programs. Sets the commit that `--version` prints.
 //!
-//! Takes the commit from `PHOENIXMLDB_COMMIT`, which builds from an archive set, then from git. Otherwise it is
-//! `unknown`.
+//! The commit comes from `PHOENIXMLDB_COMMIT`, for builds from a source archive, or else from git; without either it
+//! is `unknown`. The dev profile reports `dev`, so that a commit does not invalidate a developer's build.
 
 #![allow(clippy::print_stdout)] // how a build script talks to cargo
 
@@ -14,10 +14,9 @@ fn git(args: &[&str]) -> Option<String> {
 
 fn main() {
     let given = std::env::var("PHOENIXMLDB_COMMIT").ok().filter(|commit| !commit.is_empty());
-    println!(
-        "cargo::rustc-env=PHOENIXMLDB_COMMIT={}",
-        given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned())
-    );
+    let is_dev = std::env::var("PROFILE").is_ok_and(|profile| profile == "debug");
+    let commit = given.or_else(|| if is_dev { Some("dev".to_owned()) } else { checked_out() });
+    println!("cargo::rustc-env=PHOENIXMLDB_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
     println!("cargo::rerun-if-env-changed=PHOENIXMLDB_COMMIT");
     println!("cargo::rerun-if-changed=Cargo.toml");
 }

@@ -6,8 +6,22 @@
 
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
+TEST_REPORT=target/nextest/default/junit.xml
+. deploy/build/shipped.sh
 
 say() { printf '  %-10s %s\n' "$1" "$2" >&2; }
+
+install_packages() {
+    [ $# -gt 0 ] || return 0
+    if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+        # Does not ask, because new machines often build unattended.
+        say tools "installing missing packages: $*"
+        apt-get update -qq >&2 && apt-get install -y -qq --no-install-recommends "$@" >&2
+    else
+        say tools "missing packages; install them as root: apt-get install $*"
+        return 1
+    fi
+}
 
 need_tools() {
     command -v cargo >/dev/null || { say tools "cargo is missing: install a Rust toolchain (rustup.rs)"; return 1; }
@@ -16,15 +30,7 @@ need_tools() {
     # The pattern leaves out libclang-cpp.so, which other packages install and bindgen cannot use.
     find /usr/lib \( -name 'libclang.so*' -o -name 'libclang-[0-9]*.so*' \) -print -quit 2>/dev/null | grep -q . ||
         missing+=(libclang-14-dev)
-    [ ${#missing[@]} -eq 0 ] && return 0
-    if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-        # Does not ask, because new machines often build unattended.
-        say tools "installs what is missing: apt-get install -y --no-install-recommends ${missing[*]}"
-        apt-get update -qq >&2 && apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
-    else
-        say tools "missing: ${missing[*]}; as root: apt-get install ${missing[*]}"
-        return 1
-    fi
+    install_packages "${missing[@]}"
 }
 
 need_rocksdb() {
@@ -35,14 +41,39 @@ need_rocksdb() {
     if [ ! -f "$lib/librocksdb.a" ] || ! cmp -s deploy/build/rocksdb.sh "$lib/built-by.sh"; then
         # On other systems, cargo compiles RocksDB with the flags of the crate.
         [ "$(uname -s)" = Linux ] || return 0
-        say rocksdb "compiling RocksDB once, about 5 minutes on two cores"
+        say rocksdb "compiling RocksDB once, about 7 minutes on two cores"
         deploy/build/rocksdb.sh "$lib" && cp deploy/build/rocksdb.sh "$lib/built-by.sh" || return 1
     fi
     export ROCKSDB_LIB_DIR="$lib" ROCKSDB_STATIC=1
 }
 
-# Builds targets of the workspace. The test among them makes cargo use the same features as for a build of all tests, so
-# programs and tests share one build of every dependency.
-build() { cargo build --workspace --test tidy "$@" >&2; }
+has_nextest() { command -v cargo-nextest >/dev/null; }
+
+# Installs what CI needs beyond a build: nextest for the test timings, and the tools without which tests are skipped.
+need_test_tools() {
+    has_nextest || cargo install --locked cargo-nextest
+    local missing=()
+    command -v ip >/dev/null || missing+=(iproute2)
+    command -v nft >/dev/null || missing+=(nftables)
+    command -v curl >/dev/null || missing+=(curl)
+    type -P kill >/dev/null || missing+=(procps)
+    install_packages "${missing[@]}" || true
+}
+
+# Builds targets in the dev profile. Selecting a test makes cargo enable the features of development dependencies, so
+# that binaries and tests share one build of every dependency.
+build_dev() { cargo build --workspace --test tidy "$@" >&2; }
+
+# Builds the shipped binaries, and nothing else, in this profile.
+build_binaries() {
+    local targets=("${SHIPPED_BINARIES[@]/#/--bin=}")
+    if [ "$1" = dev ]; then
+        build_dev "${targets[@]}"
+    else
+        cargo build --locked --profile "$1" "${SHIPPED_PACKAGES[@]/#/--package=}" "${targets[@]}" >&2
+    fi
+}
+
+binaries_dir() { echo "$CARGO_TARGET_DIR/$([ "$1" = dev ] && echo debug || echo "$1")"; }
 
 need_tools && need_rocksdb

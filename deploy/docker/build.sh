@@ -1,21 +1,14 @@
 #!/usr/bin/env bash
-# Builds the image phoenixmldb/server:local from the programs of this checkout, without a registry.
-# Compiles the programs, unless PHOENIXMLDB_PROGRAMS names a folder that has them.
+# Builds the image phoenixmldb/server:local, or the given tag, from release binaries. It needs no registry.
+# PHOENIXMLDB_PROGRAMS names a directory of binaries to package instead of building them.
 set -euo pipefail
+. "$(dirname "$0")/../build/binaries.sh"
 cd "$(dirname "$0")/../.."
-programs="${PHOENIXMLDB_PROGRAMS:-}"
-if [ -z "$programs" ]; then
-    . deploy/build/setup.sh
-    build --bins
-    programs="$CARGO_TARGET_DIR/debug"
-fi
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-mkdir -p "$stage/root/bin" "$stage/own"
+mkdir -p "$stage/own"
 mkdir -m 700 "$stage/own/data" "$stage/own/tmp"
-for program in phoenixmldb-server phoenixmldb-controller phoenixmldb-cluster; do
-    strip -o "$stage/root/bin/$program" "$programs/$program"
-done
+copy_binaries "$stage/root/bin"
 # Copies the shared libraries to the paths where the loader looks for them.
 ldd "$stage"/root/bin/* | grep -o '/[^ ]*\.so[^ ]*' | sort -u | while read -r library; do
     mkdir -p "$stage/root$(dirname "$library")"

@@ -23,6 +23,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::LinearizableReadError;
 use openraft::{LinearizerOption, ServerState};
+use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -39,6 +40,7 @@ impl RaftGroup {
     /// A read of the local state afterwards is linearizable. Readers that wait at the same time share the confirmation.
     ///
     /// Cancel safe. Errors: [`GroupError::NotLeader`], [`GroupError::NoQuorum`].
+    #[boxed]
     pub async fn read_barrier(&self) -> Result<(), GroupError> {
         self.reaches_quorum()?;
         if planted::on(Bug::ReadWithoutBarrier) {

@@ -24,7 +24,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::RaftError;
 use parking_lot::Mutex;
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -240,6 +240,7 @@ impl RaftGroup {
 
     /// Sets the first members of a new group. Call it on each member with the same set. A group that already has
     /// members stays as it is.
+    #[boxed]
     pub async fn initialize(&self, members: BTreeMap<u64, Peer>) -> Result<(), GroupError> {
         if self.inner.raft.is_initialized().await.map_err(|fatal| stopped(&fatal))? {
             return Ok(());
@@ -267,11 +268,13 @@ impl RaftGroup {
     }
 
     /// Flushes the state and records its position. The log can be purged up to there.
+    #[boxed]
     pub async fn trigger_snapshot(&self) -> Result<(), GroupError> {
         self.inner.raft.trigger().snapshot().await.map_err(|fatal| stopped(&fatal))
     }
 
     /// Stops the group in this process. Its log and state stay.
+    #[boxed]
     pub async fn shutdown(&self) {
         self.inner.closing.store(true, Ordering::Release);
         self.inner.log.save_commit_index();

@@ -26,8 +26,8 @@ use crate::type_config::{C, Raft};
 use openraft::error::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
-use phoenixmldb_types::GroupId;
 use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{GroupId, boxed};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -117,6 +117,7 @@ impl Groups {
     /// Opens a group with its stored log and the given state. If the group is open already, returns it.
     ///
     /// An error means that the log or the state cannot be read. The process should stop.
+    #[boxed]
     pub async fn open(&self, id: GroupId, state: Box<dyn ReplicatedState>) -> Result<RaftGroup, StateFault> {
         let _one_at_a_time = self.opening.lock().await;
         if let Some(group) = self.get(id) {
@@ -257,6 +258,7 @@ impl Groups {
     ///
     /// The caller keeps the state, which no task uses any more. An error means that the log cannot be read or written.
     /// The process should stop.
+    #[boxed]
     pub async fn remove(&self, id: GroupId) -> Result<(), StateFault> {
         let _one_at_a_time = self.opening.lock().await;
         let fault = |error| StateFault::new(format!("giving up the log of group {id}"), error);
@@ -268,6 +270,7 @@ impl Groups {
     }
 
     /// Stops a group and keeps its log, so that it can be opened again. No task uses its state any more.
+    #[boxed]
     pub async fn stop(&self, id: GroupId) {
         let _one_at_a_time = self.opening.lock().await;
         drop(self.close(id).await);
@@ -281,6 +284,7 @@ impl Groups {
     }
 
     /// Stops all groups, flushes their states, and ends the streams of peers, which then connect to the next process.
+    #[boxed]
     pub async fn shutdown(&self) {
         self.closed.send_replace(true);
         let groups = std::mem::take(&mut *self.open.write());

@@ -23,7 +23,7 @@ use crate::type_config::{C, Snapshot, SnapshotMeta, Vote, decode, decode_more, e
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 
 /// Why a replica takes no entries.
 const DISK_FULL: &str = "the disk of this node is full";
@@ -33,6 +33,7 @@ impl Groups {
     ///
     /// `cluster_id` and `to` say whom the sender wants to reach. Not cancel safe: the request may be carried out
     /// without an answer. The error says why the request was refused.
+    #[boxed]
     pub async fn receive(
         &self,
         cluster_id: &str,
@@ -59,6 +60,7 @@ impl Groups {
     }
 
     /// Installs a snapshot and returns the own vote, encoded. The error says why it was refused.
+    #[boxed]
     pub async fn receive_snapshot(
         &self,
         cluster_id: &str,

@@ -20,6 +20,7 @@ use crate::status::{GroupStatus, Role};
 use crate::transport::{Kind, Lane};
 use crate::type_config::{C, Vote, encode};
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use phoenixmldb_types::boxed;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -59,6 +60,7 @@ impl RaftGroup {
     ///
     /// [`GroupError::Refused`]: the target is no voter, lags, is stopping or does not answer, and this replica still
     /// leads. [`GroupError::Timeout`]: the target did not take over. Nobody leads until the next election ends.
+    #[boxed]
     pub async fn transfer_leader(&self, to: u64) -> Result<(), GroupError> {
         let status = self.status();
         if status.leader.as_ref().is_some_and(|leader| leader.raft_id == to) {

@@ -21,7 +21,7 @@ use crate::log_store::LogStore;
 use crate::machine::{ReplicatedState, position_log_id};
 use crate::type_config::LogId;
 use openraft::async_runtime::WatchReceiver;
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 use std::io;
 use std::sync::Arc;
 
@@ -50,6 +50,7 @@ impl Groups {
     /// them.
     ///
     /// A gap in the only copy is an error, and nothing is changed.
+    #[boxed]
     pub async fn open_copy(
         &self,
         id: GroupId,

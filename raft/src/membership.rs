@@ -17,6 +17,7 @@ use crate::peer::Peer;
 use crate::status::GroupStatus;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
+use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,6 +51,7 @@ impl RaftGroup {
     /// has agreed on exactly these members. A leader that has to leave transfers its leadership first.
     ///
     /// Errors: this replica does not lead, another change is running, or the others do not answer.
+    #[boxed]
     pub async fn change_members(&self, wanted: &[Peer]) -> Result<bool, GroupError> {
         let Some(token) = self.leadership() else { return Err(GroupError::NotLeader { leader: self.leader() }) };
         let ids: BTreeSet<u64> = wanted.iter().map(|peer| peer.raft_id).collect();
@@ -85,6 +87,7 @@ impl RaftGroup {
     }
 
     /// Adds a learner, which catches up in the background.
+    #[boxed]
     pub async fn add_learner(&self, peer: Peer) -> Result<(), GroupError> {
         let added = self.raft().add_learner(peer.raft_id, peer, false).await;
         added.map(|_| ()).map_err(|error| raft_error(error, write_error))
@@ -92,10 +95,12 @@ impl RaftGroup {
 
     /// Replaces the voters by joint consensus, and removes members that are no longer voters. The change goes on if the
     /// future is dropped.
+    #[boxed]
     pub async fn change_voters(&self, voters: BTreeSet<u64>) -> Result<(), GroupError> {
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
+    #[boxed]
     pub async fn remove_learners(&self, learners: BTreeSet<u64>) -> Result<(), GroupError> {
         self.change(ChangeMembers::RemoveNodes(learners)).await
     }

@@ -12,7 +12,7 @@ use crate::error::StateFault;
 use crate::groups::Groups;
 use crate::log_store::LogStore;
 use crate::machine::{ReplicatedState, position_log_id};
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 use std::sync::Arc;
 
 impl Groups {
@@ -20,6 +20,7 @@ impl Groups {
     /// The next [`Groups::open`] elects this process.
     ///
     /// An error means that the log or the state cannot be read or written. The process should stop.
+    #[boxed]
     pub async fn make_only_member(&self, id: GroupId, state: &mut dyn ReplicatedState) -> Result<(), StateFault> {
         let fault = |error: &dyn std::fmt::Display| StateFault::new(format!("leaving group {id} with one copy"), error);
         let applied = position_log_id(state.position()?.as_deref()).map_err(|error| fault(&error))?;

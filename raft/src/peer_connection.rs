@@ -8,6 +8,7 @@ use crate::limits::{CONNECT_TIMEOUT_MS, CUT_POLL_MS};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use phoenixmldb_tls::ClientStream;
+use phoenixmldb_types::boxed;
 use std::collections::BTreeSet;
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
@@ -21,6 +22,7 @@ use tonic::transport::{Channel, Endpoint, Error, Uri};
 use tower::{Service, ServiceExt};
 
 /// Opens a connection to another node.
+#[boxed]
 pub async fn connect(endpoint: &Endpoint) -> std::result::Result<Channel, Error> {
     endpoint.connect_with_connector(tower::service_fn(open)).await
 }
@@ -68,6 +70,7 @@ async fn is_plain(address: &str) -> bool {
 
 /// Looks whether nodes that were reached without encryption speak TLS by now. Connections to those are opened anew. `members`
 /// has the addresses of all nodes.
+#[boxed]
 pub async fn encrypt_the_rest(members: &BTreeSet<String>) {
     let known = encryption::plain_among(members);
     let found = futures::future::join_all(known.iter().map(|address| is_plain(address))).await;

@@ -9,6 +9,7 @@ use crate::type_config::Command;
 use bytes::Bytes;
 use openraft::error::{ClientWriteError, ForwardReason};
 use openraft::impls::ProgressResponder;
+use phoenixmldb_types::boxed;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -42,11 +43,13 @@ impl RaftGroup {
     /// Replicates a command, and returns the state's reply.
     ///
     /// Dropping the future does not take the command back. After [`GroupError::Ambiguous`] it may still be committed.
+    #[boxed]
     pub async fn propose(&self, command: Bytes) -> Result<Bytes, GroupError> {
         self.propose_expecting(command, None).await
     }
 
     /// Replicates a command as [`RaftGroup::propose`] does, but only under the leadership of `token`.
+    #[boxed]
     pub async fn propose_as(&self, token: LeaderToken, command: Bytes) -> Result<Bytes, GroupError> {
         self.propose_expecting(command, Some(token)).await
     }
@@ -101,6 +104,7 @@ impl RaftGroup {
 
     /// Waits until every proposal made so far under `token` has an outcome. It is applied here, or leadership has
     /// changed and it is committed before the first entry of the new term or never. Cancel safe.
+    #[boxed]
     pub async fn settled(&self, token: LeaderToken) {
         let last = self.status().last_index;
         loop {

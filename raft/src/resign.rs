@@ -8,7 +8,7 @@
 
 use crate::group::RaftGroup;
 use crate::groups::Groups;
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 use std::time::Duration;
 
 /// Why a replica refuses to take over.
@@ -20,6 +20,7 @@ impl Groups {
     ///
     /// Returns the groups that have other voters and are still led here, because no other voter can lead them or
     /// `limit` has passed.
+    #[boxed]
     pub async fn resign(&self, limit: Duration) -> Vec<GroupId> {
         let groups = self.all();
         groups.iter().for_each(RaftGroup::set_resigned);

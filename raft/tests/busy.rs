@@ -1,12 +1,8 @@
 //! Overloaded machines: slow disks, and threads that get no time. Neither may cost a group its leader.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
+use crate::common::sim::{Shape, Sim, pass};
+use crate::common::{Node, Settings, Toy, leader, until};
 use bytes::Bytes;
-use common::sim::{Shape, Sim, pass};
-use common::{Node, Settings, Toy, leader, until};
 use phoenixmldb_raft::{GroupMetrics, MemoryLog, Peer, Timing};
 use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;

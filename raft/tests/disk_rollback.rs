@@ -1,10 +1,6 @@
 //! Nodes whose disk went back in time: a virtual machine was restored, or a folder came from a backup.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use common::sim::{Shape, Sim, pass};
+use crate::common::sim::{Shape, Sim, pass};
 use phoenixmldb_raft::testing::Weather;
 
 /// The leader still believes that the node has the newer entries. Catching up needs the log in one case and a snapshot

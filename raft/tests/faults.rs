@@ -1,10 +1,8 @@
 //! Replicas that cannot go on: each reports that once and stops, and the others go on.
 
-mod common;
-
+use crate::common::PANIC;
+use crate::common::sim::{Shape, Sim, pass};
 use bytes::Bytes;
-use common::PANIC;
-use common::sim::{Shape, Sim, pass};
 use phoenixmldb_raft::GroupError;
 use std::time::Duration;
 

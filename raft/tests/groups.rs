@@ -1,9 +1,7 @@
 //! Groups of three nodes over gRPC on loopback: elections, losses, restarts, snapshots and membership.
 
-mod common;
-
+use crate::common::{Node, Settings, Toy, cluster, leader, until};
 use bytes::Bytes;
-use common::{Node, Settings, Toy, cluster, leader, until};
 use phoenixmldb_raft::limits::ENTRY_BYTES_MAX;
 use phoenixmldb_raft::{GroupError, MemoryLog, Role, Timing};
 use phoenixmldb_types::{GroupId, ShardId};

@@ -1,11 +1,7 @@
 //! Transfers of leadership. Nobody serves during a transfer, so it starts only if the target will take over.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
+use crate::common::sim::{Shape, Sim, pass};
 use bytes::Bytes;
-use common::sim::{Shape, Sim, pass};
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_raft::{GroupError, Role};
 use std::time::Duration;

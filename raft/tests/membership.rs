@@ -1,10 +1,6 @@
 //! Interrupted changes of members: the group finishes them, whoever began them.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use common::sim::{Shape, Sim, pass, peer};
+use crate::common::sim::{Shape, Sim, pass, peer};
 use phoenixmldb_raft::testing::Weather;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,15 +1,11 @@
 //! Random faults, checked against a model. Every acknowledged command is applied on all replicas, once and in the same
 //! order. No refused command is applied. A strong read sees everything that was acknowledged before it began.
 //!
-//! A failure prints its seed, and `PHOENIXMLDB_SEED=17 cargo test -p phoenixmldb-raft --test model` repeats it.
+//! A failure prints its seed, and `PHOENIXMLDB_SEED=17 ./check --test raft model::` repeats it.
 //! `PHOENIXMLDB_LONG=1` runs many more seeds.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
+use crate::common::sim::{Shape, Sim, pass};
 use bytes::Bytes;
-use common::sim::{Shape, Sim, pass};
 use parking_lot::Mutex;
 use phoenixmldb_raft::GroupError;
 use phoenixmldb_raft::testing::{Dice, Weather};

@@ -1,10 +1,6 @@
 //! A copy goes on alone after the majority of its group was lost for good.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use common::sim::{Shape, Sim, pass, peer};
+use crate::common::sim::{Shape, Sim, pass, peer};
 
 async fn grow(sim: &Sim, leader: usize, members: &[u64]) {
     let members: Vec<_> = members.iter().map(|id| peer(*id)).collect();

@@ -1,11 +1,7 @@
 //! Networks that lose, delay and cut off messages: who leads, who may answer, and who catches up.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
+use crate::common::sim::{Shape, Sim, is_without_quorum, pass, peer};
 use bytes::Bytes;
-use common::sim::{Shape, Sim, is_without_quorum, pass, peer};
 use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_raft::{GroupError, Role};
 use std::time::Duration;

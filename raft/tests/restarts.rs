@@ -1,12 +1,8 @@
 //! Nodes that restart often. The log has to repeat what their states had only in memory, so it must reach back that
 //! far.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
-use common::Kept;
-use common::sim::{Shape, Sim, pass, peer};
+use crate::common::Kept;
+use crate::common::sim::{Shape, Sim, pass, peer};
 
 /// The log is as short as possible, and snapshots are rare.
 const SHORT: Shape = Shape {

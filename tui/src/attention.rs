@@ -2,9 +2,9 @@
 //!
 //! A test of the command line checks that it accepts all of these commands.
 
-use crate::facts::{alive, copies_wanted, data_nodes, disk, urgency, wants_nodes, warnings};
 use crate::format::{plural, span};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
+use phoenixmldb_status::facts::{alive, copies_wanted, data_nodes, disk, urgency, wants_nodes, warnings};
 
 /// Used part of a disk that is reported.
 const DISK_WARN: f64 = 0.80;
@@ -156,9 +156,9 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::{Health, health};
-    use crate::fixture;
     use phoenixmldb_client::admin_v1::Problem;
+    use phoenixmldb_status::facts::{Health, health};
+    use phoenixmldb_status::fixture;
 
     fn texts(cluster: &ClusterSnapshot) -> Vec<String> {
         of(cluster, None).into_iter().map(|item| format!("{} {}", item.severity.mark(), item.text)).collect()

@@ -144,8 +144,8 @@ pub async fn play(records: Vec<(u64, Record)>, mut sink: Sink) -> Result<(), Tui
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
     use phoenixmldb_client::{ClusterClientOptions, RetryPolicy};
+    use phoenixmldb_status::fixture;
     use phoenixmldb_types::clock::SystemClock;
     use tokio::sync::mpsc::channel;
 

@@ -69,7 +69,7 @@ fn estimate(cluster: &ClusterSnapshot) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
+    use phoenixmldb_status::fixture;
 
     #[test]
     fn the_last_15_minutes_are_kept() {

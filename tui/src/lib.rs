@@ -5,8 +5,7 @@
 //! |---|---|
 //! | [`model`], [`mod@update`], [`mod@view`] | what is on screen, how events change it, how it is drawn; all pure |
 //! | [`event`], [`keys`] | events and keys, and the help about keys |
-//! | [`facts`], [`attention`], [`history`] | figures of a snapshot; problems with the command to type; the last 15 minutes |
-//! | [`operations`] | what operators have begun, as text |
+//! | [`attention`], [`history`] | problems with the command to type; the last 15 minutes |
 //! | `format`, [`theme`] | numbers and texts that fit; colours by meaning |
 //! | [`feed`], [`record`] | events from a cluster, or from a recording |
 //! | [`terminal`] | draws frames and reads keys; restores the terminal on every exit |
@@ -20,16 +19,12 @@
 pub mod attention;
 pub mod error;
 pub mod event;
-pub mod facts;
 pub mod feed;
-#[cfg(test)]
-mod fixture;
 pub mod format;
 pub mod history;
 pub mod keys;
 pub mod limits;
 pub mod model;
-pub mod operations;
 pub mod options;
 pub mod record;
 pub mod terminal;
@@ -41,6 +36,7 @@ use event::Event;
 use feed::{Sink, now_ms};
 use model::Model;
 use phoenixmldb_client::Client;
+use phoenixmldb_types::boxed;
 use phoenixmldb_types::clock::Clock;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -66,6 +62,7 @@ pub struct Start {
 
 /// Runs the dashboard: on the terminal, or without one as text on `out`. It is no error when the reader of `out` closes
 /// its end.
+#[boxed]
 pub async fn run(start: Start, out: &mut (dyn Write + Send)) -> Result<(), TuiError> {
     let done = match (start.options.json, start.options.once || !start.surroundings.terminal) {
         (true, _) if start.options.watch => print_all(start, out).await,

@@ -1,11 +1,11 @@
 //! The state of the dashboard. [`mod@crate::update`] changes it, [`mod@crate::view`] draws it.
 
 use crate::attention;
-use crate::facts::{self, Health, Heat};
 use crate::history::{History, Moment};
 use crate::limits::{FILTER_COMPILED_BYTES_MAX, STALE_INTERVALS_MAX};
 use crate::theme::Palette;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, ShardView};
+use phoenixmldb_status::facts::{self, Health, Heat};
 use regex::{Regex, RegexBuilder};
 use std::cmp::Reverse;
 

@@ -88,7 +88,7 @@ pub fn read(path: &Path) -> Result<Vec<(u64, Record)>, TuiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
+    use phoenixmldb_status::fixture;
 
     #[test]
     fn a_line_has_its_version_and_kind_and_reads_back() {

@@ -1,9 +1,9 @@
 //! What each key and event does.
 
 use super::*;
-use crate::fixture;
 use crate::keys;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_status::fixture;
 use std::sync::Arc;
 
 fn seen(at_ms: u64, cluster: ClusterSnapshot) -> Event {
@@ -91,7 +91,7 @@ fn faults_only_hides_healthy_nodes() {
 #[test]
 fn the_operator_can_go_back_in_time() {
     let mut model = after(vec![fixture::healthy(), fixture::healthy(), fixture::degraded()]);
-    let health = |model: &Model| model.health().map(crate::facts::Health::word);
+    let health = |model: &Model| model.health().map(phoenixmldb_status::facts::Health::word);
     assert_eq!(health(&model), Some("! DEGRADED"));
     keys(&mut model, "<");
     assert_eq!(health(&model), Some("healthy"));

@@ -1,9 +1,9 @@
 //! What operators have begun, as a line of text and on the dashboard.
 
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, LastBackup, NodeView, OperationStep, OperationView};
+use phoenixmldb_status::operations::line;
 use phoenixmldb_tui::event::Event;
 use phoenixmldb_tui::model::Model;
-use phoenixmldb_tui::operations::line;
 use phoenixmldb_tui::update::update;
 use phoenixmldb_tui::{frame, view::plain};
 use std::sync::Arc;

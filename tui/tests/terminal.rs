@@ -1,10 +1,6 @@
 //! Runs the program on a pseudo-terminal, with a recording in place of a cluster.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
-mod pty;
-
-use pty::{Pty, and_then_modes};
+use crate::pty::{Pty, and_then_modes};
 use std::process::{Command, Stdio};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_phoenixmldb-tui");

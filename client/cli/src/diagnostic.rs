@@ -5,7 +5,7 @@
 
 use crate::output::shown;
 use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
-use phoenixmldb_tui::format::is_obeyed;
+use phoenixmldb_status::format::is_obeyed;
 use phoenixmldb_xquery::syntax::locate;
 use std::fmt;
 use std::io::IsTerminal;

@@ -3,6 +3,7 @@
 use crate::exit::Exit;
 use phoenixmldb_client::options::OptionsError;
 use phoenixmldb_client::{ClientError, Code};
+use phoenixmldb_local::LocalError;
 
 /// A failed command. The first of the three lines comes from the command itself: its aim.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -59,6 +60,12 @@ fn exit(code: Code) -> Exit {
         Code::DeadlineExceeded => Exit::Timeout,
         // Other crates cannot list all codes, because later releases may add some. A test below lists those of today.
         _ => Exit::Failed,
+    }
+}
+
+impl From<LocalError> for CliError {
+    fn from(error: LocalError) -> Self {
+        Self::new(if error.is_timeout { Exit::Timeout } else { Exit::Failed }, error.why).next(error.next)
     }
 }
 

@@ -11,11 +11,10 @@
 //! | `login`, `login_flags`, `secrets` | who a command signs in as; passwords and keys, which are never arguments |
 //! | [`output`], `table`, `confirm` | results to stdout, notes and questions to stderr |
 //! | [`error`], [`exit`] | what went wrong, and the table of exit codes |
-//! | [`status`], `cluster` | how well a cluster is; its nodes and shards as tables |
+//! | `cluster` | nodes and shards as tables |
 //! | `bootstrap` | what `init` and `join` leave in a node's folder |
 //! | [`files`] | documents as files, for `export` and `import` |
 //! | [`diagnostic`] | errors of queries, with the wrong part underlined |
-//! | [`demo`] | clusters on this machine, for `demo` and for tests |
 //!
 //! No file imports one that imports it: `commands` import the files below them in this table, [`args`] imports
 //! `commands`.
@@ -31,7 +30,6 @@ mod commands;
 mod confirm;
 mod consistency;
 pub mod contexts;
-pub mod demo;
 pub mod diagnostic;
 pub mod encryption;
 pub mod error;
@@ -42,6 +40,5 @@ mod login;
 mod login_flags;
 pub mod output;
 mod secrets;
-pub mod status;
 mod table;
 mod values;

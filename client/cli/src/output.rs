@@ -5,7 +5,7 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use phoenixmldb_tui::format::is_obeyed;
+use phoenixmldb_status::format::is_obeyed;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};

@@ -1,13 +1,10 @@
 //! The list of commands names the remote calls of each command. Here the examples of all commands run against a node
 //! that records them.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
-mod common;
-mod node;
-
-use node::DocumentNode;
-use node::cluster::{Cluster, check};
+use crate::common;
+use crate::node;
+use crate::node::DocumentNode;
+use crate::node::cluster::{Cluster, check};
 use phoenixmldb_cli::args::{COMMANDS, grammar};
 use phoenixmldb_cli::command::Row;
 use phoenixmldb_proto::admin::ContainerView;

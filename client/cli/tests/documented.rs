@@ -1,10 +1,7 @@
 //! The documentation and the program agree: command lines are accepted, outputs are as shown, the status follows its
 //! schema.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
-mod common;
-
+use crate::common;
 use clap::error::ErrorKind;
 use std::path::Path;
 
@@ -14,7 +11,7 @@ fn the_status_follows_its_schema() {
     let schema = std::fs::read_to_string(root.join("docs/status.schema.json")).unwrap();
     let schema: serde_json::Value = serde_json::from_str(&schema).unwrap();
     let cluster = common::snapshot();
-    let mut status = serde_json::to_value(phoenixmldb_cli::status::Report::new(&cluster)).unwrap();
+    let mut status = serde_json::to_value(phoenixmldb_status::Report::new(&cluster)).unwrap();
     status["apiVersion"] = "phoenixmldb.io/v1".into();
     status["kind"] = "ClusterStatus".into();
     assert_eq!(status["leader"], "node1");

@@ -3,7 +3,6 @@
 //! `golden/query-errors.txt` holds each wrong command with its output on stderr and its exit code. After an intended
 //! change, `PHOENIXMLDB_GOLDEN=write` writes the file again. Review the difference.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
 #![allow(clippy::disallowed_methods, reason = "a query that does not end is found by measuring")]
 
 use assert_cmd::Command;

@@ -3,16 +3,12 @@
 //! The scripts in `alone` need no cluster. Those in the other folders run against services in this process with
 //! fixed answers, so that every state can be shown. Tests with real processes check that clusters answer like this.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
-mod common;
-mod node;
-
-use common::snapshot;
-use node::cluster::{Cluster, DIFFERENCE, check, unanswered};
-use node::page::{answering, metrics};
-use node::queries::RunningQueries;
-use node::{DocumentNode, serve};
+use crate::common::snapshot;
+use crate::node;
+use crate::node::cluster::{Cluster, DIFFERENCE, check, unanswered};
+use crate::node::page::{answering, metrics};
+use crate::node::queries::RunningQueries;
+use crate::node::{DocumentNode, serve};
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::admin::{ClusterSnapshot, ShardCheck};
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;

@@ -1,11 +1,10 @@
 //! A cluster of separate processes on this machine's loopback.
 
-use crate::error::CliError;
-use crate::exit::Exit;
-use std::net::TcpListener;
+use crate::error::LocalError;
+use crate::ports::free_ports;
+use rustix::process::{Pid, Signal, kill_process};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A server process. It is killed when it is dropped.
 pub struct LocalNode {
@@ -20,7 +19,7 @@ pub struct LocalNode {
 
 impl LocalNode {
     /// A node that is not started yet. `args` come after its name, folder and ports, which are `(client, raft)`.
-    pub fn new(program: &str, name: &str, folder: &Path, ports: (u16, u16), args: &[&str]) -> Result<Self, CliError> {
+    pub fn new(program: &str, name: &str, folder: &Path, ports: (u16, u16), args: &[&str]) -> Result<Self, LocalError> {
         let data = folder.join(name);
         let mut all: Vec<String> = vec!["--node-id".into(), name.into(), "--data".into(), data.display().to_string()];
         all.extend(["--bind", "127.0.0.1", "--port"].map(str::to_owned));
@@ -38,7 +37,7 @@ impl LocalNode {
     }
 
     /// A server without a cluster.
-    pub fn single(folder: &Path, port: u16) -> Result<Self, CliError> {
+    pub fn single(folder: &Path, port: u16) -> Result<Self, LocalError> {
         let data = folder.join("local").display().to_string();
         Ok(Self {
             name: "local".to_owned(),
@@ -52,8 +51,8 @@ impl LocalNode {
     }
 
     /// Starts the process. Its log goes to a file beside its folder.
-    pub fn start(&mut self) -> Result<(), CliError> {
-        let io = |error: std::io::Error| CliError::new(Exit::Failed, format!("{}: {error}", self.program.display()));
+    pub fn start(&mut self) -> Result<(), LocalError> {
+        let io = |error: std::io::Error| LocalError::io(format!("{}: {error}", self.program.display()));
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log).map_err(io)?;
         let child = Command::new(&self.program)
             .args(&self.args)
@@ -93,26 +92,27 @@ impl LocalNode {
     }
 
     /// Ends the process with SIGKILL: it cannot hand over its shards.
-    pub fn kill(&mut self) -> Result<(), CliError> {
+    pub fn kill(&mut self) -> Result<(), LocalError> {
         let Some(mut child) = self.child.take() else { return Ok(()) };
-        child.kill().and_then(|()| child.wait().map(|_| ())).map_err(|error| CliError::io(&error))
+        child.kill().and_then(|()| child.wait().map(|_| ())).map_err(LocalError::io)
     }
 
     /// Asks the process to stop, with SIGTERM, and waits until it has.
-    pub fn stop(&mut self) -> Result<(), CliError> {
+    pub fn stop(&mut self) -> Result<(), LocalError> {
         let Some(mut child) = self.child.take() else { return Ok(()) };
-        let pid = child.id().to_string();
-        let asked = Command::new("kill").args(["-TERM", &pid]).status();
-        let gone = asked.and_then(|_| child.wait());
-        gone.map(|_| ()).map_err(|error| CliError::io(&error))
+        // A process that has been waited for no longer owns its id.
+        if child.try_wait().map_err(LocalError::io)?.is_none() {
+            kill_process(Pid::from_child(&child), Signal::TERM).map_err(LocalError::io)?;
+        }
+        child.wait().map(|_| ()).map_err(LocalError::io)
     }
 
     /// How the process has ended by itself, with the last line of its log. `None`: it runs, or was stopped.
     pub fn ended(&mut self) -> Option<String> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         let log = fs_err::read_to_string(&self.log).unwrap_or_default();
-        let last = log.lines().last().unwrap_or("it said nothing");
-        Some(format!("{} ended with {status}: {last}", self.name))
+        let last = log.lines().last().unwrap_or("its log is empty");
+        Some(format!("{} exited with {status}: {last}", self.name))
     }
 
     /// Lets the process run on when this one ends.
@@ -128,34 +128,17 @@ impl Drop for LocalNode {
 }
 
 /// The path of another program of ours, beside the running one.
-pub fn sibling(name: &str) -> Result<PathBuf, CliError> {
-    let own = std::env::current_exe().map_err(|error| CliError::io(&error))?;
+pub fn sibling(name: &str) -> Result<PathBuf, LocalError> {
+    let own = std::env::current_exe().map_err(LocalError::io)?;
     // A test program lies in a folder below the programs.
     let found = own.ancestors().skip(1).take(2).map(|folder| folder.join(name)).find(|path| path.exists());
     found.ok_or_else(|| {
-        let what = format!("{name} is not beside {}", own.display());
-        CliError::new(Exit::Failed, what).next("cargo build --workspace --bins")
+        let why = format!("{name} is not in the same directory as {}", own.display());
+        LocalError::new(
+            why,
+            "install phoenixmldb-server, phoenixmldb-controller and phoenixmldb-cluster in one directory",
+        )
     })
-}
-
-/// Range in which free ports are looked for. It ends below the ports of outgoing connections (from 32768): such a
-/// connection could take a port before its server starts, or while it is down.
-const PORTS: std::ops::Range<u16> = 12_000..32_000;
-
-/// Ports of 127.0.0.1 on which nobody listens. This process gets each port once.
-pub fn free_ports(count: usize) -> Result<Vec<u16>, CliError> {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    let size = u32::from(PORTS.end - PORTS.start);
-    // Tests that run at the same time begin at different ports.
-    let first = std::process::id().wrapping_mul(997) % size;
-    let candidates = std::iter::repeat_with(|| TRIED.fetch_add(1, Ordering::Relaxed)).take(size as usize);
-    let ports = candidates.map(|tried| PORTS.start + u16::try_from((first + tried) % size).unwrap_or_default());
-    let free: Vec<u16> = ports.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect();
-    if free.len() < count {
-        let what = format!("fewer than {count} ports of 127.0.0.1 are free between {} and {}", PORTS.start, PORTS.end);
-        return Err(CliError::new(Exit::Failed, what).next("ss -ltnp"));
-    }
-    Ok(free)
 }
 
 /// A cluster of processes.
@@ -165,7 +148,7 @@ pub struct LocalCluster {
 
 impl LocalCluster {
     /// Controllers and data nodes as separate processes, not started yet. `timing`: more flags for all of them.
-    pub fn split(folder: &Path, controllers: usize, data: usize, timing: &[&str]) -> Result<Self, CliError> {
+    pub fn split(folder: &Path, controllers: usize, data: usize, timing: &[&str]) -> Result<Self, LocalError> {
         let ports = free_ports((controllers + data) * 2)?;
         let pair = |index: usize| (ports[index * 2], ports[index * 2 + 1]);
         let peers: Vec<String> = (0..controllers).map(|index| format!("127.0.0.1:{}", pair(index).1)).collect();
@@ -194,7 +177,7 @@ impl LocalCluster {
     }
 
     /// Nodes with both roles, as in the documentation, not started yet.
-    pub fn combined(folder: &Path, count: usize, timing: &[&str]) -> Result<Self, CliError> {
+    pub fn combined(folder: &Path, count: usize, timing: &[&str]) -> Result<Self, LocalError> {
         let ports = free_ports(count * 2)?;
         let peers: Vec<String> = (0..count).map(|index| format!("127.0.0.1:{}", ports[index * 2 + 1])).collect();
         let mut nodes = Vec::new();
@@ -211,7 +194,7 @@ impl LocalCluster {
     }
 
     /// Starts the nodes that do not run.
-    pub fn start(&mut self) -> Result<(), CliError> {
+    pub fn start(&mut self) -> Result<(), LocalError> {
         self.nodes.iter_mut().filter(|node| node.child.is_none()).try_for_each(LocalNode::start)
     }
 
@@ -223,7 +206,7 @@ impl LocalCluster {
 
     /// Adds to an error how nodes have ended by themselves, which may be its cause.
     #[must_use]
-    pub fn explain(&mut self, mut error: CliError) -> CliError {
+    pub fn explain(&mut self, mut error: LocalError) -> LocalError {
         for ended in self.nodes.iter_mut().filter_map(LocalNode::ended) {
             error.why = format!("{}\n{ended}", error.why);
         }
@@ -235,7 +218,7 @@ impl LocalCluster {
     }
 
     /// Stops all nodes. Data nodes stop first, because they hand over their shards through the controllers.
-    pub fn stop(&mut self) -> Result<(), CliError> {
+    pub fn stop(&mut self) -> Result<(), LocalError> {
         self.nodes.iter_mut().rev().try_for_each(LocalNode::stop)
     }
 }

@@ -1,27 +1,31 @@
-//! Clusters of real processes on this machine, and load on them: for `demo`, and for tests and benchmarks.
+//! Clusters of real processes on this machine, and sample data for them. Used by `demo`, tests and benchmarks.
 
-pub mod local;
+#![allow(missing_docs)] // only our own binaries and tests import this crate
+
+mod cluster;
+mod error;
 pub mod orders;
+mod ports;
 
-pub use phoenixmldb_drills::load;
+pub use cluster::{LocalCluster, LocalNode, sibling};
+pub use error::LocalError;
+pub use ports::free_ports;
 
-use crate::error::CliError;
-use crate::exit::Exit;
-use crate::status::render;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
-use phoenixmldb_client::{Client, ClusterClientOptions};
+use phoenixmldb_client::{Client, ClientError, ClusterClientOptions};
+use phoenixmldb_status::render;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Longest wait for the cluster to reach a state.
 const WAIT_LIMIT: Duration = Duration::from_secs(60);
 
-/// Returns the cluster as soon as it is `good`. Error: it was not in time. `what` names the state in the message.
+/// Returns a snapshot of the cluster as soon as it is `good`. `what` names that state in the timeout error.
 pub async fn wait_for(
     client: &Client,
     what: &str,
     good: impl Fn(&ClusterSnapshot) -> bool,
-) -> Result<ClusterSnapshot, CliError> {
+) -> Result<ClusterSnapshot, LocalError> {
     let deadline = Instant::now() + WAIT_LIMIT;
     loop {
         let last = match client.get_cluster().await {
@@ -30,14 +34,15 @@ pub async fn wait_for(
             Err(error) => error.to_string(),
         };
         if Instant::now() >= deadline {
-            let what = format!("{what} did not happen within {} s; last seen:\n{last}", WAIT_LIMIT.as_secs());
-            return Err(CliError::new(Exit::Timeout, what));
+            let why = format!("{what} did not happen within {} s; last status:\n{last}", WAIT_LIMIT.as_secs());
+            let next = "read the node logs (*.log) next to the data directories";
+            return Err(LocalError { is_timeout: true, ..LocalError::new(why, next) });
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 /// A client of these nodes with default options.
-pub fn client(nodes: Vec<String>) -> Result<Client, CliError> {
-    Ok(Client::new(ClusterClientOptions { nodes, ..ClusterClientOptions::default() })?)
+pub fn client(nodes: Vec<String>) -> Result<Client, ClientError> {
+    Client::new(ClusterClientOptions { nodes, ..ClusterClientOptions::default() })
 }

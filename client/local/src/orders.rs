@@ -86,9 +86,9 @@ mod tests {
     #[test]
     fn orders_are_the_same_on_every_machine() {
         for (number, golden) in [
-            (0, include_str!("../../golden/o0000000.xml")),
-            (7, include_str!("../../golden/o0000007.xml")),
-            (999, include_str!("../../golden/o0000999.xml")),
+            (0, include_str!("../golden/o0000000.xml")),
+            (7, include_str!("../golden/o0000007.xml")),
+            (999, include_str!("../golden/o0000999.xml")),
         ] {
             assert_eq!(order(number).0, golden.trim_end(), "{}", name(number));
         }

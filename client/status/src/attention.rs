@@ -3,19 +3,19 @@
 use super::health::is_cut_off;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 
-pub(super) const FORMING: &str = "forming";
-pub(super) const DOWN: &str = "down";
-pub(super) const CONTENT: &str = "content";
-pub(super) const CONTROL: &str = "control";
+pub(crate) const FORMING: &str = "forming";
+pub(crate) const DOWN: &str = "down";
+pub(crate) const CONTENT: &str = "content";
+pub(crate) const CONTROL: &str = "control";
 
-pub(super) struct Attention<'a> {
+pub(crate) struct Attention<'a> {
     /// One of the words above, or the kind of a problem that the cluster has reported.
-    pub(super) kind: &'a str,
-    pub(super) what: String,
-    pub(super) next: String,
+    pub(crate) kind: &'a str,
+    pub(crate) what: String,
+    pub(crate) next: String,
 }
 
-pub(super) fn span(ms: u64) -> String {
+pub(crate) fn span(ms: u64) -> String {
     match ms / 1000 {
         seconds @ 0..60 => format!("{seconds}s"),
         seconds @ 60..3600 => format!("{}m{}s", seconds / 60, seconds % 60),
@@ -24,7 +24,7 @@ pub(super) fn span(ms: u64) -> String {
 }
 
 #[must_use]
-pub(super) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
+pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
     let mut found = Vec::new();
     let mut add = |kind, what, next: &str| found.push(Attention { kind, what, next: next.to_owned() });
     if !cluster.formed {

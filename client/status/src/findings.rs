@@ -7,10 +7,10 @@ use super::health::announced;
 use super::node_page::NodePage;
 use super::survival::Survival;
 use super::text::shards_state;
+use crate::facts::{is_single, wants_nodes, warnings};
+use crate::format::{plural, span};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 use phoenixmldb_drills::safety::{controllers, members};
-use phoenixmldb_tui::facts::{is_single, wants_nodes, warnings};
-use phoenixmldb_tui::format::{plural, span};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,20 +26,20 @@ const DESCRIPTORS_MIN: f64 = 1_024.0;
 const JOIN: &str = "phoenixmldb-cluster join --help";
 const WAIT: &str = "phoenixmldb-cluster status --wait healthy";
 
-pub(crate) struct Known<'a> {
-    pub(crate) cluster: &'a ClusterSnapshot,
+pub struct Known<'a> {
+    pub cluster: &'a ClusterSnapshot,
     /// What each node says about itself, or why it could not be asked.
-    pub(crate) nodes: &'a BTreeMap<String, Result<NodePage, String>>,
+    pub nodes: &'a BTreeMap<String, Result<NodePage, String>>,
     /// Age of the newest backup that is reported, in milliseconds.
-    pub(crate) backup_ms_max: u64,
+    pub backup_ms_max: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(crate) struct Finding {
-    pub(crate) check: &'static str,
-    pub(crate) what: String,
-    pub(crate) cost: &'static str,
-    pub(crate) next: String,
+pub struct Finding {
+    pub check: &'static str,
+    pub what: String,
+    pub cost: &'static str,
+    pub next: String,
 }
 
 /// What is wrong, and what to do next.
@@ -89,7 +89,7 @@ const KINDS: &[&str] = &["timestamps", "copies", "members", "disk", "clock", FOR
 
 /// All findings, the most urgent first. None: all is well.
 #[must_use]
-pub(crate) fn findings(known: &Known<'_>) -> Vec<Finding> {
+pub fn findings(known: &Known<'_>) -> Vec<Finding> {
     // Before a cluster is formed, everything else is missing for that one reason.
     let checks = CHECKS.iter().filter(|check| known.cluster.formed || check.name == FORMING);
     let all = checks.flat_map(|&Check { name, cost, find }| {

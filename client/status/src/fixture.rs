@@ -47,7 +47,7 @@ fn node(index: usize, shards: &[ShardView]) -> NodeView {
 }
 
 /// A healthy cluster under load, with three copies of each shard if there are enough nodes.
-pub(crate) fn cluster(nodes: usize, shards: u32) -> ClusterSnapshot {
+pub fn cluster(nodes: usize, shards: u32) -> ClusterSnapshot {
     let copies = nodes.min(3);
     let shards: Vec<ShardView> = (0..shards)
         .map(|id| {
@@ -117,12 +117,12 @@ pub(crate) fn cluster(nodes: usize, shards: u32) -> ClusterSnapshot {
     }
 }
 
-pub(crate) fn healthy() -> ClusterSnapshot {
+pub fn healthy() -> ClusterSnapshot {
     cluster(3, 16)
 }
 
 /// node3 is down and its shards have other leaders; the disk of node2 is almost full; a copy is moving.
-pub(crate) fn degraded() -> ClusterSnapshot {
+pub fn degraded() -> ClusterSnapshot {
     let mut cluster = cluster(3, 16);
     for shard in &mut cluster.shards {
         shard.state = "under-replicated".into();
@@ -172,7 +172,7 @@ pub(crate) fn degraded() -> ClusterSnapshot {
 }
 
 /// The first of three members, which waits for the others.
-pub(crate) fn forming() -> ClusterSnapshot {
+pub fn forming() -> ClusterSnapshot {
     ClusterSnapshot {
         cluster_id: "my-cluster".into(),
         formation: "forming, 1/3, waiting for node2, node3".into(),
@@ -183,12 +183,12 @@ pub(crate) fn forming() -> ClusterSnapshot {
 }
 
 /// One node, although three copies are wanted.
-pub(crate) fn single() -> ClusterSnapshot {
+pub fn single() -> ClusterSnapshot {
     ClusterSnapshot { warnings: vec!["16 shards have 1 of 3 copies: add 2 more data nodes".into()], ..cluster(1, 16) }
 }
 
 /// A server that was started without `--cluster`.
-pub(crate) fn alone() -> ClusterSnapshot {
+pub fn alone() -> ClusterSnapshot {
     let mut cluster = single();
     cluster.nodes[0].name = "local".into();
     for shard in &mut cluster.shards {
@@ -198,10 +198,10 @@ pub(crate) fn alone() -> ClusterSnapshot {
 }
 
 /// More nodes and shards than most screens can show.
-pub(crate) fn large() -> ClusterSnapshot {
+pub fn large() -> ClusterSnapshot {
     cluster(9, 64)
 }
 
-pub(crate) fn all() -> [ClusterSnapshot; 6] {
+pub fn all() -> [ClusterSnapshot; 6] {
     [healthy(), degraded(), forming(), single(), alone(), large()]
 }

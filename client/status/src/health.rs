@@ -62,7 +62,7 @@ pub fn balanced(cluster: &ClusterSnapshot) -> bool {
 }
 
 /// How far the fullest data node is above the mean, in percent. Of leaders, copies and bytes the worst figure counts.
-pub(super) fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
+pub(crate) fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
     if let Some(balance) = &cluster.balance {
         return balance
             .copies_percent
@@ -82,7 +82,7 @@ pub(super) fn imbalance_percent(cluster: &ClusterSnapshot) -> u32 {
 }
 
 /// Whether the node was announced by `join` and has not started yet. Such a node is no fault.
-pub(super) fn announced(node: &NodeView) -> bool {
+pub(crate) fn announced(node: &NodeView) -> bool {
     node.raft_id.is_empty() && node.state == "joining"
 }
 
@@ -94,6 +94,6 @@ fn election_ms_max(cluster: &ClusterSnapshot) -> u64 {
 }
 
 /// Whether the answering node has seen no control leader for longer than an election takes.
-pub(super) fn is_cut_off(cluster: &ClusterSnapshot) -> bool {
+pub(crate) fn is_cut_off(cluster: &ClusterSnapshot) -> bool {
     cluster.formed && !cluster.quorum && cluster.leaderless_ms > election_ms_max(cluster)
 }

@@ -10,13 +10,23 @@
 //! | `text` | `status` as text |
 //! | `findings` | everything that `doctor` finds, with what it can cost |
 //! | `node_page` | what `doctor` reads from the metrics of a node |
+//! | [`facts`] | totals and skew, as the dashboard shows them |
+//! | [`operations`] | background operations as text |
+//! | [`mod@format`] | numbers, sizes and durations as text |
+
+#![allow(missing_docs)] // only our own binaries and tests import this crate
 
 mod attention;
+pub mod facts;
 mod findings;
 #[cfg(test)]
 mod findings_test;
+#[cfg(any(test, feature = "testing"))]
+pub mod fixture;
+pub mod format;
 mod health;
 mod node_page;
+pub mod operations;
 #[cfg(test)]
 mod status_test;
 mod survival;
@@ -26,10 +36,10 @@ use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use serde::Serialize;
 use text::shards_state;
 
-pub(crate) use findings::{Finding, Known, findings};
+pub use findings::{Finding, Known, findings};
 pub use health::{Health, balanced, health, healthy};
-pub(crate) use node_page::NodePage;
-pub(crate) use survival::Survival;
+pub use node_page::NodePage;
+pub use survival::Survival;
 pub use text::{details, render};
 
 /// The snapshot, and what follows from it.

@@ -7,14 +7,14 @@ const SYNCS_MIN: f64 = 20.0;
 
 /// The parts of `/metrics` that `doctor` looks at.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(crate) struct NodePage {
+pub struct NodePage {
     /// For each Raft group that the node leads, how long ago the request was sent that a majority answered last, in
     /// milliseconds. That is the time of a round trip, and up to the time between two heartbeats more.
-    pub(crate) answered_ms: BTreeMap<String, f64>,
+    pub answered_ms: BTreeMap<String, f64>,
     /// Mean time of a synced write since the process started, in milliseconds.
-    pub(crate) sync_ms: Option<f64>,
+    pub sync_ms: Option<f64>,
     /// How many files and connections the process may open.
-    pub(crate) descriptors: Option<f64>,
+    pub descriptors: Option<f64>,
 }
 
 fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
@@ -24,7 +24,7 @@ fn label<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
 impl NodePage {
     /// Reads Prometheus' text format. Lines that it does not know are left out.
     #[must_use]
-    pub(crate) fn read(text: &str) -> Self {
+    pub fn read(text: &str) -> Self {
         let (mut page, mut leads, mut syncs) = (Self::default(), BTreeMap::new(), (0.0, 0.0));
         for line in text.lines().filter(|line| !line.starts_with('#')) {
             let Some((series, value)) = line.rsplit_once(' ') else { continue };
@@ -48,7 +48,7 @@ impl NodePage {
     /// Adds what the same node says a little later. Of the times since an answer the shortest ones are left, which come
     /// close to a round trip.
     #[must_use]
-    pub(crate) fn and_later(mut self, later: &Self) -> Self {
+    pub fn and_later(mut self, later: &Self) -> Self {
         self.answered_ms.retain(|group, ms| match later.answered_ms.get(group) {
             Some(later) => {
                 *ms = ms.min(*later);

@@ -19,7 +19,7 @@ fn node(name: &str, role: &str, leaders: u32) -> NodeView {
     }
 }
 
-pub(super) fn cluster() -> ClusterSnapshot {
+pub(crate) fn cluster() -> ClusterSnapshot {
     let replica = |node: &str| ReplicaView { node: node.into(), state: "healthy".into(), ..ReplicaView::default() };
     let shard = |id| ShardView {
         id,
@@ -43,7 +43,7 @@ pub(super) fn cluster() -> ClusterSnapshot {
 
 #[test]
 fn a_healthy_cluster_is_the_documented_text() {
-    assert_eq!(render(&cluster()), include_str!("../../../../tests/golden/status.txt"));
+    assert_eq!(render(&cluster()), include_str!("../../../tests/golden/status.txt"));
     assert_eq!(health(&cluster()), Health::Healthy);
 }
 
@@ -52,10 +52,10 @@ fn problem(level: &str) -> Problem {
     Problem { kind: "clock".into(), subject: "node3".into(), text, next, level: level.into() }
 }
 
-pub(super) type Change = fn(&mut ClusterSnapshot);
+pub(crate) type Change = fn(&mut ClusterSnapshot);
 
 /// Faults of a cluster, each with the health it leads to and a line of the text.
-pub(super) const FAULTS: &[(Change, Health, &str)] = &[
+pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
     (
         |c| {
             c.nodes[2].state = "down".into();

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 /// Whether everything goes on after a loss.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Borne {
+pub struct Borne {
     /// `None`: nobody can say.
-    pub(crate) survives: Option<bool>,
+    pub survives: Option<bool>,
     /// Why not, or why nobody can say.
-    pub(crate) why: String,
+    pub why: String,
 }
 
 impl Borne {
@@ -30,9 +30,9 @@ impl Borne {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(crate) struct Survival {
-    pub(crate) node: Borne,
-    pub(crate) zone: Borne,
+pub struct Survival {
+    pub node: Borne,
+    pub zone: Borne,
 }
 
 /// What is lost when these nodes go as well. Nodes that are down have gone already.
@@ -53,7 +53,7 @@ fn zones(cluster: &ClusterSnapshot) -> BTreeMap<&str, Vec<&NodeView>> {
 
 impl Survival {
     #[must_use]
-    pub(crate) fn of(cluster: &ClusterSnapshot) -> Self {
+    pub fn of(cluster: &ClusterSnapshot) -> Self {
         let node = members(cluster).filter(|node| node.state != "down").find_map(|node| lost(cluster, &[node]));
         let zones = zones(cluster);
         let zone = if members(cluster).any(|node| node.zone.is_empty()) {
@@ -68,7 +68,7 @@ impl Survival {
 
     /// As `status --verbose` and `doctor` show it.
     #[must_use]
-    pub(crate) fn lines(&self) -> [String; 2] {
+    pub fn lines(&self) -> [String; 2] {
         let line = |what: &str, borne: &Borne| format!("Survives the loss of any one {what}: {}", borne.words());
         [line("node", &self.node), line("zone", &self.zone)]
     }

@@ -4,9 +4,9 @@
 use super::attention::{Attention, attention, span};
 use super::health::{announced, balanced, imbalance_percent, is_cut_off};
 use super::survival::Survival;
+use crate::facts::{copies_wanted, warnings};
+use crate::operations;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
-use phoenixmldb_tui::facts::{copies_wanted, warnings};
-use phoenixmldb_tui::operations;
 use std::fmt::Write;
 
 /// `0.4 s`, `41 s`
@@ -31,7 +31,7 @@ fn node_line(node: &NodeView, taken_ms: u64) -> String {
 }
 
 /// The state of all shards, as in the brackets of the last line. The worst fault counts.
-pub(super) fn shards_state(cluster: &ClusterSnapshot) -> String {
+pub(crate) fn shards_state(cluster: &ClusterSnapshot) -> String {
     let copies = copies_wanted(cluster);
     let unavailable = cluster.shards.iter().filter(|shard| shard.state == "unavailable").count();
     // A new copy counts when it votes. A copy that has fallen behind counts again when it has caught up.

@@ -49,5 +49,5 @@ fn every_role_may_call_what_the_table_says() {
         std::fs::write(&golden, &text).unwrap();
     }
     let expected = std::fs::read_to_string(&golden).unwrap();
-    assert_eq!(text, expected, "if the change is meant: PHOENIXMLDB_GOLDEN=write cargo test -p phoenixmldb-access");
+    assert_eq!(text, expected, "if the change is meant: ./check --write-golden");
 }

@@ -5,7 +5,7 @@ use crate::heartbeats::{Health, Heartbeats};
 use crate::limits::{ACCESS_KNOWN_MS_MAX, HEARTBEAT_POLL_MS};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{AccessChange, ClusterState, Command};
-use phoenixmldb_types::{Code, NodeName};
+use phoenixmldb_types::{Code, NodeName, boxed};
 use std::time::Duration;
 
 /// The nodes that have not said yet that they know this version of the cluster map.
@@ -19,6 +19,7 @@ impl Controller {
     /// hear of it in time.
     ///
     /// Errors: the change is refused; or a node has a release that would let everybody in.
+    #[boxed]
     pub async fn change_access(&self, change: AccessChange, by: String) -> Result<(u64, Vec<NodeName>), PublicError> {
         self.confirm_leader().await?;
         self.wait_for_heartbeats().await;

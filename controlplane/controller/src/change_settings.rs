@@ -5,7 +5,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, ClusterSetting};
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
-use phoenixmldb_types::{Code, Settings};
+use phoenixmldb_types::{Code, Settings, boxed};
 
 /// The settings with these changes. Error: an unknown key, or a value that breaks a rule.
 fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, PublicError> {
@@ -39,6 +39,7 @@ fn listed(old: &Settings, new: &Settings) -> Vec<ClusterSetting> {
 impl Controller {
     /// Changes settings, all of them or none, and returns all settings. Errors: an unknown key, a value that breaks a rule,
     /// or another number of shards.
+    #[boxed]
     pub async fn change_settings(
         &self,
         request: &ChangeSettingsRequest,

@@ -17,7 +17,7 @@ use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, Settings, ShardId};
+use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, Settings, ShardId, boxed};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -50,6 +50,7 @@ pub fn refused(refusal: &Refusal) -> PublicError {
 
 impl Controller {
     /// Opens the control group with its state in the folder `data`. The founder also starts the group.
+    #[boxed]
     pub async fn start(
         own: NodeName,
         data: &Path,
@@ -132,6 +133,7 @@ impl Controller {
     /// Proposes a command and waits until it is applied. Errors: this node does not lead the group (with the leader's
     /// address), there is no quorum, or the command is refused. A command that older releases do not know is also refused
     /// while a controller may have such a program: its replica would stop.
+    #[boxed]
     pub async fn propose(&self, command: &Command) -> Result<Outcome, PublicError> {
         if let Some(outdated) = self.outdated_controller(command.generation()) {
             let message = format!("{outdated} has an older release, or was not heard of since {} leads", self.own);
@@ -167,6 +169,7 @@ impl Controller {
 
     /// Makes sure that this node leads the control group and has a quorum. Error: the leader's address, if there is
     /// one.
+    #[boxed]
     pub async fn confirm_leader(&self) -> Result<(), PublicError> {
         self.group.read_barrier().await.map_err(|error| self.control_error(&error))
     }
@@ -211,6 +214,7 @@ impl Controller {
 
     /// Records the results of comparing copies, except for what is known. Error: this node does not lead the control
     /// group.
+    #[boxed]
     pub async fn record_check(&self, findings: Vec<Finding>) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         let state = self.state.borrow().clone();
@@ -225,6 +229,7 @@ impl Controller {
 
     /// Waits until a new leader has a heartbeat of every node, for [`HEARTBEAT_WAIT_MS`] at most. Without them it would
     /// show all nodes as unknown.
+    #[boxed]
     pub async fn wait_for_heartbeats(&self) {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(HEARTBEAT_WAIT_MS);
         let is_old = || {

@@ -7,7 +7,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{AcceptDataLossResponse, ShardLeft};
 use phoenixmldb_state::{Arrangement, ClusterState, Command};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Code, GroupId, ShardId};
+use phoenixmldb_types::{Code, GroupId, ShardId, boxed};
 use std::time::Duration;
 
 /// Whether a shard has no leader, and most of its copies are on nodes that are down. While a copy moves, nobody knows whether the
@@ -62,6 +62,7 @@ fn last_copy(planner: &Planner<'_>, shard: ShardId) -> Result<Replica, PublicErr
 impl Controller {
     /// Lets shards go on with one copy, and says where. A repeated call changes nothing. Errors: there is no such shard; a shard
     /// has a majority, or may get it back.
+    #[boxed]
     pub async fn accept_data_loss(&self, shards: &[ShardId]) -> Result<AcceptDataLossResponse, PublicError> {
         self.confirm_leader().await?;
         self.wait_for_heartbeats().await;

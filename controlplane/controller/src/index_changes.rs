@@ -4,11 +4,12 @@ use crate::controller::Controller;
 use crate::index_builds::{complete, outdated_data_node};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, Outcome};
-use phoenixmldb_types::{CallId, Code, ContainerName, IndexChange, MapContainer};
+use phoenixmldb_types::{CallId, Code, ContainerName, IndexChange, MapContainer, boxed};
 
 impl Controller {
     /// Changes the indexes of a container. The second value is false if nothing was left to change. Errors: the change is
     /// refused, or a data node may have a release that would not write to new indexes.
+    #[boxed]
     pub async fn change_indexes(
         &self,
         container: ContainerName,

@@ -7,7 +7,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Arrangement, Command, Refusal};
 use phoenixmldb_types::shard_map::Shard;
-use phoenixmldb_types::{Code, NodeName, ShardId};
+use phoenixmldb_types::{Code, NodeName, ShardId, boxed};
 
 /// The error for a node that is to lead nothing.
 fn in_maintenance(node: &NodeName) -> PublicError {
@@ -41,6 +41,7 @@ impl Controller {
     /// Makes a node the preferred leader of these shards, or of all shards that have a copy there if `wanted` is empty.
     /// Returns the shards. Each leader hands over once the copy on that node has caught up. For `pin_ms` milliseconds,
     /// [`PIN_MS_DEFAULT`] unless it is given, balancing chooses no other leaders for them.
+    #[boxed]
     pub async fn transfer_shards(
         &self,
         to: &NodeName,
@@ -92,6 +93,7 @@ impl Controller {
     }
 
     /// Moves the leadership of the control group to a voter, and waits until that one leads.
+    #[boxed]
     pub async fn transfer_control(&self, to: &NodeName) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         let status = self.group.status();

@@ -6,7 +6,7 @@ use crate::problems::subject;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{ClusterState, Command};
-use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
+use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, boxed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -54,6 +54,7 @@ impl Controller {
     }
 
     /// Begins or ends the maintenance of these nodes. Errors: nobody else could lead a group; there is no such node.
+    #[boxed]
     pub async fn set_maintenance(&self, nodes: Vec<NodeName>, begins: bool) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         if begins {

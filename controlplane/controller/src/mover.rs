@@ -13,8 +13,8 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, RebalanceRequest};
 use phoenixmldb_proto::internal::{ChangeMembersRequest, RequestContext, Voter};
 use phoenixmldb_state::{Balancing, ClusterState, Command};
-use phoenixmldb_types::Code;
 use phoenixmldb_types::shard_map::Replica;
+use phoenixmldb_types::{Code, boxed};
 use std::time::Duration;
 
 impl Controller {
@@ -47,6 +47,7 @@ impl Controller {
     /// Moves copies and leaderships until the nodes are even, or pauses or resumes that. Returns what is left to do.
     ///
     /// Errors: an operator has paused it; a copy is missing, or a node is being removed, which comes first.
+    #[boxed]
     pub async fn rebalance(&self, request: &RebalanceRequest) -> Result<BalanceView, PublicError> {
         let RebalanceRequest { dry_run, pause, resume, moves_max } = *request;
         if moves_max > BALANCING_MOVES_MAX {

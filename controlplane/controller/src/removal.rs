@@ -7,7 +7,7 @@ use crate::problems::subject;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, Outcome, node_of_lost_disk};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Code, GroupId, NodeName, ShardId};
+use phoenixmldb_types::{Code, GroupId, NodeName, ShardId, boxed};
 
 /// Field of a refusal because a node runs: for how long it has been silent, in milliseconds.
 pub const SILENT_MS: &str = "silent_ms";
@@ -49,6 +49,7 @@ impl Controller {
     /// Begins to remove a node, or releases a name that was reserved. Returns whether there was such a node, and how many
     /// copies have to move to other nodes first, that of the control group included. Errors: a group has no quorum without
     /// this node, or the command is refused.
+    #[boxed]
     pub async fn remove(&self, node: NodeName) -> Result<(bool, usize), PublicError> {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
@@ -70,6 +71,7 @@ impl Controller {
     }
 
     /// Stops the removal of a node, which keeps the copies that it still has. Error: the name stands for a lost disk.
+    #[boxed]
     pub async fn cancel_removal(&self, node: NodeName) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         check_can_stay(&self.state.borrow(), &node)?;
@@ -82,6 +84,7 @@ impl Controller {
     /// nothing, and returns the same.
     ///
     /// Errors: the node answers, or has done so a moment ago; a group has no quorum without it.
+    #[boxed]
     pub async fn replace_disk(&self, node: NodeName) -> Result<(NodeName, usize), PublicError> {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());

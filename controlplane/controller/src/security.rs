@@ -5,7 +5,7 @@ use crate::security_view::view;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{NodeCertificate, SecurityView};
 use phoenixmldb_state::{ClusterState, Command};
-use phoenixmldb_types::{Code, SecurityLevel};
+use phoenixmldb_types::{Code, SecurityLevel, boxed};
 use std::collections::BTreeSet;
 
 impl Controller {
@@ -26,6 +26,7 @@ impl Controller {
     }
 
     /// Error: a node may still need the older of two authorities, which counts no more after another change.
+    #[boxed]
     pub async fn check_new_authorities(&self) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         self.wait_for_heartbeats().await;
@@ -35,6 +36,7 @@ impl Controller {
     }
 
     /// From now on these authorities sign nodes and users, as their certificates in PEM form.
+    #[boxed]
     pub async fn trust_authorities(&self, (node, user): (String, String)) -> Result<(), PublicError> {
         self.propose(&Command::TrustAuthorities { node, user, now_ms: self.clock.wall_ms() }).await?;
         let version = self.state.borrow().version;
@@ -44,6 +46,7 @@ impl Controller {
 
     /// How closed the cluster is. What the certificates of the authorities say is left out, because only the process can read
     /// them. Error: this node does not lead the control group.
+    #[boxed]
     pub async fn security(&self) -> Result<SecurityView, PublicError> {
         self.confirm_leader().await?;
         self.wait_for_heartbeats().await;
@@ -53,6 +56,7 @@ impl Controller {
     }
 
     /// Closes the cluster, or opens it again. Error: nodes would be shut out, or clients, and `force` is not set.
+    #[boxed]
     pub async fn set_security_level(&self, level: SecurityLevel, force: bool) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         let state = self.state.borrow().clone();

@@ -5,6 +5,7 @@ use crate::limits::{SAME_REFUSAL_MS, WHO_CHARS_MAX};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::RecordVerbRequest;
 use phoenixmldb_state::{Command, Level};
+use phoenixmldb_types::boxed;
 
 /// The text with `?` for everything that a terminal might obey. It comes from a client, and nobody has checked it.
 fn printable(text: &str, chars_max: usize) -> String {
@@ -33,6 +34,7 @@ fn event(asked: &RecordVerbRequest) -> (Level, String, String) {
 impl Controller {
     /// Records what an operator has asked for. The same refusal again, as scripts get it that try until it works, is one event
     /// in a minute: others have to stay in the list.
+    #[boxed]
     pub async fn record_verb(&self, asked: &RecordVerbRequest) -> Result<(), PublicError> {
         self.confirm_leader().await?;
         let ((level, subject, text), now_ms) = (event(asked), self.clock.wall_ms());

@@ -11,7 +11,7 @@ use crate::forming::greeting::{hello_from_wire, hello_to_wire};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};
-use phoenixmldb_types::{ClusterMap, Code, RaftId};
+use phoenixmldb_types::{ClusterMap, Code, RaftId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -90,6 +90,7 @@ impl Process {
 
     /// Returns when this process has to end: a peer belongs to another incarnation of the cluster, or another process
     /// has its identity.
+    #[boxed]
     pub async fn until_conflict(&self, membership: &Membership) -> StartError {
         tokio::select! {
             error = self.until_other_incarnation(membership) => error,

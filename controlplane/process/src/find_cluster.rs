@@ -14,7 +14,7 @@ use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::membership::Membership;
 use phoenixmldb_proto::internal::Greeting;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
-use phoenixmldb_types::{ClusterId, Code};
+use phoenixmldb_types::{ClusterId, Code, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -54,6 +54,7 @@ async fn greet(peer: &str, greeting: &Greeting) -> Vec<(String, Result<Greeting,
 impl Process {
     /// Returns the cluster of this folder, or greets the peers until there is one. Errors: the node and its peers can
     /// never form a cluster; another process has the identity of this disk.
+    #[boxed]
     pub async fn find_cluster(&mut self) -> Result<Membership, StartError> {
         if let Some(known) = self.dir.read::<Membership>("membership.json")? {
             if let Some(given) = &self.config.cluster_id

@@ -47,7 +47,7 @@ use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, Peer, rpc};
 use phoenixmldb_raft_rocks::RocksLog;
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
-use phoenixmldb_types::{ClusterMap, Settings};
+use phoenixmldb_types::{ClusterMap, Settings, boxed};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::sync::Arc;
@@ -79,6 +79,7 @@ pub struct Process {
 
 impl Process {
     /// Locks the folder and opens both ports, which serve only health and greetings until [`serve`](Self::serve).
+    #[boxed]
     pub async fn start(mut config: ProcessConfig) -> Result<Self, StartError> {
         // Other users must not read the files of this process.
         umask(Mode::RWXG | Mode::RWXO);
@@ -255,6 +256,7 @@ impl Process {
 
     /// Starts the controller, if this node is a voter of the control group or is to become one. Otherwise it starts when
     /// the node gets a vote.
+    #[boxed]
     pub async fn start_controller(
         &self,
         groups: &Arc<Groups>,
@@ -308,14 +310,15 @@ impl Process {
     }
 
     /// Serves everything on both ports. The last three parameters are the metrics and the services of the data role.
+    /// They are trait objects because a generic function would be compiled again, with every service, in each binary.
     pub fn serve(
         &self,
         groups: &Arc<Groups>,
         controller: OwnController,
         link: &Link,
         more: MoreMetrics,
-        add_client: impl FnOnce(&mut RoutesBuilder),
-        add_peer: impl FnOnce(&mut RoutesBuilder),
+        add_client: &dyn Fn(&mut RoutesBuilder),
+        add_peer: &dyn Fn(&mut RoutesBuilder),
     ) -> Result<View, StartError> {
         let mut peer = RoutesBuilder::default();
         peer.add_service(rpc::raft_service(groups.clone()));
@@ -397,6 +400,7 @@ impl Process {
 
     /// Transfers the leaderships of this node to others. Until then it serves as before, and afterwards it sends
     /// callers to the new leaders.
+    #[boxed]
     pub async fn resign(&self, groups: &Groups) {
         self.readiness.set_waiting(STOPPING);
         tracing::info!("shutting down: transferring leaderships; a second signal ends the process at once");

@@ -9,6 +9,7 @@
 use crate::limits::{CUT_OFF_POLL_MS, CUT_OFF_STEADY_MS, LOGGED_AGAIN_AFTER_MS, LOGGED_APART_MS};
 use parking_lot::Mutex;
 use phoenixmldb_raft::Groups;
+use phoenixmldb_types::boxed;
 use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,6 +150,7 @@ impl Readiness {
 
     /// The node is ready until it has lost the quorum of all its groups. Returns once one of them has a quorum again.
     /// Cancel safe.
+    #[boxed]
     pub async fn ready_until_cut_off(&self, groups: &Groups) {
         let cut_off = || {
             let groups = groups.all();

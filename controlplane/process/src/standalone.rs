@@ -7,8 +7,10 @@ use crate::ports::http::no_more_metrics;
 use crate::process::Process;
 use crate::program::end_on_fatal;
 use crate::signals::Signals;
+use phoenixmldb_types::boxed;
 
 /// Runs until a signal asks it to stop. Error: it cannot start, or has to end.
+#[boxed]
 pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), StartError> {
     let mut process = Process::start(config).await?;
     let stop = async {
@@ -20,7 +22,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         let groups = process.open_groups(&membership, end_on_fatal())?;
         let controller = process.start_controller(&groups, &membership).await?;
         let link = process.link(&membership, controller.get().is_some())?;
-        process.serve(&groups, controller, &link, no_more_metrics(), |_| {}, |_| {})?;
+        process.serve(&groups, controller, &link, no_more_metrics(), &|_| {}, &|_| {})?;
         Ok::<_, StartError>((groups, link, membership))
     };
     let served = tokio::select! { served = serving => Some(served?), none = stop => none };

@@ -23,7 +23,7 @@ use phoenixmldb_raft::{Groups, StateFault};
 use phoenixmldb_shard::limits::HISTORY_MS;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::{ClusterId, ClusterMap, NodeName};
+use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,6 +126,7 @@ impl DataNode {
 
     /// Waits until every shard placed here has a replica that knows its leader. Tells `waiting` again and again what is
     /// missing.
+    #[boxed]
     pub async fn wait_serving(&self, waiting: &(dyn Fn(&str) + Sync)) {
         loop {
             match self.replicas.not_ready_reason() {

@@ -110,8 +110,8 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         controller,
         &link,
         Arc::new(move || metrics.families()),
-        |routes| node.add_client_services(routes),
-        |routes| node.add_peer_services(routes),
+        &|routes| node.add_client_services(routes),
+        &|routes| node.add_peer_services(routes),
     )?;
     let (readiness, mut map) = (process.readiness().clone(), link.map());
     let serving = async {

@@ -3,16 +3,13 @@
 //! A reader looks at one shard after the other, and anything may happen in between. Still, the total is the same at
 //! every timestamp, and the same when it is read again later.
 
-#![allow(clippy::unwrap_used)] // a model, not a product
-
 #[allow(dead_code)] // the scripts use other parts of it
-mod world;
-
+use crate::world;
+use crate::world::{DEADLINE, World};
 use phoenixmldb_shard::txn::Verdict;
 use phoenixmldb_types::{ShardId, Timestamp};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use world::{DEADLINE, World};
 
 const SHARDS: u32 = 3;
 const ACCOUNTS: [&str; 2] = ["a", "b"];

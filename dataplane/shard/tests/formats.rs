@@ -3,8 +3,6 @@
 //! Logs and sessions of released versions hold these bytes, so a difference here means that a new release cannot read the
 //! data of an old one.
 
-#![allow(clippy::unwrap_used)] // a command that cannot be read is a failed test
-
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::uploads::UploadCommand;

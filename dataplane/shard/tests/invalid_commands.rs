@@ -3,8 +3,6 @@
 //! Whatever gets into the log, every replica can apply it without a panic, and a refused step changes nothing. Before
 //! that, the leader refuses steps that no healthy node sends.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus, proposal};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, apply, read};
 use phoenixmldb_store::kv::Overlay;

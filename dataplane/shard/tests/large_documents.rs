@@ -3,8 +3,6 @@
 //! Their blocks arrive in uploads, and versions share them. Whatever is cancelled, rolled back, collected or sent to another replica,
 //! every readable version keeps its text, and in the end no block is left that no version lists.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_shard::snapshot::{SnapshotCursor, write_chunk};
 use phoenixmldb_shard::txn::{Intent, TxnCommand};
 use phoenixmldb_shard::uploads::UploadCommand;

@@ -20,11 +20,9 @@
 //! | `forget s1` | the shard forgets finished transactions |
 //! | `drop s1` | the container is deleted on the shard |
 
-#![allow(clippy::unwrap_used)] // a script that does not parse is a failed test
-
 #[allow(dead_code)] // the property tests use other parts of it
-mod world;
-
+use crate::world;
+use crate::world::{CONTAINER, DEADLINE, World};
 use phoenixmldb_shard::txn::{Action, TxnCommand};
 use phoenixmldb_shard::{ShardCommand, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -32,7 +30,6 @@ use phoenixmldb_store::{Cf, Kv, version_gc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::path::Path;
-use world::{CONTAINER, DEADLINE, World};
 
 fn shard(word: &str) -> ShardId {
     ShardId(word.strip_prefix('s').unwrap().parse().unwrap())

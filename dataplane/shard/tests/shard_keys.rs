@@ -1,8 +1,6 @@
 //! Documents with shard keys. Only a transaction changes the shard of a document, because the name directory changes
 //! with it. A user's write that needs such a transaction can be repeated like any other write.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::{
     Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written, apply, read,

@@ -3,16 +3,13 @@
 //! Every transaction is all or nothing, no lock is left behind, the first committer wins, and serializable transactions
 //! have the same effect as if they had run one after another.
 
-#![allow(clippy::unwrap_used)] // a model, not a product
-
 #[allow(dead_code)] // the scripts use other parts of it
-mod world;
-
+use crate::world;
+use crate::world::{DEADLINE, World};
 use phoenixmldb_shard::txn::{TxnStatus, Verdict};
 use phoenixmldb_types::{ShardId, Timestamp};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use world::{DEADLINE, World};
 
 const SHARDS: u32 = 3;
 const TXNS: usize = 5;

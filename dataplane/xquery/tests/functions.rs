@@ -1,8 +1,6 @@
 //! The table of built-in functions: it has every function of F&O 3.1 with exactly its arities, and says truly what each
 //! function depends on. Also tests functions that need a host.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::{self, Method, Parameters};
 use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, Str, TreeBuilder, parse_into, parse_xml};

@@ -4,8 +4,6 @@
 //! formatter, characters of several bytes, empty sequences, references to nothing. The draw is seeded, so that every
 //! run is the same. Tests are built with checks for overflow.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{QueryBudget, Sequence};
 use phoenixmldb_xquery::functions::signature::{FUNCTIONS, FunctionEntry};

@@ -1,8 +1,6 @@
 //! Memory: everything that a query makes counts towards its bound, so that it ends with an error instead of growing.
 //! That includes trees that are built, text that is written, tables of joins and remembered values.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Error, Limit, Node, ParseOptions, QName, QueryBudget, Sequence, parse_xml};

@@ -8,7 +8,7 @@
 //! The plain run is short and always the same. A long run takes a time and a seed:
 //!
 //! ```text
-//!  FUZZ_SECONDS=300 FUZZ_SEED=7 FUZZ_CURRENT=input cargo test -p phoenixmldb-xquery --test mutations -- --nocapture
+//!  FUZZ_SECONDS=300 FUZZ_SEED=7 FUZZ_CURRENT=input ./check --test xquery mutations:: -- --nocapture
 //! ```
 //!
 //! The current input is kept in the file `FUZZ_CURRENT`, so that an input that ends the process is not lost. Inputs

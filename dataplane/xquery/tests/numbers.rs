@@ -1,8 +1,6 @@
 //! `xs:integer` and `xs:decimal` of any length: literals, casts, operators, functions, keys, and the limits for them
 //! (XQuery 3.1 §3.1.1, F&O 3.1 §4 and §19).
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{Limit, QueryBudget};

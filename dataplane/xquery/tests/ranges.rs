@@ -1,8 +1,6 @@
 //! Ranges of integers may have any length. Whatever a query does with a range that is longer than memory, it ends with
 //! a result or with an error code. Making a list of the integers would end the process.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Error, QueryBudget, Sequence};

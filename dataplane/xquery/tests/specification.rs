@@ -11,8 +11,6 @@
 //! value. All results have to agree. The W3C's test suite (`tests/conformance`) has far more cases; the tables here
 //! have what it does not test, or only tests in passing.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize;

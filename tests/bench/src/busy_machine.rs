@@ -5,7 +5,7 @@ use crate::load::{Caller, Sample, System, drive, texts};
 use crate::machine::{self, Machine};
 use crate::phoenixmldb::PhoenixmlDb;
 use anyhow::{Context, Result};
-use phoenixmldb_cli::demo::orders;
+use phoenixmldb_local::orders;
 use serde::Serialize;
 use std::fmt::Write;
 use std::path::Path;

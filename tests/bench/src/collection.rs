@@ -5,15 +5,15 @@
 
 use crate::machine::{self, Machine};
 use crate::measured::{Measured, RUNS, WARM, size_of_files};
-use crate::phoenixmldb::{CONTAINER, failed, formed};
+use crate::phoenixmldb::{CONTAINER, formed};
 use crate::{basex, postgresql};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
-use phoenixmldb_cli::demo::local::LocalNode;
-use phoenixmldb_cli::demo::orders;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_local::LocalNode;
+use phoenixmldb_local::orders;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -158,7 +158,7 @@ async fn ours(
         measured.results.push(result);
     }
     measured.memory_bytes = machine::memory_bytes(cluster.nodes.iter().filter_map(LocalNode::pid));
-    cluster.nodes.iter_mut().try_for_each(LocalNode::stop).map_err(failed)?;
+    cluster.nodes.iter_mut().try_for_each(LocalNode::stop)?;
     measured.disk_bytes = size_of_files(folder)?;
     Ok(measured)
 }

@@ -3,7 +3,7 @@
 use crate::load::{Caller, System};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use phoenixmldb_cli::demo::local::free_ports;
+use phoenixmldb_local::free_ports;
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

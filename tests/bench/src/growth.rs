@@ -8,15 +8,15 @@
 //! Then the backup is restored into new clusters of one and of five nodes, whose documents have to be equal.
 
 use crate::machine::{self, Machine, memory_bytes};
-use crate::phoenixmldb::{failed, formed};
+use crate::phoenixmldb::formed;
 use anyhow::{Context, Result, ensure};
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports, sibling};
-use phoenixmldb_cli::demo::{orders, wait_for};
-use phoenixmldb_cli::status::{balanced, healthy};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports, sibling};
+use phoenixmldb_local::{orders, wait_for};
+use phoenixmldb_status::{balanced, healthy};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -128,12 +128,12 @@ async fn restore(folder: &Path, backup: &Path, nodes: usize) -> Result<(f64, BTr
     std::fs::create_dir(&folder)?;
     let (mut cluster, client) = formed(&folder, nodes).await?;
     let begun = Instant::now();
-    let mut command = std::process::Command::new(sibling("phoenixmldb-cluster").map_err(failed)?);
+    let mut command = std::process::Command::new(sibling("phoenixmldb-cluster")?);
     command.args(["--endpoint", &cluster.nodes[0].client, "restore", "--from"]).arg(backup);
     let ended = tokio::task::spawn_blocking(move || command.output()).await??;
     ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     let (seconds, found) = (begun.elapsed().as_secs_f64(), contents(&client).await?);
-    cluster.nodes.iter_mut().try_for_each(LocalNode::kill).map_err(failed)?;
+    cluster.nodes.iter_mut().try_for_each(LocalNode::kill)?;
     Ok((seconds, found))
 }
 
@@ -235,7 +235,7 @@ async fn settled(client: Client, nodes: usize) -> Result<u64> {
         // Each wait has a limit of its own.
         match wait_for(&client, "balancing", good).await {
             Ok(_) => return Ok(0),
-            Err(error) if begun.elapsed() >= STEP => return Err(failed(error)),
+            Err(error) if begun.elapsed() >= STEP => return Err(error.into()),
             Err(_) => {}
         }
     }
@@ -276,8 +276,8 @@ pub(crate) async fn measure(
         let name = format!("node{}", first + at + 1);
         let args = ["--cluster", "--peers", &peer];
         let node = LocalNode::new("phoenixmldb-server", &name, folder, (ports[0], ports[1]), &args);
-        let mut node = node.map_err(failed)?;
-        node.start().map_err(failed)?;
+        let mut node = node?;
+        node.start()?;
         new.push(name);
         bench.cluster.nodes.push(node);
     }
@@ -297,7 +297,7 @@ pub(crate) async fn measure(
 
     let (file, endpoint) = (folder.join("backup.tar"), bench.cluster.nodes[0].client.clone());
     let run = |args: &[&str]| {
-        let program = sibling("phoenixmldb-cluster").map_err(failed);
+        let program = sibling("phoenixmldb-cluster");
         let mut command = program.map(std::process::Command::new)?;
         command.args(["--endpoint", &endpoint]).args(args).arg(&file);
         Ok::<_, anyhow::Error>(async move {
@@ -309,7 +309,7 @@ pub(crate) async fn measure(
     done(bench.step("backup", run(&["backup", "--to"])?).await?);
     done(bench.step("restore", run(&["restore", "--container", CONTAINER, "--as", "restored", "--from"])?).await?);
     let original = contents(&client).await?;
-    bench.cluster.nodes.iter_mut().try_for_each(LocalNode::kill).map_err(failed)?;
+    bench.cluster.nodes.iter_mut().try_for_each(LocalNode::kill)?;
     let mut restored = Vec::new();
     for nodes in RESTORED_INTO {
         let (seconds, found) = Box::pin(restore(folder, &file, nodes)).await?;

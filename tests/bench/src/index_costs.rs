@@ -2,11 +2,11 @@
 
 use crate::collection::load;
 use crate::machine::{self, Machine};
-use crate::phoenixmldb::{failed, formed};
+use crate::phoenixmldb::formed;
 use anyhow::{Result, ensure};
-use phoenixmldb_cli::demo::local::LocalNode;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_local::LocalNode;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -68,7 +68,7 @@ pub(crate) async fn measure(folder: &Path, documents: u32, say: fn(&str)) -> Res
         say(&format!("{index}: stored in {load_ms:.0} ms, built in {build_ms:.0} ms"));
         indexes.push(Cost { index, load_ms, build_ms });
     }
-    cluster.nodes.iter_mut().try_for_each(LocalNode::stop).map_err(failed)?;
+    cluster.nodes.iter_mut().try_for_each(LocalNode::stop)?;
     Ok(Report { machine: machine::describe(folder)?, documents, load_ms, indexes })
 }
 

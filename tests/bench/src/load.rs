@@ -7,7 +7,7 @@
 use crate::machine::{cpu_us, own_cpu_us};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use phoenixmldb_cli::demo::orders;
+use phoenixmldb_local::orders;
 use serde::Serialize;
 use std::fmt;
 use std::future::Future;

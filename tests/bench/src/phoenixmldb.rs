@@ -3,13 +3,12 @@
 use crate::load::{Caller, System};
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, sibling};
-use phoenixmldb_cli::demo::{client, wait_for};
-use phoenixmldb_cli::error::CliError;
-use phoenixmldb_cli::status::{balanced, healthy};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
+use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
+use phoenixmldb_local::{client, wait_for};
+use phoenixmldb_status::{balanced, healthy};
 use std::path::Path;
 
 /// Default number of shards.
@@ -41,25 +40,21 @@ impl PhoenixmlDb {
     }
 }
 
-pub(crate) fn failed(error: CliError) -> anyhow::Error {
-    anyhow!("{error}")
-}
-
 /// Starts a cluster of nodes with both roles, and waits until it has formed.
 pub(crate) async fn formed(folder: &Path, nodes: usize) -> Result<(LocalCluster, Client)> {
-    let mut cluster = LocalCluster::combined(folder, nodes, &[]).map_err(failed)?;
+    let mut cluster = LocalCluster::combined(folder, nodes, &[])?;
     if nodes == 1 {
         // A cluster of one does not form by itself.
-        let mut init = std::process::Command::new(sibling("phoenixmldb-cluster").map_err(failed)?);
+        let mut init = std::process::Command::new(sibling("phoenixmldb-cluster")?);
         init.args(["init", "--node-id", "node1", "--cluster-id", "my-cluster", "--data"]).arg(folder.join("node1"));
         init.env("PHOENIXMLDB_CONTEXTS", folder.join("contexts"));
         ensure!(init.output()?.status.success(), "init has failed");
     }
-    cluster.start().map_err(failed)?;
-    let client = client(cluster.endpoints()).map_err(failed)?;
+    cluster.start()?;
+    let client = client(cluster.endpoints())?;
     // Fewer than three nodes have fewer copies than wanted.
     let is_formed = |cluster: &ClusterSnapshot| cluster.formed && balanced(cluster) && (nodes < 3 || healthy(cluster));
-    let formed = wait_for(&client, "forming", is_formed).await.map_err(failed)?;
+    let formed = wait_for(&client, "forming", is_formed).await?;
     ensure!(formed.shards.len() == SHARDS, "{} shards instead of {SHARDS}", formed.shards.len());
     Ok((cluster, client))
 }
@@ -89,7 +84,7 @@ impl System for PhoenixmlDb {
 
     fn stop(mut self) -> Result<()> {
         // A hand-over of leadership is not needed, because the data is deleted with the folder.
-        self.cluster.nodes.iter_mut().try_for_each(LocalNode::kill).map_err(failed)
+        Ok(self.cluster.nodes.iter_mut().try_for_each(LocalNode::kill)?)
     }
 }
 

@@ -4,7 +4,7 @@
 
 use crate::measured::{Measured, size_of_files};
 use anyhow::{Context, Result, ensure};
-use phoenixmldb_cli::demo::orders;
+use phoenixmldb_local::orders;
 use std::fmt::Write as _;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};

@@ -38,6 +38,8 @@ pub struct Hosts {
     /// By host number. Index 0 is unused.
     running: Vec<Option<Child>>,
     slow_link: Option<SlowLink>,
+    /// Locked in shared mode by everyone who mounts on `/data`. Removing that directory would detach their mounts.
+    mount_point_users: std::fs::File,
 }
 
 fn ip(args: &str) -> bool {
@@ -56,11 +58,14 @@ impl Hosts {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         // Linux allows 15 bytes for an interface name.
         let prefix = format!("px{}{}", std::process::id() % 10_000, COUNT.fetch_add(1, Ordering::Relaxed));
-        let programs = phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap();
+        let programs = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
         let folder = tempfile::tempdir().unwrap();
         let running = (0..=count).map(|_| None).collect();
         let programs = programs.parent().unwrap().to_owned();
-        let hosts = Self { prefix, count, folder, programs, running, slow_link: None };
+        // Any file that all test processes can open will do.
+        let mount_point_users = std::fs::File::open(std::env::current_exe().unwrap()).unwrap();
+        mount_point_users.lock_shared().unwrap();
+        let hosts = Self { prefix, count, folder, programs, running, slow_link: None, mount_point_users };
         hosts.connect().then_some(hosts)
     }
 
@@ -298,6 +303,8 @@ impl Drop for Hosts {
             ip(&format!("netns del {}n{n}", self.prefix));
         }
         // The shells of the hosts made this folder to mount on it. It stays if it is not empty.
-        drop(std::fs::remove_dir("/data"));
+        if self.mount_point_users.try_lock().is_ok() {
+            drop(std::fs::remove_dir("/data"));
+        }
     }
 }

@@ -28,15 +28,16 @@ pub mod rounds;
 pub mod secrets;
 mod slow_link;
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
-use phoenixmldb_cli::error::CliError;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, RetryPolicy};
+use phoenixmldb_local::LocalError;
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Longer timeouts, for machines that run many tests at once. The long drills use the default ones.
 pub const LONG_TIMEOUTS: &[&str] = &["--election-timeout", "400-800ms", "--heartbeat-interval", "100ms"];
@@ -47,10 +48,19 @@ pub fn is_long_run() -> bool {
     std::env::var_os("PHOENIXMLDB_LONG").is_some()
 }
 
-/// Lets one test run at a time: each starts several processes, and their elections have deadlines.
-pub async fn alone() -> tokio::sync::MutexGuard<'static, ()> {
-    static ONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    ONE.lock().await
+/// Under `cargo test`, one permit for each cluster test that may run concurrently. More would starve elections of CPU
+/// time on a small machine. nextest runs each test in its own process, and `.config/nextest.toml` does the same there.
+const CONCURRENT_TESTS: u32 = 2;
+static TURNS: Semaphore = Semaphore::const_new(CONCURRENT_TESTS as usize);
+
+/// Waits until the test may start its processes, next to those of another test.
+pub async fn turn() -> SemaphorePermit<'static> {
+    TURNS.acquire().await.unwrap()
+}
+
+/// Waits until no other cluster test runs. For tests that assert on latency, rates or the default election timeouts.
+pub async fn alone() -> SemaphorePermit<'static> {
+    TURNS.acquire_many(CONCURRENT_TESTS).await.unwrap()
 }
 
 /// A client with the default retry policy.
@@ -111,7 +121,7 @@ pub fn cli(endpoints: &[String], args: &[&str]) -> Output {
 /// The command that [`cli`] runs.
 #[must_use]
 pub fn cli_command(endpoints: &[String], args: &[&str]) -> Command {
-    let program = phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap();
+    let program = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
     let mut command = Command::new(program);
     // Keeps the contexts of the person who runs the tests out of them.
     let contexts = std::env::temp_dir().join(format!("phoenixmldb-tests-{}.toml", std::process::id()));
@@ -158,9 +168,9 @@ pub async fn healthy(client: &Client) {
     becomes_healthy(client).await.unwrap();
 }
 
-async fn becomes_healthy(client: &Client) -> Result<(), CliError> {
-    let good = |cluster: &_| phoenixmldb_cli::status::healthy(cluster) && phoenixmldb_cli::status::balanced(cluster);
-    phoenixmldb_cli::demo::wait_for(client, "health", good).await.map(|_| ())
+async fn becomes_healthy(client: &Client) -> Result<(), LocalError> {
+    let good = |cluster: &_| phoenixmldb_status::healthy(cluster) && phoenixmldb_status::balanced(cluster);
+    phoenixmldb_local::wait_for(client, "health", good).await.map(|_| ())
 }
 
 /// Waits until `condition` holds. Polls, because the state of other processes raises no event.
@@ -225,7 +235,7 @@ pub fn skipped(why: &str) {
 /// Runs a server that has to end by itself. Returns its exit code and its standard error.
 #[must_use]
 pub fn run_server(program: &str, args: &[&str]) -> (i32, String) {
-    let program = phoenixmldb_cli::demo::local::sibling(program).unwrap();
+    let program = phoenixmldb_local::sibling(program).unwrap();
     let output = Command::new(program).args(args).output().unwrap();
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
 }

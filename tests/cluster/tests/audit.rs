@@ -2,12 +2,12 @@
 
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
-use phoenixmldb_cluster_tests::{alone, cli, http, ok, refused, single_with, until};
+use phoenixmldb_cluster_tests::{cli, http, ok, refused, single_with, turn, until};
 use serde_json::Value;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("server.json");
     std::fs::write(&config, r#"{"audit": {"reads": true}, "server": {"openMetrics": true}}"#).unwrap();

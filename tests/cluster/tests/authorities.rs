@@ -1,8 +1,8 @@
 //! The authority of a cluster: a company signs it, and it outlives the certificates of all nodes.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_cluster_tests::secrets::write_private;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, single, skipped, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, single, skipped, turn, until};
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_tls::{Authority, Certificate, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::path::Path;
@@ -18,7 +18,7 @@ fn authority(folder: &Path) -> Authority {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     drop(formed(&mut cluster).await);
@@ -50,9 +50,9 @@ async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
 /// The commands of `docs/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let programs = phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap();
+    let programs = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
     let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
     let (node, _) = single(folder.path()).await;
     let shell = |line: &str| -> Output {

@@ -1,10 +1,10 @@
 //! Backups of clusters that serve: consistent, whole or not there, and restored into clusters of any size.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::{ListOptions, PutOptions, ReadOptions};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, signal, single, stored, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, signal, single, stored, turn, until};
+use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -89,7 +89,7 @@ async fn total(client: &Client) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup.tar").display().to_string();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
@@ -155,7 +155,7 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_goes_on_and_replaces_nothing() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup.tar").display().to_string();
     let (here, there) = (folder.path().join("first"), folder.path().join("second"));
@@ -216,7 +216,7 @@ async fn a_restore_goes_on_and_replaces_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_many_moments_shows_the_last_one() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     let at = [node.client.clone()];
@@ -264,13 +264,13 @@ fn files(folder: &Path) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_that_fails_leaves_no_file() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     fill(&client).await;
     let (at, file) = ([node.client.clone()], folder.path().join("backup.tar"));
     let path = file.display().to_string();
-    let program = phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap();
+    let program = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
 
     // Ctrl-C, while the node does not answer.
     signal("STOP", &[node.pid().unwrap()]);

@@ -3,11 +3,11 @@
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Code, Credentials};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user, write_private};
-use phoenixmldb_cluster_tests::{alone, cli, ok, refused, single};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single, turn};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (node, open) = single(old.path()).await;
     let at = vec![node.client.clone()];

@@ -1,11 +1,11 @@
 //! Many documents in one call: each is stored or refused by itself, and a repeated call changes nothing.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{self, Consistency, ContainerOptions, PutDocumentsRequest, WriteId};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
+use phoenixmldb_local::LocalCluster;
 
 fn new(name: &str, content: &str) -> NewDocument {
     NewDocument { name: name.to_owned(), content: content.to_owned().into(), metadata: None }
@@ -17,7 +17,7 @@ async fn count(client: &Client, container: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_documents_are_put_in_one_call() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

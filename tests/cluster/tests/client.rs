@@ -1,7 +1,6 @@
 //! The Rust client against real nodes: it finds all nodes through one, reports its attempts, does not repeat hopeless
 //! calls, and never applies a repeated call twice.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, free_ports};
 use phoenixmldb_client::v1::transaction_service_client::TransactionServiceClient;
 use phoenixmldb_client::v1::{
     Consistency, ContainerOptions, TransactionExecuteRequest, TransactionPutRequest, WriteId,
@@ -10,7 +9,8 @@ use phoenixmldb_client::{
     Client, ClientError, ClusterClientOptions, Code, PublicError, RetryPolicy, TransactionOptions,
 };
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, single, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, single, turn, until};
+use phoenixmldb_local::{LocalCluster, free_ports};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ fn client_of(nodes: Vec<String>) -> Client {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_finds_all_nodes_through_one() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let all = formed(&mut cluster).await;
@@ -72,7 +72,7 @@ async fn the_client_finds_all_nodes_through_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_late_duplicate_call_undoes_nothing() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();

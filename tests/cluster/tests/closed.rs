@@ -1,14 +1,14 @@
 //! Clusters that are closed in every way: with certificates, encryption and logins. `docs/security.md` describes them.
 
 use phoenixmldb_access::{Need, calls::CALLS};
-use phoenixmldb_cli::demo::load::{Load, Shape, lost};
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
-use phoenixmldb_cli::status::balanced;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::recorder::Recorder;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, client, formed, healthy, http, ok, single, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, single, turn, until};
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
+use phoenixmldb_status::balanced;
 use std::path::{Path, PathBuf};
 
 fn signed_in(nodes: Vec<String>, ca: &Path, credentials: Option<Credentials>) -> Client {
@@ -24,7 +24,7 @@ fn anna() -> Option<Credentials> {
 /// each step.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let open = formed(&mut cluster).await;
@@ -54,7 +54,7 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
 /// Only what programs ask that watch nodes is answered without a login.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_is_answered_without_a_login() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, open) = single(folder.path()).await;
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
@@ -100,7 +100,7 @@ fn contains(place: &[u8], secret: &str) -> bool {
 /// Two nodes, each behind recorders. All that they write, log, answer and send is searched for every secret of the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_written_shown_or_sent() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (nodes, clients) = (folder.path().join("nodes"), folder.path().join("clients"));
     [&nodes, &clients].into_iter().for_each(|folder| std::fs::create_dir(folder).unwrap());

@@ -2,11 +2,9 @@
 //!
 //! Needs a Docker engine and docker-compose. Where there is none, the test prints that it is skipped.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; a skipped test prints why
-
-use phoenixmldb_cli::demo::local::sibling;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{alone, documented_status, until};
+use phoenixmldb_cluster_tests::{alone, documented_status, skipped, until};
+use phoenixmldb_local::sibling;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -35,7 +33,7 @@ impl Compose {
     /// `None`: there is no Docker engine.
     fn up(file: &str) -> Option<Self> {
         if !run("docker", &["info"]).0 || !run("docker-compose", &["version"]).0 {
-            println!("SKIPPED: there is no Docker engine with docker-compose here");
+            skipped("there is no Docker engine with docker-compose here");
             return None;
         }
         let programs = sibling("phoenixmldb-server").unwrap();

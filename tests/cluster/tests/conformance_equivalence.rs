@@ -9,13 +9,13 @@
 //! The results that the suite expects do not matter here. `PHOENIXMLDB_LONG=1` runs all cases instead of a sample.
 
 use futures::StreamExt;
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, is_long_run, skipped};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, is_long_run, skipped, turn};
 use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
 use phoenixmldb_conformance::{lists, locate};
+use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -106,7 +106,7 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
         Ok(suite) => suite,
         Err(reason) => return skipped(&format!("there is no QT3 suite: {reason}")),
     };
-    let _alone = alone().await;
+    let _turn = turn().await;
     let (queries, containers) = queries(&suite);
     let folder = tempfile::tempdir().unwrap();
     // More shards would only be empty, and each of them compiles every query.

@@ -1,9 +1,9 @@
 //! The comparison of replicas: a copy that differs is found, and reported until it is equal again.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, turn, until};
 use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_store::{Batch, Cf, Kv};
 
 /// A key of shard 1 that no release uses and no log entry writes: the shard's number and an unknown tag.
@@ -31,7 +31,7 @@ async fn compare_copies(at: &[String]) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -12,7 +12,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{alone, is_long_run, skipped, until};
+use phoenixmldb_cluster_tests::{is_long_run, skipped, turn, until};
 use phoenixmldb_types::crash_point;
 use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
@@ -254,7 +254,7 @@ impl Drill {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_survives_a_crash_at_any_step() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let hosts = Hosts::new(CLIENT).filter(|hosts| (1..=NODES).all(|n| hosts.make_disk(n)));
     let Some(hosts) = hosts else {
         return skipped("network namespaces or loop devices cannot be made here (needs root, ip, mkfs.ext4)");

@@ -1,8 +1,8 @@
 //! The dashboard on a terminal, while its cluster loses a node.
 
 use crate::pty::{Pty, and_then_modes};
-use phoenixmldb_cli::demo::local::{LocalCluster, sibling};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, turn};
+use phoenixmldb_local::{LocalCluster, sibling};
 
 /// The row of a node in the table or on the map: the name, followed by a gap.
 fn row(screen: &str, node: &str) -> String {
@@ -12,7 +12,7 @@ fn row(screen: &str, node: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dashboard_shows_a_lost_node_and_the_new_leaders() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

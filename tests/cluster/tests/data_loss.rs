@@ -1,13 +1,13 @@
 //! Shards whose majority is lost for good go on with what is left, once an operator has typed that this may cost data.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, two_with_common_shards, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, two_with_common_shards, until};
+use phoenixmldb_local::LocalCluster;
 
 #[tokio::test]
 async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 5, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -65,7 +65,7 @@ async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
 
 #[tokio::test]
 async fn a_shard_without_any_copy_begins_again_without_documents() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
     let mut cluster = LocalCluster::split(folder.path(), 1, 4, &args).unwrap();

@@ -1,9 +1,9 @@
 //! A cluster of six nodes in three zones: what `doctor` says about it, and a drill that kills a whole zone.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, signal, until, within};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, signal, turn, until, within};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -70,7 +70,7 @@ fn found(diagnosis: &Value) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_in_three_zones_survives_the_loss_of_one() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut cluster, client) = in_zones(folder.path()).await;
     let at = cluster.endpoints();

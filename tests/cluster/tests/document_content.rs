@@ -3,7 +3,7 @@
 
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{alone, cli, ok, refused, single, stored};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single, stored, turn};
 
 async fn texts(client: &Client, query: &str) -> Vec<String> {
     client.query(query).await.unwrap().items.into_iter().map(|item| item.text).collect()
@@ -11,7 +11,7 @@ async fn texts(client: &Client, query: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documents_have_the_names_that_people_give_to_files() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
@@ -61,7 +61,7 @@ async fn documents_have_the_names_that_people_give_to_files() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ids_and_links_lead_to_stored_documents() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
@@ -145,7 +145,7 @@ async fn ids_and_links_lead_to_stored_documents() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_doctype_goes_out_with_its_document() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
@@ -240,7 +240,7 @@ const PARAMETERS: &str = "<output:serialization-parameters \
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_output_that_a_query_declares_holds_in_a_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();

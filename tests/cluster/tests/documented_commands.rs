@@ -5,7 +5,7 @@
 //! message.
 
 use phoenixmldb_cluster_tests::hosts::Hosts;
-use phoenixmldb_cluster_tests::{alone, documented_status, skipped, until};
+use phoenixmldb_cluster_tests::{documented_status, skipped, turn, until};
 use std::path::Path;
 
 /// The first block of the documentation, for the first node.
@@ -34,7 +34,7 @@ fn for_node(block: &str, n: u32) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_documented_commands_form_the_documented_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(3) else {
         skipped("network namespaces cannot be made here (needs root and ip)");
         return;
@@ -81,7 +81,7 @@ fn documented_file() -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_documented_file_equals_the_documented_flags() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(3) else {
         skipped("network namespaces cannot be made here (needs root and ip)");
         return;
@@ -96,7 +96,7 @@ async fn the_documented_file_equals_the_documented_flags() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_list_of_peers_is_enough_to_form_a_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(3) else {
         skipped("network namespaces cannot be made here (needs root and ip)");
         return;

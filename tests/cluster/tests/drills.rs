@@ -2,8 +2,8 @@
 //!
 //! With `PHOENIXMLDB_LONG=1` every drill runs that can run there.
 
-use phoenixmldb_cli::demo::local::sibling;
 use phoenixmldb_cluster_tests::{alone, is_long_run, ok, refused, signal};
+use phoenixmldb_local::sibling;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

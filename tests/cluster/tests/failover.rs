@@ -1,12 +1,12 @@
 //! Kills nodes under load: no acknowledged write is lost, no client sees an error, and all copies stay equal.
 
-use phoenixmldb_cli::demo::load::{Load, Shape, lost};
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Transaction, TransactionOptions};
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, alone, cli, formed, healthy, heartbeats_per_second, is_long_run, ok, on_two_shards, until,
 };
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::{DRILL_FILE, FaultRequest, Faults};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! One client's queries never block or fail the writes and queries of another client of the same node.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::query::QueryStream;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, RetryPolicy};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed};
+use phoenixmldb_local::LocalCluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! A query that runs on the node that was asked fetches only the documents that it needs, also when it updates, and in a transaction.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::query::QueryResult;
 use phoenixmldb_client::v1::{ContainerOptions, Isolation, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
+use phoenixmldb_local::LocalCluster;
 
 /// The items in one text, and the number of documents that the shards have looked at.
 fn told(result: QueryResult) -> (String, u64) {
@@ -19,7 +19,7 @@ fn order(number: u32, customer: u32) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_shards_send_only_the_documents_that_a_query_needs() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -1,7 +1,7 @@
 //! A node whose disk is nearly full only reads, the others go on, and it catches up when there is room.
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{alone, skipped, until};
+use phoenixmldb_cluster_tests::{skipped, turn, until};
 use std::process::Command;
 
 /// Fills a host's disk up to its last megabytes, or takes back what that has used.
@@ -16,7 +16,7 @@ fn fill(hosts: &Hosts, host: u32, left: Option<u32>) {
 
 #[tokio::test]
 async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(3).filter(|hosts| (1..=3).all(|n| hosts.make_disk(n))) else {
         return skipped("no hosts with disks of their own can be made here (needs root, ip and mkfs.ext4)");
     };

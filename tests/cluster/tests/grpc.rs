@@ -1,13 +1,13 @@
 //! What gRPC tools and clients in other languages rely on: reflection, health checks, errors with `google.rpc` details,
 //! deadlines, and HTTP on the same port.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_client::v1::{
     ContainerOptions, DeleteDocumentRequest, ExecuteRequest, GetDocumentRequest, PutDocumentRequest, WriteId,
 };
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, client, formed, http, ok, refused, single};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, http, ok, refused, single, turn};
+use phoenixmldb_local::LocalCluster;
 use tokio_stream::StreamExt;
 use tonic::{Code, Request, Status};
 use tonic_health::pb::HealthCheckRequest;
@@ -44,7 +44,7 @@ fn info(status: &Status, field: &str) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_port_serves_grpc_reflection_health_and_http() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut node, ours) = single(folder.path()).await;
     let at = node.client.clone();
@@ -166,7 +166,7 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_redirects_document_calls_to_a_data_node() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 1, LONG_TIMEOUTS).unwrap();
     formed(&mut cluster).await;

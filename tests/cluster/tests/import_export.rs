@@ -1,11 +1,11 @@
 //! Export and import: an imported container equals the exported one, and an import survives the loss of nodes.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, sibling};
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_cluster_tests::random::{self, Draw, RandomDocument};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, single, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, single, turn, until};
+use phoenixmldb_local::{LocalCluster, sibling};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
@@ -129,7 +129,7 @@ async fn compare(client: &Client, at: &[String], folder: &Path, options: &Contai
 /// On one node and on three, which have to store the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_imported_container_equals_the_exported_one() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let seed = random::seed();
     let plain = ContainerOptions::default();
     let keyed = ContainerOptions {
@@ -153,7 +153,7 @@ async fn an_imported_container_equals_the_exported_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_terminal_shows_the_progress_of_an_import() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("all", ContainerOptions::default(), false).await.unwrap();
@@ -171,7 +171,7 @@ async fn a_terminal_shows_the_progress_of_an_import() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_file_of_a_large_folder_is_stored_or_named() {
     const FILES: usize = 2_000;
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("all", ContainerOptions::default(), false).await.unwrap();
@@ -216,7 +216,7 @@ async fn every_file_of_a_large_folder_is_stored_or_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imports_survive_the_loss_of_nodes() {
     const DOCUMENTS: usize = 8_000;
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

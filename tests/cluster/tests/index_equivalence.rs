@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{alone, cli, is_long_run, ok, random, single};
+use phoenixmldb_cluster_tests::{cli, is_long_run, ok, random, single, turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -151,7 +151,7 @@ pub(crate) async fn answer(client: &Client, query: &str) -> (Result<Vec<String>,
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_index_changes_no_result_and_no_error() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let mut random = SmallRng::seed_from_u64(random::seed());
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;

@@ -1,11 +1,11 @@
 //! Indexes are added to containers with documents, while clients write and nodes are restarted.
 
 use crate::index_equivalence::answer;
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::documents::{NewDocument, PutOptions};
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, refused, single, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, turn, until};
+use phoenixmldb_local::LocalCluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -46,7 +46,7 @@ async fn write(client: Client, stop: Arc<AtomicBool>) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -104,7 +104,7 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_building_that_was_cancelled_goes_on() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -127,7 +127,7 @@ async fn a_building_that_was_cancelled_goes_on() {
 /// Values of every kind, also some that are none of the type of their index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn typed_indexes_change_no_result_and_no_error() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     for container in ["with", "without"] {

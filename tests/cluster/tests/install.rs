@@ -24,7 +24,7 @@ fn the_install_command_installs_every_program() {
     let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
     assert!(readme.contains("\n./deploy/build/install.sh\n"), "the README shows the install line");
     let prefix = tempfile::tempdir().unwrap();
-    let target = phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap();
+    let target = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
     let mut install = Command::new(root().join("deploy/build/install.sh"));
     install
         .args(["--prefix", prefix.path().to_str().unwrap()])

@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, DocumentFormat};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{alone, cli, ok, refused, single};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single, turn};
 
 const ALICE: &str = r#"{"id":1,"name":"Alice","roles":["admin","user"],"profile":{"age":30,"city":"New York"},"active":true,"deletedAt":null}"#;
 const BOB: &str = r#"{"id":2,"name":"Bob","roles":[],"profile":{"age":17.50,"city":"Oslo"},"active":false}"#;
@@ -19,7 +19,7 @@ async fn stored(client: &Client, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_is_queried_like_xml_and_returned_as_json() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("users", ContainerOptions::default(), false).await.unwrap();

@@ -1,6 +1,5 @@
 //! Documents that no single message holds, and blocks that a disk has damaged.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::{MetadataChange, PutOptions};
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, PutDocumentRequest};
@@ -8,9 +7,10 @@ use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, cli_command, client, formed, healthy, ok, single, stored, until,
+    LONG_TIMEOUTS, cli, cli_command, client, formed, healthy, ok, single, stored, turn, until,
 };
 use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
 use phoenixmldb_types::{GroupId, ShardId};
 use std::fmt::Write;
@@ -30,7 +30,7 @@ async fn answer(client: &Client, query: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_document_beyond_one_message_goes_in_and_out_whole() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -70,7 +70,7 @@ async fn a_document_beyond_one_message_goes_in_and_out_whole() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_document_beyond_one_message_comes_from_a_pipe_or_an_import() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (_node, client) = single(folder.path()).await;
     client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
@@ -90,7 +90,7 @@ async fn a_document_beyond_one_message_comes_from_a_pipe_or_an_import() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single(folder.path()).await;
     client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
@@ -128,7 +128,7 @@ async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
 /// Only one node has the document, so the others fetch its blocks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_query_reads_the_blocks_that_it_needs_of_a_document() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
@@ -197,7 +197,7 @@ fn damage(data: &Path, shard: u32) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

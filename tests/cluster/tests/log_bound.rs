@@ -4,16 +4,16 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{alone, cli, formed, healthy, is_long_run, ok, until};
+use phoenixmldb_cluster_tests::{cli, formed, healthy, is_long_run, ok, turn, until};
+use phoenixmldb_local::LocalCluster;
 
 const WRITERS: u32 = 64;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_absent_follower_catches_up_by_snapshot() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let long = is_long_run();
     let (threshold, most, writes) = if long { (10_000, 100_000, 150_000) } else { (1_000, 4_000, 8_000) };
     let (threshold_arg, most_arg) = (threshold.to_string(), most.to_string());

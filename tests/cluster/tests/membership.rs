@@ -1,12 +1,12 @@
 //! Who belongs to a cluster: joining, leaving, names, and nodes of other clusters.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, RetryPolicy};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client, formed, healthy, heartbeats_per_second, http, metrics, ok, refused, run_server,
-    signal, until,
+    LONG_TIMEOUTS, cli, client, formed, healthy, heartbeats_per_second, http, metrics, ok, refused, run_server, signal,
+    turn, until,
 };
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ fn join(folder: &Path, node: &str, peer: &str, more: &[&str]) -> std::process::O
 
 #[tokio::test]
 async fn joins_are_checked_before_anything_changes() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     // Nodes that join stay empty.
     let args = [LONG_TIMEOUTS, &["--rebalance-threshold", "100%"]].concat();
@@ -131,7 +131,7 @@ async fn joins_are_checked_before_anything_changes() {
 
 #[tokio::test]
 async fn nodes_of_other_clusters_are_refused_and_counted() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let _client = formed(&mut cluster).await;
@@ -183,7 +183,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
 
 #[tokio::test]
 async fn clusters_with_the_same_id_never_touch_each_other() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let one_copy = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
     let mut cluster = LocalCluster::split(folder.path(), 1, 2, &one_copy).unwrap();
@@ -238,7 +238,7 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
 
 #[tokio::test]
 async fn a_cluster_grown_from_one_node_survives_its_loss() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let ports = free_ports(6).unwrap();
@@ -291,7 +291,7 @@ async fn a_cluster_grown_from_one_node_survives_its_loss() {
 
 #[tokio::test]
 async fn joined_controllers_vote_and_replace_the_first() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let ports = free_ports(6).unwrap();
@@ -330,7 +330,7 @@ async fn joined_controllers_vote_and_replace_the_first() {
 
 #[tokio::test]
 async fn nodes_are_found_again_after_their_ports_change() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -373,7 +373,7 @@ async fn nodes_are_found_again_after_their_ports_change() {
 
 #[tokio::test]
 async fn an_unreachable_node_is_told_so_and_stays_out() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let mut cluster = LocalCluster::split(home, 1, 1, LONG_TIMEOUTS).unwrap();
@@ -404,7 +404,7 @@ async fn an_unreachable_node_is_told_so_and_stays_out() {
 
 #[tokio::test]
 async fn two_separately_initialised_nodes_never_merge() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     let ports = free_ports(4).unwrap();
@@ -433,7 +433,7 @@ async fn two_separately_initialised_nodes_never_merge() {
 
 #[tokio::test]
 async fn the_cluster_settings_override_those_of_a_node() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("node3.json");
     std::fs::write(&file, r#"{"sharding":{"shardCount":32}}"#).unwrap();
@@ -491,7 +491,7 @@ async fn status_when_cut_off(node: &str) -> (String, serde_json::Value) {
 
 #[tokio::test]
 async fn a_node_without_quorum_shows_its_last_view_as_old() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -530,7 +530,7 @@ async fn a_node_without_quorum_shows_its_last_view_as_old() {
 
 #[tokio::test]
 async fn only_controllers_can_lead_the_control_plane() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 1, LONG_TIMEOUTS).unwrap();
     let _client = formed(&mut cluster).await;

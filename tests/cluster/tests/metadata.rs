@@ -1,10 +1,10 @@
 //! Metadata and indexes: every way to write and read metadata, and queries that use an index.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::{MetadataChange, PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, turn};
+use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 
 fn values(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -26,7 +26,7 @@ async fn query_texts(client: &Client, query: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_belongs_to_the_version_of_its_document() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -89,7 +89,7 @@ async fn result_and_reads(client: &Client, query: &str) -> (Vec<String>, u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_index_saves_reads_and_changes_no_result() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints times
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::http::get;
 use phoenixmldb_cluster_tests::metrics::{MetricsPage, scrape};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, heartbeats_per_second, until};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The documented metrics of a page, by name, with type and labels.

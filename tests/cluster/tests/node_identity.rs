@@ -3,7 +3,7 @@
 //! Needs network namespaces.
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{alone, skipped, until, within};
+use phoenixmldb_cluster_tests::{skipped, turn, until, within};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
@@ -44,7 +44,7 @@ fn status(hosts: &Hosts) -> String {
 
 #[tokio::test]
 async fn a_copied_data_folder_is_refused_before_it_votes() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = hosts(4) else { return };
     let line = |host: u32| format!("{} {LONG_TIMEOUTS}", server_command(host, 3));
     (1..=3).for_each(|host| hosts.start(host, &line(host)));
@@ -98,7 +98,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
 
 #[tokio::test]
 async fn a_node_never_advertises_a_loopback_address() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = hosts(3) else { return };
     for host in 1..=3 {
         let peers: Vec<String> = (1..=3).filter(|n| *n != host).map(|n| format!("10.0.0.{n}:5433")).collect();
@@ -115,7 +115,7 @@ async fn a_node_never_advertises_a_loopback_address() {
 
 #[tokio::test]
 async fn one_host_name_for_all_peers_forms_one_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = hosts(3) else { return };
     let start = |hosts: &mut Hosts, host: u32, names: &[u32]| {
         let names: String = names.iter().map(|n| format!("10.0.0.{n} all.test\\n")).collect();
@@ -145,7 +145,7 @@ fn put(hosts: &Hosts, name: &str) -> bool {
 
 #[tokio::test]
 async fn losing_nodes_without_shards_costs_no_quorum() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = hosts(5) else { return };
     (1..=3).for_each(|host| hosts.start(host, &format!("{} {LONG_TIMEOUTS}", server_command(host, 3))));
     hosts.healthy().await;

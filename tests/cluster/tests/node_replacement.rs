@@ -1,13 +1,13 @@
 //! Any node can be replaced: its disk, or the whole node, whether it votes in the control group or not.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, http, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, http, ok, refused, turn, until};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 
 #[tokio::test]
 async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -54,7 +54,7 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
 
 #[tokio::test]
 async fn the_vote_of_a_removed_node_goes_to_another_one() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -1,12 +1,12 @@
 //! What operators begin is an operation that outlives the command and the control leader; and a node in maintenance leads
 //! nothing.
 
-use phoenixmldb_cli::demo::load::{Load, Shape, lost};
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, turn, until};
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::time::Duration;
 
 /// How many groups the node leads, that of the clock and that of the control plane included.
@@ -18,7 +18,7 @@ async fn led(client: &Client, node: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -66,7 +66,7 @@ async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wait_goes_on_after_the_control_leader_was_killed() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

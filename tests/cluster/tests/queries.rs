@@ -1,11 +1,11 @@
 //! Queries over sixteen shards: their results are complete and in document order, and errors have the place in the
 //! query.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
-use phoenixmldb_cli::demo::orders;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn};
+use phoenixmldb_local::LocalCluster;
+use phoenixmldb_local::orders;
 
 const DOCUMENTS: u32 = 200;
 
@@ -25,7 +25,7 @@ async fn error(client: &Client, query: &str) -> (Code, String, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_over_all_shards_are_complete_and_ordered() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -2,12 +2,12 @@
 //!
 //! Runs queries of every kind in all three ways. With `PHOENIXMLDB_LONG=1` there are ten thousand documents.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
-use phoenixmldb_cli::demo::orders;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, is_long_run};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client, formed, healthy, is_long_run, turn};
+use phoenixmldb_local::orders;
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use tokio::task::JoinSet;
 
 /// There are fewer of these documents than shards. They have values of several types, and lack some.
@@ -322,7 +322,7 @@ async fn answer(client: &Client, query: &str) -> Answer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_give_the_same_result_on_any_number_of_shards() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let documents = if is_long_run() { 10_000 } else { 300 };
     let folder = tempfile::tempdir().unwrap();
     let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();

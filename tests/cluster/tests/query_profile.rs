@@ -1,12 +1,12 @@
 //! What a query tells of how it ran: to who asks, and to the log when it is slow.
 
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{alone, cli, ok, refused, single_with};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single_with, turn};
 use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_shard_says_how_it_found_its_documents() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, client) = single_with(folder.path(), &["--slow-query", "1ms"]).await;
     let options = ContainerOptions { indexes: vec!["total".into()], ..ContainerOptions::default() };
@@ -70,7 +70,7 @@ async fn each_shard_says_how_it_found_its_documents() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_auto_index_only_declared_indexes_spare_documents() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (_node, client) = single_with(folder.path(), &["--no-auto-index"]).await;
     let options = ContainerOptions { indexes: vec!["total".into()], ..ContainerOptions::default() };

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the tests print figures
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, is_long_run, single, until};
+use phoenixmldb_local::LocalCluster;
 use std::time::Duration;
 
 /// A number from a process's status, in MiB.

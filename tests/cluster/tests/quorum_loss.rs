@@ -3,10 +3,10 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints times
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, two_with_common_shards, until};
+use phoenixmldb_local::LocalCluster;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -1,11 +1,11 @@
 //! Whom the raft port of a closed cluster answers. The test calls its own nodes with the certificates from their folders.
 
 use hyper_util::rt::TokioIo;
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
@@ -41,7 +41,7 @@ fn told<T: std::fmt::Debug>(answer: Result<T, tonic::Status>) -> (Code, String) 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_raft_port_answers_members_and_each_only_for_itself() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 4, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
     let open = formed(&mut cluster).await;

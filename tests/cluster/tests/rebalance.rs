@@ -1,10 +1,10 @@
 //! A cluster evens itself out: when a node joins, when an operator asks for it, and not against an operator's will.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, until, within};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until, within};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -60,7 +60,7 @@ async fn write(client: Client, round: Arc<AtomicU32>, stop: Arc<AtomicBool>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fourth_node_gets_its_share_while_clients_write() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -95,7 +95,7 @@ async fn a_fourth_node_gets_its_share_while_clients_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_plan_pause_and_begin_the_rebalancing() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let args = [LONG_TIMEOUTS, &["--rebalance-threshold", "50%"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();

@@ -1,11 +1,11 @@
 //! What can be done when most nodes are lost for good, or all of them.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::admin_v1::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_client::admin_v1::{GetTopologyRequest, Topology, WatchTopologyRequest};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ async fn first_map(node: &str, after_epoch: u64, incarnation: &str) -> Option<To
 
 #[tokio::test]
 async fn a_node_is_restored_with_a_backup_at_hand() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -51,7 +51,7 @@ async fn a_node_is_restored_with_a_backup_at_hand() {
 
 #[tokio::test]
 async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| folder.path().join(name));
     [&old, &new].into_iter().for_each(|folder| std::fs::create_dir(folder).unwrap());

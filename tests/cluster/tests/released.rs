@@ -4,15 +4,15 @@
 //! of their exported documents. One node was killed. The data has XML with indexes, a container with a shard key, JSON,
 //! metadata, a deleted container, and transactions that were open at the end.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, turn};
+use phoenixmldb_local::LocalCluster;
 use std::path::Path;
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_of_the_first_release_opens_whole() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/9d9188e");
     let folder = tempfile::tempdir().unwrap();
     let archive = released.join("data.tar.gz");

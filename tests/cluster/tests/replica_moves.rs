@@ -1,12 +1,12 @@
 //! Copies of shards move to other nodes, when their node is lost and when it is removed.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client as cluster_client, formed, ok, refused, until, within,
+    LONG_TIMEOUTS, cli, client as cluster_client, formed, ok, refused, turn, until, within,
 };
+use phoenixmldb_local::LocalCluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn is_replicated_without(cluster: &ClusterSnapshot, node: &str) -> bool {
 
 #[tokio::test]
 async fn copies_of_a_lost_node_are_made_again_elsewhere() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     // A node that comes back stays empty until another one is lost.
     let args = [LONG_TIMEOUTS, &["--repair-after", "5s", "--rebalance-threshold", "100%"]].concat();
@@ -75,7 +75,7 @@ async fn copies_of_a_lost_node_are_made_again_elsewhere() {
 
 #[tokio::test]
 async fn removing_a_node_never_costs_a_shard_a_copy() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 5, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -141,7 +141,7 @@ async fn removing_a_node_never_costs_a_shard_a_copy() {
 
 #[tokio::test]
 async fn several_nodes_leave_together_or_none_of_them() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 5, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

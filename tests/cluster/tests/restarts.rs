@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints its duration
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, is_long_run, ok};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, is_long_run, ok, turn};
+use phoenixmldb_local::LocalCluster;
 
 /// Documents that are overwritten in turn.
 const DOCUMENTS: u64 = 100;
@@ -68,7 +68,7 @@ async fn check(client: &Client, written: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_restart_after_any_number_of_kills_and_stops() {
     let drill = if is_long_run() { Drill::LONG } else { Drill::SHORT };
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, drill.flags].concat()).unwrap();
     let client = formed(&mut cluster).await;

@@ -1,10 +1,10 @@
 //! A node that is asked to stop hands over its leadership first, so clients wait less than after a kill.
 
-use phoenixmldb_cli::demo::load::{Load, Shape, lost};
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, healthy, is_long_run};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, healthy, is_long_run, turn};
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::{LocalCluster, LocalNode};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ async fn round(cluster: &mut LocalCluster, client: &Client, at: usize, from: u64
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_fails_no_write_and_waits_less_than_kills() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     // A long run uses the default timeouts, because it has the machine for itself.
     let timing = if is_long_run() { &[][..] } else { LONG_TIMEOUTS };

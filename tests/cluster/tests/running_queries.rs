@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{ContainerOptions, RunningQuery};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, PublicError, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, ok, on_two_shards, refused, stored, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, on_two_shards, refused, stored, turn, until};
+use phoenixmldb_local::LocalCluster;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ fn refusal(error: ClientError) -> PublicError {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

@@ -1,10 +1,10 @@
 //! Who may do what: users, roles and keys on real nodes. `docs/security.md` describes what is shown here.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, client, formed, http, ok, refused, single, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, http, ok, refused, single, turn, until};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 
 /// A file with a password, as a script has it.
@@ -58,7 +58,7 @@ async fn answers(client: &Client, container: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hidden_container_answers_like_one_that_does_not_exist() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, open) = single(folder.path()).await;
     let at = vec![node.client.clone()];
@@ -112,7 +112,7 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_belongs_to_who_began_it() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, open) = single(folder.path()).await;
     let at = vec![node.client.clone()];
@@ -163,7 +163,7 @@ async fn a_transaction_belongs_to_who_began_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::split(folder.path(), 1, 3, LONG_TIMEOUTS).unwrap();
     let open = formed(&mut cluster).await;
@@ -244,7 +244,7 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
 /// A file of the original product, whose users can sign in from the first moment on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_of_a_file_of_the_original_product_sign_in() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     // A test vector of crypt_blowfish, for the password U*U.
     let hash = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";

@@ -1,7 +1,7 @@
 //! How a server process handles signals, file descriptors and the permissions of its folder.
 
-use phoenixmldb_cli::demo::local::{free_ports, sibling};
-use phoenixmldb_cluster_tests::{alone, client, healthy, signal, until, within};
+use phoenixmldb_cluster_tests::{client, healthy, signal, turn, until, within};
+use phoenixmldb_local::{free_ports, sibling};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -29,7 +29,7 @@ async fn wait_for_end(server: &mut Child, what: &str) -> ExitStatus {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_signal_ends_a_server_at_any_step_of_its_start() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports(1).unwrap()[0];
     for tenths in 0..12 {
@@ -43,7 +43,7 @@ async fn a_signal_ends_a_server_at_any_step_of_its_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_signal_ends_a_busy_server_at_once() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports(1).unwrap()[0];
     let mut server = start(folder.path(), port, "");
@@ -62,7 +62,7 @@ async fn a_second_signal_ends_a_busy_server_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_raises_its_file_limit_and_protects_its_files() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports(1).unwrap()[0];
     // A folder with the usual permissions, and a low soft limit, as services get it.

@@ -3,12 +3,12 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::{PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, refused, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, turn, until};
+use phoenixmldb_local::LocalCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,7 +63,7 @@ async fn requests_by_shard(nodes: &[String]) -> BTreeMap<u32, u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documents_with_the_same_shard_key_share_a_shard() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -192,7 +192,7 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_changed_shard_key_moves_the_document() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -265,7 +265,7 @@ async fn a_changed_shard_key_moves_the_document() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_stay_unique_while_documents_move_and_a_node_dies() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

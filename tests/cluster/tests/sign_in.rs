@@ -4,7 +4,7 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Code, Credentials};
 use phoenixmldb_cluster_tests::hosts::Hosts;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user, write_private};
-use phoenixmldb_cluster_tests::{alone, single, skipped, until};
+use phoenixmldb_cluster_tests::{single, skipped, turn, until};
 
 /// A test vector of crypt_blowfish, for the password U*U.
 const HASH: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
@@ -22,7 +22,7 @@ fn assert_ends((code, text): (i32, String), exit: i32, says: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(2) else { return skipped("network namespaces need root and `ip`") };
     let password = write_private(&hosts.folder().join("password"), PASSWORD);
     hosts.start(1, "phoenixmldb-server --data /data/d --require-auth");
@@ -50,7 +50,7 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_of_a_file_without_tls_go_on_with_plain_passwords() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(2) else { return skipped("network namespaces need root and `ip`") };
     let users = format!(r#"{{"authentication": {{"enabled": true, "users": {{"anna": "{HASH}"}}}}}}"#);
     let (config, password) = (
@@ -66,7 +66,7 @@ async fn clients_of_a_file_without_tls_go_on_with_plain_passwords() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, open) = single(folder.path()).await;
     let at = vec![node.client.clone()];

@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::{ListOptions, PutOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{alone, cli, healthy, ok, refused, single, skipped};
+use phoenixmldb_cluster_tests::{cli, healthy, ok, refused, single, skipped, turn};
 use std::process::Command;
 
 /// Later pages of a list show the moment of the first page, and so does a list at its timestamp.
@@ -43,7 +43,7 @@ async fn a_list_is_one_snapshot(client: &Client) {
 
 #[tokio::test]
 async fn documents_survive_a_restart_unchanged() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut node, client) = single(folder.path()).await;
     client.create_container("books", ContainerOptions::default(), false).await.unwrap();
@@ -104,7 +104,7 @@ async fn documents_survive_a_restart_unchanged() {
 
 #[tokio::test]
 async fn the_command_line_handles_documents_and_errors() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, _) = single(folder.path()).await;
     let at = [node.client.clone()];
@@ -135,7 +135,7 @@ async fn the_command_line_handles_documents_and_errors() {
 
 #[tokio::test]
 async fn documents_are_spread_evenly_over_all_shards() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (_node, client) = single(folder.path()).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
@@ -166,7 +166,7 @@ fn a_full_disk_is_named_with_the_system_error() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     std::fs::create_dir(&data).unwrap();
-    let (data, server) = (data.display(), phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap());
+    let (data, server) = (data.display(), phoenixmldb_local::sibling("phoenixmldb-server").unwrap());
     let full = format!("mount -t tmpfs -o size=16k none {data} && (cat /dev/zero > {data}/fill 2> /dev/null; true)");
     let line = format!("{full} || exit 77; exec {} --data {data} --port 0", server.display());
     let output = Command::new("unshare").args(["-m", "sh", "-c", &line]).output();
@@ -186,10 +186,10 @@ fn a_full_disk_is_named_with_the_system_error() {
 
 #[tokio::test]
 async fn a_folder_or_port_in_use_is_refused() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (node, _) = single(folder.path()).await;
-    let server = phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap();
+    let server = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
     let data = folder.path().join("local");
     let run = |data: &str, port: &str| Command::new(&server).args(["--data", data, "--port", port]).output().unwrap();
     let output = run(data.to_str().unwrap(), "0");

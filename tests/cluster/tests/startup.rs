@@ -1,15 +1,13 @@
 //! How nodes start and what they answer before they serve, and the example of the README.
 
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports, sibling};
-use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client, formed, healthy, http, ok, refused, skipped, until,
-};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, skipped, turn, until};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports, sibling};
 use std::path::Path;
 use std::process::Command;
 
 #[tokio::test]
 async fn an_uninitialised_node_waits_and_says_so() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let ports = free_ports(2).unwrap();
     let pair = (ports[0], ports[1]);
@@ -51,7 +49,7 @@ async fn an_uninitialised_node_waits_and_says_so() {
 
 #[tokio::test]
 async fn shards_are_placed_once_fewer_data_nodes_are_expected() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let ports = free_ports(4).unwrap();
     let start = |program: &str, name: &str, pair: &[u16], more: &[&str]| {
@@ -77,7 +75,7 @@ async fn shards_are_placed_once_fewer_data_nodes_are_expected() {
 
 #[tokio::test]
 async fn a_waiting_node_says_for_whom_and_why() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let ports = free_ports(2).unwrap();
     let args = ["--cluster", "--cluster-id", "c", "--peers", "nobody.invalid:5433"];
@@ -107,7 +105,7 @@ async fn a_waiting_node_says_for_whom_and_why() {
 
 #[tokio::test]
 async fn a_cluster_works_on_ipv6_only() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         skipped("this machine has no IPv6");
         return;
@@ -138,7 +136,7 @@ fn readme_block(heading: &str) -> String {
 
 #[tokio::test]
 async fn the_single_node_example_of_the_readme_works() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("order.xml"), "<order><total>1200</total></order>").unwrap();
     let programs = sibling("phoenixmldb-server").unwrap().parent().unwrap().to_owned();

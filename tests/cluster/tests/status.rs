@@ -1,15 +1,15 @@
 //! `status` is right even if the first node that it asks is cut off, and if no quorum is left.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, skipped, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, skipped, turn, until};
+use phoenixmldb_local::LocalCluster;
 
 /// A host beside the nodes that reaches all of them.
 const OPERATOR: u32 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_the_majority_even_if_a_cut_off_node_is_asked() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(OPERATOR) else { return skipped("it needs root and network namespaces") };
     for node in 1..=3 {
         hosts.start(node, &server_command(node, 3));
@@ -41,7 +41,7 @@ async fn status_shows_the_majority_even_if_a_cut_off_node_is_asked() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_nodes_are_never_shown_as_healthy_without_quorum() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -78,7 +78,7 @@ async fn dead_nodes_are_never_shown_as_healthy_without_quorum() {
 /// ended.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_just_stopped_is_not_healthy() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let leader = formed(&mut cluster).await.get_cluster().await.unwrap().leader;

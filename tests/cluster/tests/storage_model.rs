@@ -4,12 +4,12 @@
 //! gives the texts and the results of the model, now and at earlier timestamps. `PHOENIXMLDB_LONG=1` runs ten times as many rounds.
 
 use futures::StreamExt;
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, is_long_run, ok, random, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, is_long_run, ok, random, turn, until};
+use phoenixmldb_local::LocalCluster;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
@@ -214,7 +214,7 @@ impl Run {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_has_what_the_model_has_at_every_timestamp() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let (folder, entries) = (tempfile::tempdir().unwrap(), LOG_ENTRIES.to_string());
     let args =
         [LONG_TIMEOUTS, &["--shards", "1", "--snapshot-threshold", "100", "--max-log-entries", &entries]].concat();

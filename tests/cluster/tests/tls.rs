@@ -1,15 +1,15 @@
 //! Encrypted connections: a port with given certificates, and an open cluster that is closed while it serves.
 
-use phoenixmldb_cli::demo::load::{Load, Shape, lost};
-use phoenixmldb_cli::demo::local::{LocalCluster, LocalNode, free_ports};
-use phoenixmldb_cli::status::balanced;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Tls};
 use phoenixmldb_cluster_tests::http::get;
 use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, until,
+    LONG_TIMEOUTS, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, turn, until,
 };
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
+use phoenixmldb_status::balanced;
 use phoenixmldb_tls::{Authority, JoinToken, Signs, Subject, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
@@ -38,7 +38,7 @@ fn encrypted(nodes: Vec<String>, ca: &Path) -> Client {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_port_serves_plain_and_encrypted_clients() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let [ca, certificate, key] = write_pair(folder.path());
     let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
@@ -91,7 +91,7 @@ async fn a_server_does_not_start_with_a_key_that_others_can_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_with_tls_is_told_when_a_port_has_none() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let [ca, ..] = write_pair(folder.path());
     let (node, client) = phoenixmldb_cluster_tests::single(folder.path()).await;
@@ -103,7 +103,7 @@ async fn a_client_with_tls_is_told_when_a_port_has_none() {
 /// An open cluster under load goes to `tls` and to `peers`. At each level one node is killed. Its clients know nothing of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_is_closed_under_load_without_a_failed_call() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -171,7 +171,7 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
 /// Nodes join a cluster that takes nodes with a certificate only, each with a token of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_a_closed_cluster_with_a_token() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut cluster, client, _) = closed_to_strangers(folder.path()).await;
     let (at, peer) = (cluster.endpoints(), cluster.nodes[0].peer.clone());
@@ -223,7 +223,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     let other = Authority::new(&ours, Signs::Nodes, now_ms).unwrap();
     let made = |at_ms| JoinToken::make(&other, &[other.certificate().to_owned()], (&ours, &name), at_ms).unwrap();
     let old = write_private(&folder.path().join("old.token"), &made(now_ms - 61 * 60 * 1_000));
-    let mut server = std::process::Command::new(phoenixmldb_cli::demo::local::sibling("phoenixmldb-server").unwrap());
+    let mut server = std::process::Command::new(phoenixmldb_local::sibling("phoenixmldb-server").unwrap());
     let (code, error) =
         refused(&server.args(&wrong[..wrong.len() - 2]).env("PHOENIXMLDB_JOIN_TOKEN_FILE", old).output().unwrap());
     assert!(code == 1 && error.contains("this token has ended"), "{code} {error}");
@@ -243,7 +243,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     // `join` leaves the token in the folder, and the node removes it.
     let data = folder.path().join("node3");
     let join = ["join", "--node-id", "node3", "--bootstrap-peer", &peer, "--data", &data.display().to_string()];
-    let mut joining = std::process::Command::new(phoenixmldb_cli::demo::local::sibling("phoenixmldb-cluster").unwrap());
+    let mut joining = std::process::Command::new(phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap());
     joining.args(join).args(["--token-file", "-"]).stdin(std::fs::File::open(&for_node3).unwrap());
     let recorded = ok(&joining.env("HOME", folder.path()).output().unwrap());
     assert!(recorded.starts_with("node3 is recorded with its token"), "{recorded}");
@@ -273,7 +273,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plain_clients_are_shut_out_and_authorities_replaced() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (cluster, plain, ca) = closed_to_strangers(folder.path()).await;
     let (at, tls) = (cluster.endpoints(), encrypted(cluster.endpoints(), &ca));

@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the tests print figures
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, Transaction, TransactionOptions};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client_without_retries, formed, healthy, is_long_run, ok, stored, until,
+    LONG_TIMEOUTS, cli, client_without_retries, formed, healthy, is_long_run, ok, stored, turn, until,
 };
+use phoenixmldb_local::LocalCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -226,7 +226,7 @@ async fn check_books(client: &Client, told: &[Transfers]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfers_conserve_money_while_nodes_are_killed() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = open_accounts(&mut cluster).await;
@@ -283,7 +283,7 @@ async fn outcome(client: &Client, id: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commits_of_a_killed_coordinator_have_a_known_outcome() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = open_accounts(&mut cluster).await;

@@ -1,14 +1,14 @@
 //! Transactions over sixteen shards on three nodes: isolation, conflicts, limits, and the command line.
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::v1::transaction_service_client::TransactionServiceClient;
 use phoenixmldb_client::v1::{BeginTransactionRequest, Consistency, ContainerOptions, Isolation};
 use phoenixmldb_client::{
     Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Transaction, TransactionOptions,
 };
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, client_without_retries, formed, ok, on_two_shards, refused, stored, until, within,
+    LONG_TIMEOUTS, cli, client_without_retries, formed, ok, on_two_shards, refused, stored, turn, until, within,
 };
+use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use serde_json::Value;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,7 +42,7 @@ async fn query_one(client: &Client, query: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_keep_their_promises() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;

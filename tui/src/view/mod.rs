@@ -18,7 +18,6 @@ pub mod security;
 pub mod shards;
 pub mod svg;
 
-use crate::facts::Health;
 use crate::format::{fit, span, time, width};
 use crate::keys;
 use crate::limits::{COLUMNS_MIN, LINES_MIN, PLAIN_LINES_MAX};
@@ -26,6 +25,7 @@ use crate::model::{Feed, Model, Screen};
 use crate::theme::{Ink, style};
 use layout::{Class, put};
 use panel::Panel;
+use phoenixmldb_status::facts::Health;
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;

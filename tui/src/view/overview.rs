@@ -3,12 +3,12 @@
 use super::layout::{Class, halves, put};
 use super::panel::{Panel, first_row, inner_columns, part};
 use crate::attention::{Item, Severity};
-use crate::facts;
 use crate::format::{self, UNKNOWN, bytes, cell, latency, percent, plural, rate, short, span, spark, time, width};
 use crate::model::{self, Model};
-use crate::operations;
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, OperationView};
+use phoenixmldb_status::facts;
+use phoenixmldb_status::operations;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Modifier;

@@ -3,11 +3,11 @@
 
 use super::layout::{Class, put};
 use super::panel::{Panel, first_row, inner_columns, part};
-use crate::facts::{self, Heat};
 use crate::format::{UNKNOWN, bar, bytes, cell, count, percent, short, shorter, width};
 use crate::model::Model;
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
+use phoenixmldb_status::facts::{self, Heat};
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};

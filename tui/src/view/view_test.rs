@@ -1,14 +1,14 @@
 //! Compares screens with stored ones, as text and with styles. Draws random clusters at random sizes, which must not
 //! panic.
 //!
-//! After an intended change, run `INSTA_UPDATE=always cargo test -p phoenixmldb-tui`, and review the difference.
+//! After an intended change, run `./check --write-golden`, and review the difference.
 
 use super::*;
 use crate::event::{Event, Key};
-use crate::fixture;
 use crate::format::is_obeyed;
 use crate::update::update;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeCertificate, RefusedCall, SecurityView};
+use phoenixmldb_status::fixture;
 use proptest::prelude::*;
 use ratatui::Terminal;
 use ratatui::backend::{CrosstermBackend, TestBackend};

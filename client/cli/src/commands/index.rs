@@ -10,7 +10,7 @@ use crate::table::table;
 use phoenixmldb_client::admin_v1::OperationView;
 use phoenixmldb_client::v1::IndexInfo;
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_tui::operations::line;
+use phoenixmldb_status::operations::line;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -9,7 +9,7 @@ use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequest};
-use phoenixmldb_tui::operations::{age, detail, line, progress, step};
+use phoenixmldb_status::operations::{age, detail, line, progress, step};
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, RebalanceRequest};
 use phoenixmldb_client::{Client, ClientError, Code};
-use phoenixmldb_tui::format::bytes;
+use phoenixmldb_status::format::bytes;
 use std::time::Duration;
 use tokio::time::Instant;
 

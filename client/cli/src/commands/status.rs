@@ -6,10 +6,10 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
-use crate::status::{Report, balanced, details, healthy, render};
 use crate::values::duration;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_status::{Report, balanced, details, healthy, render};
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -24,7 +24,8 @@ use phoenixmldb_raft::peer_connection::connect_lazily;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::{
-    CallId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, NodeName, RaftId,
+    CallId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, NodeName,
+    RaftId, boxed,
 };
 use prost::Message;
 use std::collections::HashMap;
@@ -267,6 +268,7 @@ impl ControlClient {
     }
 
     /// Creates a container, and returns whether this call did so. Calls with the same `call_id` take effect once.
+    #[boxed]
     pub async fn create_container(
         &self,
         name: &ContainerName,
@@ -295,6 +297,7 @@ impl ControlClient {
 
     /// Changes the indexes of a container, and returns whether anything was left to change. Calls with the same `call_id`
     /// take effect once.
+    #[boxed]
     pub async fn change_indexes(
         &self,
         name: &ContainerName,
@@ -320,6 +323,7 @@ impl ControlClient {
     }
 
     /// Deletes a container, and returns its id. Calls with the same `call_id` take effect once.
+    #[boxed]
     pub async fn delete_container(
         &self,
         name: &ContainerName,

@@ -18,7 +18,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
 use phoenixmldb_raft::{Addresses, Groups, Role, encryption};
-use phoenixmldb_types::{ClusterMap, Code, GroupId, MapNode};
+use phoenixmldb_types::{ClusterMap, Code, GroupId, MapNode, boxed};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -144,6 +144,7 @@ impl Link {
     }
 
     /// Registers the node, and accepts the latest map.
+    #[boxed]
     pub async fn register(&self) -> Result<(), PublicError> {
         self.accept_map(self.client.register(&self.node).await?);
         Ok(())
@@ -151,6 +152,7 @@ impl Link {
 
     /// Registers, then follows the map and sends heartbeats. Never returns. `readiness` shows what keeps the node from
     /// registering.
+    #[boxed]
     pub async fn run(self, groups: Arc<Groups>, load: LoadProbe, readiness: Readiness) {
         let mut registered = self.try_to_register(&groups, &readiness).await;
         // A node that has a map serves from it, and registers later, together with its heartbeats.
@@ -164,6 +166,7 @@ impl Link {
 
     /// Tells the control leader that this process ends. Otherwise the node counts as healthy until heartbeats are missed, and a script
     /// that restarts one node after the other does not wait for it. Call it when [`Self::run`] has been dropped.
+    #[boxed]
     pub async fn send_last_heartbeat(&self) {
         let Some(sent) = self.sent.lock().take() else { return };
         let last = self.client.heartbeat(HeartbeatRequest { is_last: true, ..sent });

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId, Timestamp, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,6 +40,7 @@ impl Coordinator {
     /// shards that have carried it out.
     ///
     /// Errors: the batch is too large, the container has a shard key, or a shard cannot be reached; then others may have been put.
+    #[boxed]
     pub async fn put_documents(
         &self,
         container: &str,

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::BlockSource;
 use phoenixmldb_store::{EncodedDocument, content};
-use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, MapNode, NodeName, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, MapNode, NodeName, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -46,6 +46,7 @@ impl Coordinator {
     }
 
     /// The next blocks of a document from the place `from` on, at least one: some megabytes at most, unless one is larger.
+    #[boxed]
     pub async fn blocks_from(
         &self,
         info: &DocumentInfo,
@@ -138,6 +139,7 @@ impl Coordinator {
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.
+    #[boxed]
     pub async fn block_of_another_copy(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String> {
         let mut tried = Vec::new();
         for node in self.router().candidates(shard).into_iter().filter(|node| node.name != *self.router().own()) {

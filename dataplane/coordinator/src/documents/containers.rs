@@ -7,7 +7,7 @@ use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
 use crate::shards::retry::RequestKind;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_shard::{Outcome, ShardCommand};
-use phoenixmldb_types::{CallId, ContainerName, ContainerOptions, IndexChange, IndexKey, MapContainer};
+use phoenixmldb_types::{CallId, ContainerName, ContainerOptions, IndexChange, IndexKey, MapContainer, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -18,6 +18,7 @@ impl Coordinator {
     ///
     /// Errors: also if a shard could not be told that the earlier container of this name is deleted. The new container
     /// exists then, and another attempt tells the shard.
+    #[boxed]
     pub async fn create_container(
         &self,
         name: &str,
@@ -42,6 +43,7 @@ impl Coordinator {
     /// `call_id` delete one container and get the same answer.
     ///
     /// Errors: also if a shard could not be told. Another attempt tells the shard.
+    #[boxed]
     pub async fn delete_container(
         &self,
         name: &str,
@@ -69,6 +71,7 @@ impl Coordinator {
 
     /// Changes the indexes of a container. The second value is false if nothing was left to change. Returns as soon as the
     /// cluster knows the change; the leaders of the shards build what is new. Attempts with the same `call_id` change it once.
+    #[boxed]
     pub async fn change_indexes(
         &self,
         name: &str,
@@ -83,12 +86,14 @@ impl Coordinator {
     }
 
     /// The container as the map describes it.
+    #[boxed]
     pub async fn described_container(&self, name: &str) -> Result<MapContainer, CoordinatorError> {
         self.find_container(&ContainerName::parse(name)?).await
     }
 
     /// For each index of a container, in the order of [`MapContainer::all_indexes`]: how many documents have a value that is none of
     /// its type, and how many match every condition.
+    #[boxed]
     pub async fn index_counts(
         &self,
         container: &MapContainer,
@@ -135,6 +140,7 @@ impl Coordinator {
     }
 
     /// A container, the number of its documents, and the bytes of their texts.
+    #[boxed]
     pub async fn container(&self, name: &str, limit: Duration) -> Result<(MapContainer, (u64, u64)), CoordinatorError> {
         let deadline = Instant::now() + limit;
         let transport = self.transport();
@@ -157,6 +163,7 @@ impl Coordinator {
 
     /// All containers of this node's map, as [`Coordinator::container`]; `limit` is for all of them together. Leaves
     /// out a container that is deleted meanwhile.
+    #[boxed]
     pub async fn containers(&self, limit: Duration) -> Result<Vec<(MapContainer, (u64, u64))>, CoordinatorError> {
         let counted = futures::stream::iter(self.router().map()?.containers.clone())
             .map(|container| async move {

@@ -15,7 +15,7 @@ use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use crate::shards::transport::{PageRequest, ReadConsistency, Served, ShardPage};
 use futures::{StreamExt, TryStreamExt};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -76,6 +76,7 @@ impl Coordinator {
     ///
     /// Errors: [`CoordinatorError::Field`] for a timestamp in the future and for a malformed token;
     /// [`CoordinatorError::ContainerDropped`] if the container was deleted since the page before.
+    #[boxed]
     pub async fn list_documents(&self, request: ListRequest<'_>, limit: Duration) -> Result<Listed, CoordinatorError> {
         let (deadline, mut consistency) = (Instant::now() + limit, request.consistency);
         let this = &self.for_reads(consistency);

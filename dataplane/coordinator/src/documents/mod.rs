@@ -45,13 +45,14 @@ use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
     /// Puts a document. A document that is not well-formed is refused before any shard is asked. If an earlier attempt
     /// with the same stamp has put the document, nothing changes, and the answer has the version of that attempt.
+    #[boxed]
     pub async fn put_document(
         &self,
         request: PutRequest<'_>,
@@ -79,6 +80,7 @@ impl Coordinator {
     }
 
     /// Deletes a document. Returns whether the document existed, and the version of the deletion.
+    #[boxed]
     pub async fn delete_document(
         &self,
         container: &str,

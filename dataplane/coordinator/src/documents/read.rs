@@ -13,12 +13,13 @@ use crate::error::CoordinatorError;
 use crate::shards::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
     /// Reads a document without knowing its shard key, as [`Coordinator::get_document_with`].
+    #[boxed]
     pub async fn get_document(
         &self,
         container: &str,
@@ -34,6 +35,7 @@ impl Coordinator {
 
     /// Reads a document. With a shard key only the shard of that key is asked, and a document with another key is not
     /// found. Error: [`CoordinatorError::Field`] for a shard key in a container without a shard key path.
+    #[boxed]
     pub async fn get_document_with(
         &self,
         request: GetRequest<'_>,

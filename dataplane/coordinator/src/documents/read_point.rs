@@ -16,7 +16,7 @@ use crate::limits::FAN_OUT_MAX;
 use crate::shards::retry::{RequestKind, ask_any};
 use crate::shards::transport::{Read, ReadConsistency, Served};
 use futures::StreamExt;
-use phoenixmldb_types::{ShardId, Timestamp};
+use phoenixmldb_types::{ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -40,6 +40,7 @@ impl Coordinator {
     }
 
     /// A new timestamp of the clock group. Error: the clock group has no quorum within reach.
+    #[boxed]
     pub async fn now(&self, limit: Duration) -> Result<Timestamp, CoordinatorError> {
         let limit = limit.min(self.leader_wait(RequestKind::Read).election);
         let now = self.transport().timestamp(limit).await;

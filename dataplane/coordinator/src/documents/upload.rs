@@ -25,7 +25,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, Metadata, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, Metadata, ShardId, Timestamp, boxed};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
@@ -45,6 +45,7 @@ type Begun = (ShardId, Timestamp);
 
 impl Coordinator {
     /// As [`Coordinator::put_document`], with the text from `pieces` instead of the request.
+    #[boxed]
     pub async fn put_document_stream(
         &self,
         request: PutRequest<'_>,

@@ -5,7 +5,7 @@ use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, QUERIES_ANSWER_MS_MAX};
 use crate::running_queries::{QueryId, QueryInfo};
 use futures::StreamExt;
-use phoenixmldb_types::{MapNode, NodeName};
+use phoenixmldb_types::{MapNode, NodeName, boxed};
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ impl Coordinator {
     }
 
     /// The running queries of all nodes, the longest running first, and the nodes that do not answer.
+    #[boxed]
     pub async fn all_queries(&self, limit: Duration) -> Result<(Vec<QueryInfo>, Vec<NodeName>), CoordinatorError> {
         let (map, transport, limit) = (self.router().map()?, self.transport(), answer_limit(limit));
         let nodes: Vec<MapNode> = map.nodes.iter().filter(|node| node.data).cloned().collect();
@@ -55,6 +56,7 @@ impl Coordinator {
     /// Ends a query that any node coordinates, as [`Coordinator::kill_own_query`].
     ///
     /// Errors: `id` names no query; the query does not run; its node does not answer.
+    #[boxed]
     pub async fn kill_query(&self, id: &str, limit: Duration) -> Result<(), CoordinatorError> {
         let id: QueryId = id.parse().map_err(|rule| CoordinatorError::Field { field: "id", rule })?;
         let has_ended = if id.node == *self.router().own() {

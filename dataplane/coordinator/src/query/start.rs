@@ -22,7 +22,7 @@ use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{ClusterMap, ContainerName, TxnHandle};
+use phoenixmldb_types::{ClusterMap, ContainerName, TxnHandle, boxed};
 use phoenixmldb_xquery::distribute::Plan;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -99,6 +99,7 @@ impl Coordinator {
     }
 
     /// Describes how a query would run.
+    #[boxed]
     pub async fn explain(&self, request: QueryRequest) -> Result<String, CoordinatorError> {
         let request = with_line_ends(request);
         let limit = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT);
@@ -129,6 +130,7 @@ impl Coordinator {
 
     /// Runs a query. Static errors are returned at once. The result arrives through the receiver, with the summary as
     /// its last piece. Dropping the receiver stops the work on all shards.
+    #[boxed]
     pub async fn query(
         &self,
         mut request: QueryRequest,
@@ -146,6 +148,7 @@ impl Coordinator {
     /// transaction; the summary counts the changed documents. With a stamp the call works once.
     ///
     /// Error: [`CoordinatorError::OutcomeForgotten`] for a repeated call, because results are not kept.
+    #[boxed]
     pub async fn query_in(
         &self,
         handle: TxnHandle,

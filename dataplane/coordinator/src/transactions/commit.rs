@@ -15,7 +15,7 @@ use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Change, Outcome, SessionStamp, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp, TxnHandle, TxnId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,6 +34,7 @@ fn by_shard(changes: Vec<(ShardId, ShardChange)>, all: &mut ChangesByShard) {
 
 impl Coordinator {
     /// Commits a transaction. A repeated call gets the first answer.
+    #[boxed]
     pub async fn commit(&self, handle: TxnHandle, limit: Duration) -> Result<Committed, CoordinatorError> {
         let guard = self.active_transaction(handle)?.lock().await;
         let buffer = match guard.state() {

@@ -23,7 +23,7 @@ use phoenixmldb_shard::limits::OUTCOME_LIFETIME_MS;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle, TxnId, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -73,6 +73,7 @@ impl Coordinator {
     /// Errors: [`CoordinatorError::TransactionNotFound`] for a transaction that is older than the remembered outcomes.
     /// Without `abort_undecided` also [`CoordinatorError::TransactionAbsent`] for a transaction that no shard and no
     /// node knows.
+    #[boxed]
     pub async fn outcome(
         &self,
         handle: TxnHandle,
@@ -241,6 +242,7 @@ impl Coordinator {
     }
 
     /// The open and the unfinished transactions of all nodes that answer, and the nodes that do not answer.
+    #[boxed]
     pub async fn all_transactions(
         &self,
         limit: Duration,

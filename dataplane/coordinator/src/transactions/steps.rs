@@ -5,7 +5,7 @@ use crate::error::CoordinatorError;
 use crate::shards::retry::RequestKind;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Outcome, ShardCommand};
-use phoenixmldb_types::{ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ShardId, Timestamp, TxnId, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -36,6 +36,7 @@ impl Coordinator {
     }
 
     /// `Coordinator::status_step` for the recovery of transactions that other nodes have begun.
+    #[boxed]
     pub async fn run_transaction_step(
         &self,
         shard: ShardId,
@@ -75,6 +76,7 @@ impl Coordinator {
     }
 
     /// The status in the record of a transaction, for a request that has met one of its locks.
+    #[boxed]
     pub async fn transaction_status(&self, txn: TxnId, limit: Duration) -> Result<TxnStatus, CoordinatorError> {
         Ok(self.status_on_shard(txn.anchor, txn, Instant::now() + limit).await?.0)
     }

@@ -13,7 +13,7 @@ use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle};
+use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -35,6 +35,7 @@ pub struct MetadataRequest<'a> {
 
 impl Coordinator {
     /// Opens a transaction on this node.
+    #[boxed]
     pub async fn begin(&self, request: BeginRequest, limit: Duration) -> Result<OpenTransaction, CoordinatorError> {
         let ms = u64::try_from(request.timeout.as_millis()).unwrap_or(u64::MAX);
         if !(TRANSACTION_TIMEOUT_MS_MIN..=TRANSACTION_TIMEOUT_MS_MAX).contains(&ms) {
@@ -148,6 +149,7 @@ impl Coordinator {
     }
 
     /// Reads a document in a transaction.
+    #[boxed]
     pub async fn get_in(
         &self,
         handle: TxnHandle,
@@ -174,6 +176,7 @@ impl Coordinator {
 
     /// Puts a document when the transaction commits. The conditions of the put are checked against what the transaction
     /// sees now. With a stamp the call works once, even if a copy of it arrives after later calls.
+    #[boxed]
     pub async fn put_in(
         &self,
         handle: TxnHandle,
@@ -214,6 +217,7 @@ impl Coordinator {
 
     /// Changes the metadata of a document when the transaction commits. With a stamp the call works once, as
     /// [`Coordinator::put_in`]. Returns the new metadata.
+    #[boxed]
     pub async fn set_metadata_in(
         &self,
         handle: TxnHandle,
@@ -253,6 +257,7 @@ impl Coordinator {
 
     /// Deletes a document when the transaction commits. Returns whether the document exists. With a stamp the call
     /// works once, as [`Coordinator::put_in`].
+    #[boxed]
     pub async fn delete_in(
         &self,
         handle: TxnHandle,
@@ -334,6 +339,7 @@ impl Coordinator {
     /// Rolls a transaction back; false if it had already ended without a commit.
     ///
     /// Errors: the transaction was committed, or its outcome is not known.
+    #[boxed]
     pub async fn rollback(&self, handle: TxnHandle) -> Result<bool, CoordinatorError> {
         let mut guard = self.transaction_or(handle, Some(Permission::Operate))?.lock().await;
         match guard.state() {

@@ -14,11 +14,11 @@
 mod files;
 mod promql;
 
-use phoenixmldb_cli::demo::local::LocalCluster;
 use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, healthy, ok, single, skipped, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, single, skipped, turn, until};
+use phoenixmldb_local::LocalCluster;
 use promql::{Labels, Sample, Selector, parse};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -154,7 +154,7 @@ async fn until_holding(nodes: &[String], expected: &[&str]) -> BTreeMap<String, 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
@@ -232,7 +232,7 @@ impl Drop for SmallDisk<'_> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_fills_up_is_an_alert() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path()) else { return skipped("mounting a small disk needs root") };
     let (mut node, _client) = single(disk.0).await;

@@ -7,6 +7,8 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::make_private;
 use phoenixmldb_drills::GUESTS;
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,7 @@ use tokio::time::Instant;
 const MARKER: &str = "phoenixmldb-demo.txt";
 
 const MARKER_TEXT: &str =
-    "phoenixmldb-cluster demo has made this folder, and deletes what is in it when it starts again.\n";
+    "Created by phoenixmldb-cluster demo, which deletes the contents of this directory when it starts again.\n";
 
 /// Ids of the processes that a demo left running, one a line.
 const PIDS: &str = "pids";
@@ -92,7 +94,7 @@ impl Home {
 
     fn refused(&self, why: &str) -> CliError {
         let why = format!("{} {why}", self.0.display());
-        CliError::new(Exit::Refused, why).next("choose an empty folder: phoenixmldb-cluster demo --data FOLDER")
+        CliError::new(Exit::Refused, why).next("choose an empty directory: phoenixmldb-cluster demo --data DIR")
     }
 
     /// The names in the folder. `None`: it does not exist. Error: it is not a folder, or belongs to another user.
@@ -104,7 +106,7 @@ impl Home {
             found => [found.map_err(io)?, fs_err::metadata(&self.0).map_err(io)?],
         };
         if !found[1].is_dir() {
-            return Err(self.refused("is no folder"));
+            return Err(self.refused("is not a directory"));
         }
         if user().is_some_and(|user| found.iter().filter_map(owner).any(|owner| owner != user)) {
             return Err(self.refused("belongs to another user"));
@@ -123,11 +125,11 @@ impl Home {
         if let Some(names) = &mut entries {
             names.sort();
             if let Some(other) = names.iter().find(|name| !is_of_a_demo(name)) {
-                return Err(self.refused(&format!("holds {other:?}, which is not of a demo")));
+                return Err(self.refused(&format!("contains {other:?}, which no demo created")));
             }
             if !names.is_empty() && !names.iter().any(|name| name == MARKER) {
-                let why = format!("holds {:?} and no {MARKER}: it may be a cluster that somebody needs", names[0]);
-                let next = "choose an empty folder; or, if release 0.1.0 ran a demo there: demo --stop --data FOLDER, and delete it";
+                let why = format!("contains {:?} but no {MARKER}, so it may belong to a real cluster", names[0]);
+                let next = "choose an empty directory; if it holds a demo of version 0.1.0, run demo --stop --data DIR and delete it";
                 return Err(self.refused(&why).next(next));
             }
             self.stop().await?;
@@ -195,14 +197,17 @@ impl Home {
     /// were.
     pub(super) async fn stop(&self) -> Result<usize, CliError> {
         let pids = self.pids()?;
-        for pid in &pids {
-            let asked = std::process::Command::new("kill").args(["-TERM", &pid.to_string()]).status();
-            asked.map_err(|error| CliError::io(&error))?;
+        for pid in pids.iter().filter_map(|pid| Pid::from_raw(i32::try_from(*pid).ok()?)) {
+            match kill_process(pid, Signal::TERM) {
+                // The process may have exited in the meantime.
+                Ok(()) | Err(Errno::SRCH) => {}
+                Err(error) => return Err(CliError::io(&error.into())),
+            }
         }
         let deadline = Instant::now() + STOP_LIMIT;
         while let Some(pid) = pids.iter().find(|pid| self.runs(**pid)) {
             if Instant::now() >= deadline {
-                let why = format!("process {pid} goes on {} s after it was asked to stop", STOP_LIMIT.as_secs());
+                let why = format!("process {pid} is still running {} s after SIGTERM", STOP_LIMIT.as_secs());
                 return Err(CliError::new(Exit::Timeout, why).next(format!("kill -9 {pid}")));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -244,7 +249,10 @@ mod tests {
             std::fs::write(home.path().join(strange), "mine").unwrap();
             let refused = home.clear().await.unwrap_err();
             assert_eq!(refused.exit, Exit::Refused);
-            assert!(refused.why.contains(strange) && refused.next.starts_with("choose an empty folder"), "{refused:?}");
+            assert!(
+                refused.why.contains(strange) && refused.next.starts_with("choose an empty directory"),
+                "{refused:?}"
+            );
             assert_eq!(std::fs::read(home.path().join(strange)).unwrap(), b"mine");
             std::fs::remove_file(home.path().join(strange)).unwrap();
         }

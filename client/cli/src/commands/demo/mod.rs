@@ -3,21 +3,23 @@
 
 mod closed;
 mod home;
+mod next_steps;
 
 use crate::command::Command;
 use crate::contexts::{Context, Contexts};
-use crate::demo::load::{self, Load, Shape};
-use crate::demo::local::{LocalCluster, LocalNode};
-use crate::demo::{client, orders, wait_for};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::status::{balanced, healthy, render};
 use futures::StreamExt;
 use home::Home;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_drills::load::{self, Load, Shape};
+use phoenixmldb_local::{LocalCluster, LocalNode};
+use phoenixmldb_local::{client, orders, wait_for};
+use phoenixmldb_status::format::plural;
+use phoenixmldb_status::{balanced, healthy, render};
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -35,7 +37,7 @@ const CONTAINER: &str = "orders";
 const CONTEXT: &str = "demo";
 const QUERY: &str = "for $order in collection('orders')//order where $order/total > 1000 return $order";
 
-/// Start a cluster on this machine, load documents, kill a node, show that nothing is lost
+/// Start a local cluster, load documents, kill a node and verify that no write is lost
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -44,17 +46,17 @@ Examples:
   phoenixmldb-cluster demo --secure
   phoenixmldb-cluster demo --stop")]
 pub(crate) struct Demo {
-    /// Without a terminal: stop everything at the end, print one line of JSON last
+    /// Run unattended: stop the cluster at the end and print a summary as one line of JSON
     #[arg(long)]
     ci: bool,
-    /// Folder for data and logs: an empty one, or that of an earlier demo, which is deleted [default: one of yours
-    /// below the temporary folder]
+    /// Directory for data and logs. It must be empty or hold an earlier demo, which is deleted [default: a per-user
+    /// directory under the system's temporary directory]
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Documents to load
+    /// Number of documents to load
     #[arg(long, default_value_t = 1_000)]
     documents: u32,
-    /// Close the cluster before it gets documents: with certificates, encryption and a login
+    /// Secure the cluster with TLS and authentication before loading documents
     #[arg(long)]
     secure: bool,
     /// Stop a demo cluster that was left running
@@ -76,23 +78,23 @@ impl Command for Demo {
         }
         home.clear().await?;
         let mut cluster = LocalCluster::split(home.path(), 3, 4, &[])?;
-        say("start", "3 controllers and 4 data nodes, each a process of its own");
+        say("start", "3 controllers and 4 data nodes, each in its own process");
         let started = Instant::now();
         cluster.start()?;
         let client = client(cluster.endpoints())?;
-        let formed = wait_for(&client, "forming", |cluster| healthy(cluster) && balanced(cluster)).await;
+        let formed = wait_for(&client, "bootstrapping", |cluster| healthy(cluster) && balanced(cluster)).await;
         let formed = formed.map_err(|error| cluster.explain(error))?;
-        say("formed", &format!("{} shards, after {} ms", formed.shards.len(), started.elapsed().as_millis()));
+        say("ready", &format!("{} shards after {} ms", formed.shards.len(), started.elapsed().as_millis()));
         let (client, context) = if self.secure {
             let (client, context) = closed::close(&client, home.path()).await?;
-            say("closed", "nodes have certificates, clients encrypt and sign in");
+            say("secured", "mutual TLS between nodes; clients use TLS and authenticate");
             (client, context)
         } else {
             (client, Context { endpoints: cluster.endpoints(), ..Context::default() })
         };
         client.create_container(CONTAINER, ContainerOptions::default(), true).await?;
         let took = store_orders(&client, self.documents).await?;
-        say("load", &format!("{} documents in {} ms", self.documents, took.as_millis()));
+        say("load", &format!("{} in {} ms", plural(self.documents as usize, "document"), took.as_millis()));
 
         let asked = Instant::now();
         let result = client.query(QUERY).await?;
@@ -100,7 +102,7 @@ impl Command for Demo {
         let expected = (0..self.documents).filter(|number| orders::order(*number).1 > 100_000).count();
         let (items, shards) = (result.items.len(), result.summary.shards_queried);
         say("query", QUERY);
-        say("", &format!("{items} items from {shards} shards in {query_ms} ms"));
+        say("", &format!("{} from {shards} shards in {query_ms} ms", plural(items, "item")));
 
         let loss = kill_under_load(&client, &mut cluster, formed.shards.len() as u32).await?;
         let last = wait_for(&client, "recovery", |cluster| healthy(cluster) && balanced(cluster)).await?;
@@ -129,10 +131,9 @@ impl Command for Demo {
                 drop(Home::new(None)?.point_to(&home).await);
             }
             out.text(&status)?;
-            out.text(&format!(
-                "\nThe cluster goes on running; its data and logs are in {}. Next:\n  phoenixmldb-cluster status\n  phoenixmldb-cluster query \"count(collection('orders')//order)\"\n  phoenixmldb-cluster demo --stop\n",
-                home.path().display()
-            ))?;
+            let own = std::env::current_exe().map_err(|error| CliError::io(&error))?;
+            let command = next_steps::command(&own, &std::env::var_os("PATH").unwrap_or_default());
+            out.text(&next_steps::text(&command, home.path()))?;
         }
         let is_right = loss.lost == 0 && loss.errors == 0 && items == expected;
         Ok(if is_right { Exit::Ok } else { Exit::Failed })
@@ -178,8 +179,10 @@ async fn kill_under_load(client: &Client, cluster: &mut LocalCluster, shards: u3
         .ok_or_else(|| CliError::new(Exit::Failed, "no data node leads a shard"))?;
     let load = Load::start(client, CONTAINER, Shape::full(shards, 0));
     tokio::time::sleep(LOAD_TIME).await;
-    say("kill", &format!("SIGKILL to {killed}, which leads most shards, under load"));
-    let node = cluster.node(&killed).ok_or_else(|| CliError::new(Exit::Failed, format!("{killed} is not ours")))?;
+    say("kill", &format!("SIGKILL to {killed}, which leads the most shards, under load"));
+    let node = cluster
+        .node(&killed)
+        .ok_or_else(|| CliError::new(Exit::Failed, format!("{killed} was not started by this demo")))?;
     node.kill()?;
     wait_for(client, "an election in every shard", |cluster| {
         cluster.shards.iter().all(|shard| !shard.leader.is_empty() && shard.leader != killed)
@@ -195,9 +198,9 @@ async fn kill_under_load(client: &Client, cluster: &mut LocalCluster, shards: u3
         errors: seen.errors.count + seen.stale.count,
         unavailable: seen.longest_pause(),
     };
-    say("recovered", &format!("writes waited {} ms at most", loss.unavailable.as_millis()));
+    say("recovered", &format!("writes were delayed by at most {} ms", loss.unavailable.as_millis()));
     let Loss { acknowledged, lost, errors, .. } = &loss;
-    say("checked", &format!("{acknowledged} acknowledged writes, {lost} lost, {errors} errors seen"));
+    say("checked", &format!("{acknowledged} acknowledged writes, {lost} lost, {errors} errors"));
     seen.errors.first.iter().chain(&seen.stale.first).take(3).for_each(|error| say("error", error));
     if let Some(node) = cluster.node(&loss.killed) {
         node.start()?;
@@ -241,7 +244,7 @@ async fn stop(home: Home, is_given: bool) -> Result<Exit, CliError> {
         }
     }
     match stopped {
-        0 => say("none", &format!("no demo runs in {}", home.path().display())),
+        0 => say("none", &format!("no demo is running in {}", home.path().display())),
         _ => say("stopped", &format!("{stopped} processes")),
     }
     Ok(Exit::Ok)

@@ -1,0 +1,13 @@
+//! Integration tests of the query engine. They form one binary, so shared code is compiled and linked once.
+
+#![allow(clippy::unwrap_used)] // a step that fails is a failed test
+
+mod deep;
+mod functions;
+mod hostile;
+mod memory;
+mod mutations;
+mod numbers;
+mod ranges;
+mod specification;
+mod update;
