@@ -1,10 +1,11 @@
 //! The rules of the source tree: who may import whom, and what files, names and documents have to look like.
 //!
-//! The table of imports is also in `docs/architecture.md`. Change both together, and give the reason in the commit.
+//! The table of imports is also in `docs/internals/architecture.md`. Change both together, and give the reason in the commit.
 
 #![allow(clippy::unwrap_used)] // a broken checkout is a failed test
 
-use phoenixmldb_tidy::{imports, texts};
+use phoenixmldb_tidy::markdown::Page;
+use phoenixmldb_tidy::{imports, texts, vocabulary};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -202,7 +203,7 @@ fn features(selection: &str) -> BTreeSet<String> {
     let packages = tree.lines().map(|line| line.trim_end_matches("(*)").trim_end());
     // Our crates matter only if they have features.
     packages
-        .filter(|line| !line.is_empty() && !(line.starts_with("phoenixmldb-") && line.ends_with(')')))
+        .filter(|line| !(line.is_empty() || line.starts_with("phoenixmldb-") && line.ends_with(')')))
         .map(String::from)
         .collect()
 }
@@ -326,18 +327,59 @@ fn every_limit_has_a_unit_and_a_reason() {
     }
 }
 
+fn pages() -> BTreeMap<PathBuf, Page> {
+    files(".md").into_iter().map(|path| (path.clone(), Page::parse(&fs::read_to_string(path).unwrap()))).collect()
+}
+
 #[test]
 fn links_between_documents_resolve() {
-    for path in files(".md") {
-        let text = fs::read_to_string(&path).unwrap();
-        for part in text.split("](").skip(1) {
-            let target = part.split([')', '#', ' ']).next().unwrap_or_default();
-            if target.is_empty() || target.contains("://") {
-                continue;
+    let pages = pages();
+    let mut broken = Vec::new();
+    for (path, page) in &pages {
+        for link in page.links.iter().filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { path.clone() } else { path.parent().unwrap().join(file) };
+            let has_anchor = |target: PathBuf| pages.get(&target).is_some_and(|page| page.anchors.contains(anchor));
+            if !target.canonicalize().is_ok_and(|target| anchor.is_empty() || has_anchor(target)) {
+                broken.push(format!("{}: {link}", name(path)));
             }
-            assert!(path.parent().unwrap().join(target).exists(), "{}: {target} does not exist", name(&path));
         }
     }
+    assert!(broken.is_empty(), "these links do not resolve:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn the_index_lists_every_page_of_the_manual() {
+    let pages = pages();
+    let docs = root().join("docs");
+    let listed: BTreeSet<PathBuf> = pages[&docs.join("README.md")].links.iter().map(|link| docs.join(link)).collect();
+    // Decision records have an index of their own.
+    let needs_entry = |path: &&PathBuf| {
+        path.starts_with(&docs) && !path.starts_with(docs.join("decisions")) && !path.ends_with("README.md")
+    };
+    let missing: Vec<String> =
+        pages.keys().filter(needs_entry).filter(|path| !listed.contains(*path)).map(|path| name(path)).collect();
+    assert!(missing.is_empty(), "docs/README.md does not list {missing:?}");
+}
+
+#[test]
+fn the_manual_and_the_messages_use_standard_terms() {
+    let mut found = Vec::new();
+    let mut check = |path: &Path, text: &str| {
+        found.extend(vocabulary::nonstandard(text).map(|advice| format!("{}: {advice}: {text}", name(path))));
+    };
+    for (path, page) in pages() {
+        page.prose.iter().for_each(|text| check(&path, text));
+    }
+    let is_product = |path: &&PathBuf| !name(path).contains("tests/") && !name(path).contains("_test");
+    for path in files(".rs").iter().filter(is_product) {
+        let source = fs::read_to_string(path).unwrap();
+        let code = source.split("#[cfg(test)]\nmod tests").next().unwrap();
+        let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
+        // Every second part of a line is a string literal.
+        lines.flat_map(|line| line.split('"').skip(1).step_by(2)).for_each(|literal| check(path, literal));
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 /// Documents lead readers to files, so they have to follow when a file moves.
@@ -406,9 +448,9 @@ fn clocks_are_read_in_one_file() {
 fn every_case_of_the_page_on_security_names_a_test() {
     let sources: Vec<String> = files(".rs").iter().map(|file| fs::read_to_string(file).unwrap()).collect();
     let tests: BTreeSet<&str> = sources.iter().flat_map(|source| texts::test_names(source)).collect();
-    let page = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/security.md")).unwrap();
     let mut cases: Vec<u32> = Vec::new();
-    for row in page.split_once("## What the tests show").unwrap().1.lines() {
+    for row in page.split_once("## Test coverage").unwrap().1.lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let Some(Ok(numbers)) =
             cells.get(1).map(|cell| cell.split(", ").map(str::parse).collect::<Result<Vec<u32>, _>>())

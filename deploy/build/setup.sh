@@ -6,6 +6,7 @@
 
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
+export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin"
 TEST_REPORT=target/nextest/default/junit.xml
 . deploy/build/shipped.sh
 
@@ -37,7 +38,7 @@ need_rocksdb() {
     local version lib
     version=$(sed -n '/^name = "librocksdb-sys"$/{n;s/version = "\(.*\)"/\1/p}' Cargo.lock)
     lib="$PHOENIXMLDB_CACHE/rocksdb-$version"
-    # A changed script, as one with other flags, compiles it anew.
+    # A change to the script, such as a new flag, requires a rebuild.
     if [ ! -f "$lib/librocksdb.a" ] || ! cmp -s deploy/build/rocksdb.sh "$lib/built-by.sh"; then
         # On other systems, cargo compiles RocksDB with the flags of the crate.
         [ "$(uname -s)" = Linux ] || return 0
@@ -57,7 +58,12 @@ need_test_tools() {
     command -v nft >/dev/null || missing+=(nftables)
     command -v curl >/dev/null || missing+=(curl)
     type -P kill >/dev/null || missing+=(procps)
+    command -v jq >/dev/null || missing+=(jq)
     install_packages "${missing[@]}" || true
+    # Debian does not package grpcurl.
+    if ! command -v grpcurl >/dev/null && command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --prefix "$PHOENIXMLDB_CACHE/tools" --channel conda-forge grpcurl >&2 || true
+    fi
 }
 
 # Builds targets in the dev profile. Selecting a test makes cargo enable the features of development dependencies, so

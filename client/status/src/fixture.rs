@@ -150,7 +150,7 @@ pub fn degraded() -> ClusterSnapshot {
         let led = cluster.shards.iter().filter(|shard| shard.leader == name).count();
         cluster.nodes[index].shard_leaders = led as u32;
     }
-    cluster.nodes[1].load.as_mut().unwrap().disk_used_bytes = 83 << 30;
+    cluster.nodes[1].load.as_mut().expect("every node has a load").disk_used_bytes = 83 << 30;
     cluster.shards[3].replicas[1].state = "lagging".into();
     cluster.moves.push(MoveView {
         shard: 3,

@@ -131,11 +131,8 @@ impl Readiness {
     /// Waits until another process has the identity of this one. Returns its address.
     pub async fn until_replaced(&self) -> String {
         let mut replaced_at = self.replaced_at.subscribe();
-        match replaced_at.wait_for(Option::is_some).await {
-            Ok(address) => address.clone().unwrap_or_default(),
-            // The sender lives as long as `self`.
-            Err(_) => std::future::pending().await,
-        }
+        let address = replaced_at.wait_for(Option::is_some).await.expect("the sender lives as long as `self`");
+        address.clone().unwrap_or_default()
     }
 
     /// The control plane accepts the node.

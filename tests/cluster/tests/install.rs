@@ -57,3 +57,27 @@ fn the_install_command_installs_every_program() {
     let wrong = Command::new(root().join("deploy/build/install.sh")).arg("--wrong").output().unwrap();
     assert_eq!(wrong.status.code(), Some(2));
 }
+
+#[test]
+fn the_tarball_is_relocatable_and_has_a_checksum() {
+    let dist = tempfile::tempdir().unwrap();
+    let server = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
+    let package = |binaries: &Path, artifact: &str| {
+        let mut command = Command::new(root().join("deploy/package/build.sh"));
+        command.arg(artifact).env("PHOENIXMLDB_PROGRAMS", binaries).env("PHOENIXMLDB_DIST", dist.path());
+        command.output().unwrap()
+    };
+    assert_eq!(package(server.parent().unwrap(), "floppy").status.code(), Some(2));
+    let without_binaries = package(dist.path(), "tarball");
+    assert!(String::from_utf8_lossy(&without_binaries.stderr).contains("has no phoenixmldb-server"));
+
+    let built = package(server.parent().unwrap(), "tarball");
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let unpack_and_run = "sha256sum --check --quiet *.sha256 && mkdir 'a b' && cd 'a b' && \
+        tar --extract --strip-components=1 --file ../*.tar.gz && \
+        env -i bin/phoenixmldb-cluster query --input docs/samples/orders/o1.xml 'string(/order/@id)' && \
+        env -i bin/phoenixmldb-server --version && env -i bin/phoenixmldb-controller --version";
+    let output = Command::new("sh").args(["-c", unpack_and_run]).current_dir(dist.path()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(String::from_utf8_lossy(&output.stdout).starts_with("o1\nphoenixmldb-server 0."));
+}

@@ -77,7 +77,11 @@ impl Coordinator {
     /// Errors: [`CoordinatorError::Field`] for a timestamp in the future and for a malformed token;
     /// [`CoordinatorError::ContainerDropped`] if the container was deleted since the page before.
     #[boxed]
-    pub async fn list_documents(&self, request: ListRequest<'_>, limit: Duration) -> Result<Listed, CoordinatorError> {
+    pub async fn list_documents<'a>(
+        &self,
+        request: ListRequest<'a>,
+        limit: Duration,
+    ) -> Result<Listed, CoordinatorError> {
         let (deadline, mut consistency) = (Instant::now() + limit, request.consistency);
         let this = &self.for_reads(consistency);
         let container = &ContainerName::parse(request.container)?;

@@ -53,9 +53,9 @@ impl Coordinator {
     /// Puts a document. A document that is not well-formed is refused before any shard is asked. If an earlier attempt
     /// with the same stamp has put the document, nothing changes, and the answer has the version of that attempt.
     #[boxed]
-    pub async fn put_document(
+    pub async fn put_document<'a>(
         &self,
-        request: PutRequest<'_>,
+        request: PutRequest<'a>,
         limit: Duration,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;

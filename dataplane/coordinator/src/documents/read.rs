@@ -36,9 +36,9 @@ impl Coordinator {
     /// Reads a document. With a shard key only the shard of that key is asked, and a document with another key is not
     /// found. Error: [`CoordinatorError::Field`] for a shard key in a container without a shard key path.
     #[boxed]
-    pub async fn get_document_with(
+    pub async fn get_document_with<'a>(
         &self,
-        request: GetRequest<'_>,
+        request: GetRequest<'a>,
         limit: Duration,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let deadline = Instant::now() + limit;

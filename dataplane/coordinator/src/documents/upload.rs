@@ -46,9 +46,9 @@ type Begun = (ShardId, Timestamp);
 impl Coordinator {
     /// As [`Coordinator::put_document`], with the text from `pieces` instead of the request.
     #[boxed]
-    pub async fn put_document_stream(
+    pub async fn put_document_stream<'a>(
         &self,
-        request: PutRequest<'_>,
+        request: PutRequest<'a>,
         pieces: Pieces,
         limit: Duration,
     ) -> Result<DocumentInfo, CoordinatorError> {

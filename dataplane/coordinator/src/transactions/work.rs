@@ -177,10 +177,10 @@ impl Coordinator {
     /// Puts a document when the transaction commits. The conditions of the put are checked against what the transaction
     /// sees now. With a stamp the call works once, even if a copy of it arrives after later calls.
     #[boxed]
-    pub async fn put_in(
+    pub async fn put_in<'a>(
         &self,
         handle: TxnHandle,
-        request: PutRequest<'_>,
+        request: PutRequest<'a>,
         limit: Duration,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
@@ -218,10 +218,10 @@ impl Coordinator {
     /// Changes the metadata of a document when the transaction commits. With a stamp the call works once, as
     /// [`Coordinator::put_in`]. Returns the new metadata.
     #[boxed]
-    pub async fn set_metadata_in(
+    pub async fn set_metadata_in<'a>(
         &self,
         handle: TxnHandle,
-        request: MetadataRequest<'_>,
+        request: MetadataRequest<'a>,
         limit: Duration,
     ) -> Result<Metadata, CoordinatorError> {
         let deadline = Instant::now() + limit;
