@@ -6,7 +6,7 @@ use crate::global::Global;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
-/// All commands, in the order of `--help`. A row is all that a command needs beyond its own file in `commands/`.
+/// All commands. Besides its own file in `commands/`, a command needs a row here and an entry in [`GROUPS`].
 pub const COMMANDS: &[Row] = &[
     row::<init::Init>("init", &[]),
     row::<join::Join>("join", &[]),
@@ -93,9 +93,86 @@ pub const COMMANDS: &[Row] = &[
     row::<exit_codes::ExitCodes>("exit-codes", &[]),
 ];
 
+/// The headings of `--help` and of the command reference, each with its commands in display order.
+pub const GROUPS: &[(&str, &[&str])] = &[
+    (
+        "Data",
+        &[
+            "container",
+            "put",
+            "get",
+            "ls",
+            "rm",
+            "metadata",
+            "import",
+            "export",
+            "query",
+            "queries",
+            "kill",
+            "txn",
+            "index",
+            "module",
+            "locate",
+        ],
+    ),
+    (
+        "Cluster",
+        &[
+            "init",
+            "join",
+            "status",
+            "doctor",
+            "ready",
+            "members",
+            "shards",
+            "events",
+            "config",
+            "node",
+            "remove-node",
+            "rebuild-node",
+            "rebalance",
+            "transfer-leadership",
+            "ops",
+            "check",
+        ],
+    ),
+    ("Backup", &["backup", "restore", "restore-node"]),
+    ("Security", &["secure", "login", "whoami", "passwd", "user", "role", "key", "token", "audit"]),
+    ("Tools", &["dashboard", "demo", "drill", "context", "completion", "exit-codes"]),
+];
+
+/// The help heading that separates the flags of all commands from a command's own.
+const GLOBAL_OPTIONS: &str = "Global options";
+
 #[must_use]
 pub fn grammar() -> clap::Command {
-    Global::command().subcommands(COMMANDS.iter().map(Row::grammar))
+    let grammar = Global::command().mut_args(|arg| arg.help_heading(GLOBAL_OPTIONS));
+    let grammar = grammar.subcommands(COMMANDS.iter().map(Row::grammar));
+    // clap cannot group subcommands, so the template shows our own listing in place of clap's.
+    let header = grammar.get_styles().get_header();
+    let options = format!("{header}{GLOBAL_OPTIONS}:{header:#}");
+    let template =
+        ["{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}", options.as_str(), "\n{options}{after-help}"]
+            .concat();
+    let listing = grouped_commands(&grammar);
+    grammar.before_help(listing).help_template(template)
+}
+
+/// Lists the commands with their summaries under the headings of [`GROUPS`].
+fn grouped_commands(grammar: &clap::Command) -> String {
+    let (header, literal) = (grammar.get_styles().get_header(), grammar.get_styles().get_literal());
+    let width = COMMANDS.iter().map(|row| row.name.len()).max().unwrap_or(0);
+    let mut lines = Vec::new();
+    for (heading, names) in GROUPS {
+        lines.push(format!("{header}{heading}:{header:#}"));
+        for name in *names {
+            let about = grammar.find_subcommand(name).and_then(clap::Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            lines.push(format!("  {literal}{name:<width$}{literal:#}  {about}"));
+        }
+        lines.push(String::new());
+    }
+    lines.join("\n").trim_end().to_owned()
 }
 
 /// Takes the flags out of a command line that clap has accepted.
@@ -128,6 +205,41 @@ mod tests {
     #[test]
     fn the_grammar_is_consistent() {
         grammar().debug_assert();
+    }
+
+    /// The plain text that a command line with `--help` prints.
+    fn help(line: &str) -> String {
+        grammar().try_get_matches_from(words(line)).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn every_visible_command_is_in_exactly_one_group() {
+        let grammar = grammar();
+        let visible = grammar.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut visible: Vec<&str> = visible.map(clap::Command::get_name).collect();
+        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        visible.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, visible);
+    }
+
+    #[test]
+    fn the_help_lists_commands_under_their_groups() {
+        let help = help("pc --help");
+        for (heading, names) in GROUPS {
+            assert!(help.contains(&format!("\n\n{heading}:\n  {} ", names[0])), "{heading}: {help}");
+        }
+        assert!(help.contains("\n\nGlobal options:\n") && help.contains("--endpoint"), "{help}");
+    }
+
+    #[test]
+    fn a_command_lists_its_own_flags_before_the_global_ones() {
+        for (line, flag) in [("pc query --help", "--limit-output"), ("pc container create --help", "--shard-key-path")]
+        {
+            let help = help(line);
+            let (own, global) = help.split_once("\nGlobal options:\n").unwrap();
+            assert!(own.contains(flag) && !own.contains("--endpoint") && global.contains("--endpoint"), "{help}");
+        }
     }
 
     #[test]

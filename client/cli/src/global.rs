@@ -10,7 +10,7 @@ use crate::values::duration;
 use phoenixmldb_client::{Client, ClusterClientOptions, Tls};
 use std::time::Duration;
 
-/// Runs and asks a PhoenixmlDb cluster.
+/// Query and administer a PhoenixmlDb cluster.
 #[derive(clap::Parser, Debug)]
 #[command(
     name = "phoenixmldb-cluster",
@@ -18,6 +18,8 @@ use std::time::Duration;
     subcommand_required = true,
     arg_required_else_help = true,
     after_help = "\
+Run 'phoenixmldb-cluster help COMMAND' for the options of a command.
+
 Examples:
   phoenixmldb-cluster status
   phoenixmldb-cluster put orders o1.xml order.xml
@@ -25,31 +27,31 @@ Examples:
   phoenixmldb-cluster help exit-codes"
 )]
 pub struct Global {
-    /// Client addresses, host:port; any node will do [env: PHOENIXMLDB_ENDPOINTS=]
+    /// Client addresses of one or more nodes, as host:port [env: PHOENIXMLDB_ENDPOINTS=]
     #[arg(short, long, global = true, value_delimiter = ',')]
     pub(crate) endpoint: Vec<String>,
     /// Context to use instead of the current one [env: PHOENIXMLDB_CONTEXT=]
     #[arg(long, global = true)]
     context: Option<String>,
-    /// How results are printed; for query its output method [default: text; query: xml]
+    /// Output format; for query, the serialization method [default: text; query: xml]
     #[arg(short, long, global = true, value_enum)]
     output: Option<Output>,
-    /// The same as --output json
+    /// Same as --output json
     #[arg(long, global = true, conflicts_with = "output")]
     json: bool,
-    /// Longest time one command may take, such as 30s or 500ms
+    /// Time limit for the command, such as 30s or 500ms
     #[arg(long, global = true, default_value = "30s", value_parser = duration)]
     pub(crate) timeout: Duration,
-    /// Print results and errors only
+    /// Print only results and errors
     #[arg(short, long, global = true)]
     quiet: bool,
-    /// Colours: auto means on a terminal, unless NO_COLOR is set
+    /// When to use colour
     #[arg(long, global = true, value_enum, default_value = "auto")]
     color: Color,
-    /// Do what cannot be undone without asking
+    /// Skip confirmation prompts for irreversible actions
     #[arg(short, long, global = true)]
     pub(crate) yes: bool,
-    /// Never ask; refuse what would have to be asked
+    /// Never prompt; fail if input or confirmation is required
     #[arg(long, global = true, conflicts_with = "yes")]
     pub(crate) no_input: bool,
     #[command(flatten)]
@@ -114,7 +116,7 @@ impl Global {
         &self,
         command: impl Future<Output = Result<Exit, CliError>>,
     ) -> Result<Exit, CliError> {
-        let late = || Err(CliError::new(Exit::Timeout, format!("no answer within {} ms", self.timeout.as_millis())));
+        let late = || Err(CliError::new(Exit::Timeout, format!("no response within {} ms", self.timeout.as_millis())));
         tokio::time::timeout(self.timeout, command).await.unwrap_or_else(|_| late())
     }
 }

@@ -11,7 +11,7 @@ fn main() -> ExitCode {
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
-            let why = format!("no threads can be started: {error}");
+            let why = format!("failed to start the runtime threads: {error}");
             complain(&phoenixmldb_usage::error_text(&aim, &why, "phoenixmldb-cluster --help"));
             return ExitCode::FAILURE;
         }

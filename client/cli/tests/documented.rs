@@ -84,5 +84,5 @@ fn outputs_in_the_documentation_are_current() {
     let shown = format!("$ phoenixmldb-cluster status\n{}```", read("tests/golden/status.txt"));
     assert!(read("README.md").contains(&shown), "{shown}");
     let shown = format!("$ phoenixmldb-cluster exit-codes\n{}```", phoenixmldb_cli::exit::text());
-    assert!(read("docs/operations.md").contains(&shown), "{shown}");
+    assert!(read("docs/reference/errors.md").contains(&shown), "{shown}");
 }

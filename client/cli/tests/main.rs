@@ -7,4 +7,5 @@ mod common;
 mod documented;
 mod local_query;
 mod node;
+mod reference;
 mod scripts;

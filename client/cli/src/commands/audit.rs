@@ -5,24 +5,26 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_access::audit::verify;
+use phoenixmldb_status::format::plural;
 use std::path::PathBuf;
 
-/// Check a node's log of who has done what
+/// Verify a node's audit log
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster audit verify /data/node1/audit.log
   phoenixmldb-cluster audit verify /data/node1/audit.log.1 /data/node1/audit.log")]
 pub(crate) enum Audit {
-    /// Find lines that were changed or are missing
+    /// Detect modified or missing entries
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster audit verify /data/node1/audit.log
   phoenixmldb-cluster audit verify /data/node1/audit.log.1 /data/node1/audit.log
 
-Keep the last hash that it prints somewhere else. Who can write the file could make all hashes anew, but not this one.")]
+Store the final hash elsewhere. Anyone with write access to the log can
+recompute its hash chain, but the result will not match the stored hash.")]
     Verify {
-        /// The files, the oldest first
+        /// Audit log files, oldest first
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
@@ -30,7 +32,7 @@ Keep the last hash that it prints somewhere else. Who can write the file could m
 
 impl Command for Audit {
     fn aim(&self) -> String {
-        "check the audit log".to_owned()
+        "verify the audit log".to_owned()
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -41,14 +43,16 @@ impl Command for Audit {
         }
         let (lines, end) = verify(&text).map_err(|damage| {
             CliError::new(Exit::Failed, damage.to_string())
-                .next("compare with a copy; the lines before it are as written")
+                .next("compare with a copy of the log; the preceding lines are intact")
         })?;
         if out.json() {
             out.value("AuditLog", &serde_json::json!({ "lines": lines, "last": end.number, "hash": end.hash }))?;
         } else {
             out.line(&format!(
-                "{lines} lines as they were written; the last is {} with the hash {}",
-                end.number, end.hash
+                "{} verified; the last is {} with hash {}",
+                plural(lines, "line"),
+                end.number,
+                end.hash
             ))?;
         }
         Ok(Exit::Ok)

@@ -8,25 +8,27 @@ use crate::global::Global;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::ShardCheck;
 
-/// Compare all copies of the shards; --timeout is for each of them
+/// Verify that the replicas of each shard are identical
+///
+/// --timeout applies to each shard separately.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster check --shards
   phoenixmldb-cluster check 7 --timeout 5m --json")]
 pub(crate) struct Check {
-    /// Compare shards, which is all there is to compare
+    /// Compare shard replicas; this is the default and the only check
     #[arg(long, default_value_t = true)]
     #[allow(dead_code)] // it is always true
     shards: bool,
-    /// Numbers of shards [default: all]
+    /// Shard numbers [default: all]
     #[arg(value_name = "SHARD")]
     only: Vec<u32>,
 }
 
 impl Command for Check {
     fn aim(&self) -> String {
-        "compare the copies".to_owned()
+        "compare the replicas".to_owned()
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -43,7 +45,7 @@ impl Command for Check {
         if out.json() {
             out.value("ShardCheckList", &checked)?;
         } else {
-            let head = ["SHARD", "COPIES", "INDEX", "KEYS", "HASH"].map(str::to_owned).to_vec();
+            let head = ["SHARD", "REPLICAS", "INDEX", "KEYS", "HASH"].map(str::to_owned).to_vec();
             out.text(&table(&std::iter::once(head).chain(checked.iter().map(row)).collect::<Vec<_>>()))?;
         }
         let differ = checked.iter().any(|shard| !shard.difference.is_empty());

@@ -5,14 +5,14 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 
-/// Print a completion script
+/// Print a shell completion script
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster completion bash > ~/.local/share/bash-completion/completions/phoenixmldb-cluster
   phoenixmldb-cluster completion zsh")]
 pub(crate) struct Completion {
-    /// For which shell
+    /// Target shell
     shell: clap_complete::Shell,
 }
 

@@ -7,47 +7,48 @@ use crate::global::Global;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::ClusterSetting;
 
-/// Show and change the settings of the running cluster
+/// Show or change cluster settings
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster config show
   phoenixmldb-cluster config set sharding.repairAfter=10min sharding.rebalanceThreshold=20%")]
 pub(crate) enum Config {
-    /// Show all settings, with the keys of the configuration file
+    /// Show all settings, using the keys of the configuration file
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster config show
   phoenixmldb-cluster config show --json")]
     Show {
-        /// Those of the cluster; there are no others here
+        /// Show cluster settings; this is the default
         #[arg(long, hide = true)]
         cluster: bool,
     },
-    /// Change settings, all of them or none
+    /// Change one or more settings atomically
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster config set sharding.repairAfter=10min sharding.rebalanceThreshold=20%
   phoenixmldb-cluster config set raft.electionTimeout=1-2s raft.heartbeatInterval=200ms
 
-Nodes use new settings of the section raft when they start: restart one after the other.")]
+No restart is needed. Changes to the raft section take effect on all nodes
+after five seconds.")]
     Set {
-        /// KEY=VALUE, as in the configuration file
+        /// Settings to change, using the keys of the configuration file
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_and_value)]
         changes: Vec<(String, String)>,
     },
 }
 
 fn key_and_value(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("there is no = in it")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
 impl Command for Config {
     fn aim(&self) -> String {
         match self {
-            Self::Show { .. } => "show the settings of the cluster".to_owned(),
-            Self::Set { .. } => "change the settings of the cluster".to_owned(),
+            Self::Show { .. } => "show the cluster settings".to_owned(),
+            Self::Set { .. } => "change the cluster settings".to_owned(),
         }
     }
 
@@ -69,13 +70,13 @@ impl Command for Config {
         };
         let rows: Vec<Vec<String>> = settings.iter().filter(is_told).map(row).collect();
         if rows.is_empty() {
-            out.line("nothing changes")?;
+            out.line("no changes")?;
         } else {
             out.text(&table(&rows))?;
         }
         if settings.iter().any(|one| one.on_restart && !one.before.is_empty()) {
             // An older release has answered.
-            out.note("nodes use new settings of the section raft when they start: restart one after the other");
+            out.note("changes to the raft section take effect at startup; restart the nodes one at a time");
         }
         Ok(Exit::Ok)
     }

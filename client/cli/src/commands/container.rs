@@ -9,7 +9,7 @@ use crate::global::Global;
 use phoenixmldb_client::v1::ContainerOptions;
 use serde_json::json;
 
-/// Containers
+/// Create, list, inspect or delete containers
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -24,18 +24,18 @@ Examples:
   phoenixmldb-cluster container create orders --shard-key-path /order/customerId
   phoenixmldb-cluster container create orders --index total --index @status")]
     Create {
-        /// Its name
+        /// Container name
         name: String,
-        /// An existing container with the same options is not an error
+        /// Succeed if the container already exists with the same options
         #[arg(long)]
         if_not_exists: bool,
-        /// Drop white-space-only text when parsing
+        /// Discard whitespace-only text nodes when parsing
         #[arg(long)]
         strip_whitespace: bool,
-        /// Shard by the value at this path, such as /order/customerId or /order/@customer, instead of by name
+        /// Shard by the value at this path, such as /order/customerId or /order/@customer, instead of by document name
         #[arg(long, default_value = "", value_name = "PATH")]
         shard_key_path: String,
-        /// Find documents by the values of these elements (total) and attributes (@status); repeatable
+        /// Index the values of an element (total) or attribute (@status); repeatable
         #[arg(long = "index", value_name = "NAME")]
         indexes: Vec<String>,
     },
@@ -45,13 +45,13 @@ Examples:
   phoenixmldb-cluster container ls
   phoenixmldb-cluster container ls -o wide")]
     Ls,
-    /// Show a container
+    /// Show a container's size and options
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container info orders
   phoenixmldb-cluster container info orders --json")]
     Info {
-        /// Its name
+        /// Container name
         name: String,
     },
     /// Delete a container and its documents
@@ -60,9 +60,9 @@ Examples:
   phoenixmldb-cluster container delete orders
   phoenixmldb-cluster container delete orders --if-exists --yes")]
     Delete {
-        /// Its name
+        /// Container name
         name: String,
-        /// No such container is not an error
+        /// Succeed if the container does not exist
         #[arg(long)]
         if_exists: bool,
     },
@@ -110,7 +110,7 @@ impl Command for Container {
                 }
             }
             Self::Delete { name, if_exists } => {
-                global.confirm("container", &name, "deletes it and all its documents")?;
+                global.confirm("container", &name, "deletes the container and all its documents")?;
                 let deleted = client.delete_container(&name, if_exists).await?;
                 if out.json() {
                     out.value("Container", &json!({ "name": name, "deleted": deleted }))?;

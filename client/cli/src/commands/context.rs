@@ -7,7 +7,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::table::table;
 
-/// Contexts: which cluster commands talk to
+/// Manage saved cluster connections
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -20,24 +20,24 @@ Examples:
   phoenixmldb-cluster context ls
   phoenixmldb-cluster context ls --json")]
     Ls,
-    /// Use a context from now on
+    /// Switch to a context
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster context use production
   phoenixmldb-cluster context use demo")]
     Use {
-        /// Its name
+        /// Context name
         name: String,
     },
-    /// Add a context and use it
+    /// Add a context and switch to it
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster context add production node1:5432,node2:5432,node3:5432
   phoenixmldb-cluster context add production node1:5432,node2:5432 --tls-ca ca.crt")]
     Add {
-        /// Its name
+        /// Context name
         name: String,
-        /// Client addresses, host:port
+        /// Client addresses, as host:port
         #[arg(value_delimiter = ',', required = true)]
         endpoints: Vec<String>,
     },
@@ -68,7 +68,7 @@ impl Command for Context {
             }
             Self::Use { name } => {
                 if !contexts.contexts.contains_key(&name) {
-                    let what = format!("no context is named {name:?}");
+                    let what = format!("context {name:?} does not exist");
                     return Err(CliError::usage(what).next("phoenixmldb-cluster context ls"));
                 }
                 contexts.current = Some(name);

@@ -8,7 +8,9 @@ use phoenixmldb_tui::{Options, Start, Surroundings, TuiError};
 use phoenixmldb_types::clock::SystemClock;
 use std::sync::Arc;
 
-/// Show nodes, shards, work and events, live in the terminal
+/// Open the live terminal dashboard
+///
+/// The dashboard shows nodes, shards, load and events. Alias: top.
 #[derive(clap::Parser)]
 #[command(
     alias = "top",

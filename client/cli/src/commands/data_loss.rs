@@ -26,8 +26,8 @@ pub(super) async fn accept(out: &Out, client: &Client, shards: &[LostShard]) -> 
     for left in client.accept_data_loss(shards.iter().map(|shard| shard.0).collect()).await? {
         let (shard, node) = (left.shard, left.node);
         out.note(&match left.has_documents {
-            true => format!("shard {shard} goes on with the copy on {node}: what only the others had is lost"),
-            false => format!("shard {shard} begins again on {node} without documents: no copy was left"),
+            true => format!("shard {shard} recovers from its replica on {node}; writes held only by others are lost"),
+            false => format!("shard {shard} restarts empty on {node}: no replica survived"),
         });
     }
     Ok(())

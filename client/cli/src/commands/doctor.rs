@@ -30,7 +30,7 @@ const LOOKS: u32 = 5;
 /// Most milliseconds between two looks.
 const LOOK_MS_MAX: u64 = 300;
 
-/// Check the cluster: what is wrong, what it can cost, and what to type
+/// Diagnose problems and suggest fixes
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -38,7 +38,7 @@ Examples:
   phoenixmldb-cluster doctor --backup-hours 170
   phoenixmldb-cluster doctor --json")]
 pub(crate) struct Doctor {
-    /// Age from which the newest backup is too old
+    /// Maximum acceptable age of the latest backup
     #[arg(long, value_name = "HOURS", default_value_t = 26, value_parser = clap::value_parser!(u64).range(1..=87_600))]
     backup_hours: u64,
 }
@@ -96,13 +96,13 @@ async fn metrics(address: &str) -> Result<String, String> {
     };
     let answer = match timeout(ANSWER_LIMIT, get).await {
         Ok(answer) => answer.map_err(|error| format!("{address}: {error}"))?,
-        Err(_) => return Err(format!("{address}: no answer within {} s", ANSWER_LIMIT.as_secs())),
+        Err(_) => return Err(format!("{address}: no response within {} s", ANSWER_LIMIT.as_secs())),
     };
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
     match head.split(' ').nth(1) {
         Some("200") => Ok(body.to_owned()),
-        Some(status) => Err(format!("{address}: status {status}")),
-        None => Err(format!("{address}: the answer is no HTTP")),
+        Some(status) => Err(format!("{address}: HTTP status {status}")),
+        None => Err(format!("{address}: the response is not HTTP")),
     }
 }
 
@@ -120,7 +120,7 @@ fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), C
     }
     lines.push(format!("Findings: {}", if found.is_empty() { "none".to_owned() } else { found.len().to_string() }));
     for Finding { check, what, cost, next } in found {
-        lines.extend([format!("  {check}: {what}"), format!("    can cost: {cost}"), format!("    next:     {next}")]);
+        lines.extend([format!("  {check}: {what}"), format!("    risk: {cost}"), format!("    next: {next}")]);
     }
     out.text(&(lines.join("\n") + "\n"))
 }

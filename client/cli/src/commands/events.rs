@@ -13,17 +13,17 @@ use std::time::Duration;
 /// Time between two calls for new events: the cluster itself needs four seconds to notice that a node is gone.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Show what happened
+/// Show the cluster event log
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster events --follow
   phoenixmldb-cluster events --after 120 --json")]
 pub(crate) struct Events {
-    /// Only events after this one
+    /// Show only events after this event ID
     #[arg(long, default_value_t = 0)]
     after: u64,
-    /// Go on with each new one, until interrupted; with --json a line each
+    /// Stream new events until interrupted; with --json, one object per line
     #[arg(short, long)]
     follow: bool,
 }

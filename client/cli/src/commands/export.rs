@@ -13,6 +13,7 @@ use futures::StreamExt;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use serde_json::json;
@@ -20,21 +21,21 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use tokio::time::Instant;
 
-/// Write the documents of a container to files
+/// Export the documents of a container to files
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster export orders ./orders
   phoenixmldb-cluster export orders ./may --prefix 2026/05/")]
 pub(crate) struct Export {
-    /// Container
+    /// Container name
     container: String,
-    /// Folder for the files; what is there already is replaced
+    /// Output directory; existing files are overwritten
     folder: PathBuf,
-    /// Only documents whose names begin so
+    /// Export only documents whose names start with this prefix
     #[arg(long, default_value = "")]
     prefix: String,
-    /// What is written while a shard has no quorum; code 9 when that is an old state and was not asked for
+    /// Read consistency; exits with status 9 if auto falls back to stale data
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
 }
@@ -73,7 +74,7 @@ impl Command for Export {
             refused.iter().for_each(|refusal| out.note(&format!("not written: {}: {}", refusal.what, refusal.why)));
             tell_age(&out, &read);
             let (size, ms) = (bytesize::ByteSize(bytes), begun.elapsed().as_millis());
-            out.line(&format!("{documents} documents written, {size} in {ms} ms"))?;
+            out.line(&format!("{} written, {size} in {ms} ms", plural(documents as usize, "document")))?;
         }
         // An old state may lack acknowledged documents. With --consistency stale the operator has accepted that.
         let is_whole = refused.is_empty() && (!is_stale || self.consistency == Reads::Stale);

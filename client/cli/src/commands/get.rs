@@ -19,29 +19,29 @@ Examples:
   phoenixmldb-cluster get orders o1.xml --json | jq -r .version
   phoenixmldb-cluster get orders o1.xml --consistency stale")]
 pub(crate) struct Get {
-    /// Container
+    /// Container name
     container: String,
-    /// Document
+    /// Document name
     name: String,
-    /// What is read while its shard has no quorum
+    /// Read consistency
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
-    /// As it was then: a version, or a time such as 2026-01-31T12:00:00Z; 20 minutes back at most
+    /// Read as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
     #[arg(long, value_name = "TIME", value_parser = moment)]
     at: Option<u64>,
-    /// Its shard key, in a container with a path to it: spares looking the name up
+    /// The document's shard key, if the container has a shard key path; avoids a lookup by name
     #[arg(long)]
     shard_key: Option<String>,
-    /// Print it in this format instead of the one it was put in
+    /// Output format [default: the format in which the document was stored]
     #[arg(long, value_enum)]
     format: Option<Format>,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Format {
-    /// Markup; of a JSON document the elements that queries see
+    /// XML; for a JSON document, the elements that queries see
     Xml,
-    /// JSON; only of a document that was put as JSON
+    /// JSON; only for documents stored as JSON
     Json,
 }
 

@@ -15,14 +15,14 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Indexes, by which queries find documents
+/// Create, list, rebuild or drop indexes
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index create orders total
   phoenixmldb-cluster index ls orders")]
 pub(crate) enum Index {
-    /// Add an index, and wait until it is complete; the cluster serves meanwhile
+    /// Create an index online and wait for the build to finish
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index create orders total
@@ -30,26 +30,29 @@ Examples:
   phoenixmldb-cluster index create orders 'prices: total, @price'
   phoenixmldb-cluster index create orders 'date as dateTime'")]
     Create {
+        /// Container name
         container: String,
-        /// Names of elements (total) and attributes (@status), metadata(KEY), and what more docs/indexes.md has
+        /// Index definition: element names (total), attribute names (@status) or metadata(KEY); see
+        /// docs/develop/indexes.md for the full syntax
         definition: String,
-        /// An index with the same definition is not an error
+        /// Succeed if an index with the same definition already exists
         #[arg(long)]
         if_not_exists: bool,
-        /// Do not wait until it is complete
+        /// Do not wait for the build to finish
         #[arg(long)]
         no_wait: bool,
     },
-    /// Remove an index
+    /// Drop an index
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index drop orders total
   phoenixmldb-cluster index drop orders total --if-exists")]
     Drop {
+        /// Container name
         container: String,
-        /// As `index ls` shows it
+        /// Index name, as shown by `index ls`
         name: String,
-        /// No such index is not an error
+        /// Succeed if the index does not exist
         #[arg(long)]
         if_exists: bool,
     },
@@ -58,17 +61,21 @@ Examples:
 Examples:
   phoenixmldb-cluster index ls orders
   phoenixmldb-cluster index ls orders --json")]
-    Ls { container: String },
-    /// Build an index anew, or all of them; goes on if that was cancelled
+    Ls {
+        /// Container name
+        container: String,
+    },
+    /// Rebuild one or all indexes of a container, or resume a cancelled build
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index rebuild orders
   phoenixmldb-cluster index rebuild orders total --no-wait")]
     Rebuild {
+        /// Container name
         container: String,
-        /// As `index ls` shows it; all of the container without a name
+        /// Index name, as shown by `index ls` [default: all indexes of the container]
         name: Option<String>,
-        /// Do not wait until they are complete
+        /// Do not wait for the build to finish
         #[arg(long)]
         no_wait: bool,
     },
@@ -77,11 +84,11 @@ Examples:
 impl Command for Index {
     fn aim(&self) -> String {
         match self {
-            Self::Create { container, definition, .. } => format!("create index {definition} of {container}"),
-            Self::Drop { container, name, .. } => format!("drop index {name} of {container}"),
+            Self::Create { container, definition, .. } => format!("create index {definition} on {container}"),
+            Self::Drop { container, name, .. } => format!("drop index {name} on {container}"),
             Self::Ls { container } => format!("list the indexes of {container}"),
             Self::Rebuild { container, name, .. } => match name {
-                Some(name) => format!("rebuild index {name} of {container}"),
+                Some(name) => format!("rebuild index {name} on {container}"),
                 None => format!("rebuild the indexes of {container}"),
             },
         }
@@ -134,7 +141,7 @@ fn list(out: &Out, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
     } else if indexes.is_empty() {
         out.line("no indexes")?;
     } else {
-        let head = ["NAME", "STATE", "UNFIT", "OF"].map(str::to_owned).to_vec();
+        let head = ["NAME", "STATE", "UNFIT", "DEFINITION"].map(str::to_owned).to_vec();
         let count = |count: Option<u64>| count.map_or_else(|| "-".to_owned(), |count| count.to_string());
         let row = |index: &IndexInfo| {
             let paths = index.definition.strip_prefix(&format!("{}: ", index.name)).unwrap_or(&index.definition);
@@ -195,7 +202,7 @@ async fn wait(
         match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
             Some(known) if known.state == "cancelled" => {
                 let next = format!("phoenixmldb-cluster index rebuild {container}");
-                return Err(CliError::new(Exit::Failed, "somebody has cancelled it").next(next));
+                return Err(CliError::new(Exit::Failed, "the index build was cancelled").next(next));
             }
             Some(known) => open.clone_from(&known),
             None => {}
@@ -204,8 +211,8 @@ async fn wait(
             continue;
         }
         if Instant::now() + POLL >= deadline {
-            let why = format!("nothing has changed for {} s; {last}", limit.as_secs());
-            let next = format!("it goes on: phoenixmldb-cluster ops wait {id}");
+            let why = format!("no progress for {} s; {last}", limit.as_secs());
+            let next = format!("the build continues in the background: phoenixmldb-cluster ops wait {id}");
             return Err(CliError::new(Exit::Timeout, why).next(next));
         }
         tokio::time::sleep(POLL).await;

@@ -13,7 +13,9 @@ use phoenixmldb_types::limits::{REPLICATION_FACTOR_MAX, SHARDS_MAX};
 use phoenixmldb_types::{ClusterId, NodeName};
 use std::path::PathBuf;
 
-/// Record how the first node starts; prints the server's command line
+/// Prepare the first node of a new cluster
+///
+/// Records the bootstrap configuration in the data directory and prints the command that starts the server.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -23,22 +25,22 @@ pub(crate) struct Init {
     /// Name of this node: [a-z0-9][a-z0-9._-]{0,62}
     #[arg(long)]
     node_id: NodeName,
-    /// Name of the cluster
+    /// Cluster name
     #[arg(long)]
     cluster_id: ClusterId,
-    /// Raft ports of the other first members, as host:port
+    /// Raft addresses of the other initial members, as host:port
     #[arg(long, value_delimiter = ',')]
     peers: Vec<String>,
-    /// The node's folder [default: $PHOENIXMLDB_DATA, or /data/<node-id>]
+    /// Data directory [default: $PHOENIXMLDB_DATA, or /data/<node-id>]
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Number of shards, fixed from now on [default: 16]
+    /// Number of shards; cannot be changed later [default: 16]
     #[arg(long)]
     shards: Option<u32>,
-    /// Copies of each shard [default: 3]
+    /// Replication factor: the number of replicas of each shard [default: 3]
     #[arg(long)]
     replicas: Option<u32>,
-    /// Where the node stands, for spreading copies
+    /// Availability zone of this node; replicas are spread across zones
     #[arg(long, default_value = "")]
     zone: String,
     #[command(flatten)]
@@ -55,10 +57,10 @@ impl Command for Init {
         let (addresses, notes) = self.addresses()?;
         let usage = |why: String| CliError::usage(why).next("phoenixmldb-cluster init --help");
         if let Some(count) = self.shards.filter(|count| *count == 0 || *count > SHARDS_MAX) {
-            return Err(usage(format!("--shards: {count} is not from 1 to {SHARDS_MAX}")));
+            return Err(usage(format!("--shards: {count} is not between 1 and {SHARDS_MAX}")));
         }
         if let Some(copies) = self.replicas.filter(|copies| *copies == 0 || *copies > REPLICATION_FACTOR_MAX) {
-            return Err(usage(format!("--replicas: {copies} is not from 1 to {REPLICATION_FACTOR_MAX}")));
+            return Err(usage(format!("--replicas: {copies} is not between 1 and {REPLICATION_FACTOR_MAX}")));
         }
         let folder = folder(self.data.clone(), &self.node_id);
         refuse_used(&folder, &self.node_id)?;
@@ -77,7 +79,7 @@ impl Command for Init {
         record(&folder, &intent)?;
         notes.iter().for_each(|note| out.note(note));
         warn_if_even(&out, intent.peers.len() + 1, "members");
-        warn_if_even(&out, self.replicas.map_or(1, |copies| copies as usize), "copies");
+        warn_if_even(&out, self.replicas.map_or(1, |copies| copies as usize), "replicas");
         use_context(&out, &self.cluster_id, self.ports, clients_of(&intent.peers, self.ports));
         if out.json() {
             out.value("BootstrapIntent", &intent)?;
@@ -87,7 +89,7 @@ impl Command for Init {
         voters.extend(intent.peers.iter().cloned());
         out.line(&format!("Cluster: {}", self.cluster_id))?;
         out.line(&format!("Node: {}", self.node_id))?;
-        out.line(&format!("First members: {}", voters.join(", ")))?;
+        out.line(&format!("Initial members: {}", voters.join(", ")))?;
         out.line("Next:")?;
         out.line(&server_line(&self.node_id, &folder, self.ports))?;
         Ok(Exit::Ok)
@@ -106,7 +108,7 @@ impl Init {
             }
             let twice = addresses.contains(&address);
             if twice || address == format!("{}:{}", self.node_id, self.ports.raft()) {
-                let rule = if twice { "is listed twice" } else { "is this node itself; list the others" };
+                let rule = if twice { "is listed twice" } else { "is this node; list only the other members" };
                 let error = CliError::usage(format!("--peers: {address} {rule}"));
                 return Err(error.next("phoenixmldb-cluster init --help"));
             }
@@ -129,23 +131,23 @@ impl Init {
             match answer {
                 Ok(peer) if peer.formed => {
                     let cluster = self.cluster_id.as_str();
-                    let why = format!("{} ({address}) is a member of cluster {cluster:?} already", peer.node);
+                    let why = format!("{} ({address}) is already a member of cluster {cluster:?}", peer.node);
                     return Err(failed(why).next(join(address)));
                 }
                 Ok(peer) if peer.node == self.node_id.as_str() => {
                     let why = format!("node id {:?} is used by the node at {address}", self.node_id.as_str());
-                    return Err(failed(why).next("give each node a name of its own: --node-id"));
+                    return Err(failed(why).next("give each node a unique name: --node-id"));
                 }
                 Ok(_) | Err(PeerError::Unreachable { .. }) => {}
                 Err(PeerError::Refused(refusal)) if refusal.code == Code::WrongCluster => {
-                    let next = format!("list peers of this cluster only, or join that one: {}", join(address));
+                    let next = format!("list only peers of this cluster, or join the other cluster: {}", join(address));
                     return Err(failed(format!("{address}: {}", refusal.message)).next(next));
                 }
                 Err(PeerError::Refused(refusal)) => {
                     return Err(failed(format!("{address}: {}", refusal.message)).next(refusal.help));
                 }
                 Err(error @ (PeerError::ClientPort { .. } | PeerError::Stranger { .. })) => {
-                    return Err(failed(error.to_string()).next("list the raft ports of the peers: --peers host:5433"));
+                    return Err(failed(error.to_string()).next("use the Raft ports of the peers: --peers host:5433"));
                 }
             }
         }

@@ -9,53 +9,54 @@ use crate::table::{day, table};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Keys, with which programs sign in
+/// Manage API keys and client certificates
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster key create importer
   phoenixmldb-cluster key ls")]
 pub(crate) enum Key {
-    /// Make a key for a user, and print it; it is not shown again
+    /// Create an API key for a user and print it; the key is shown only once
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster key create importer
   phoenixmldb-cluster key create importer --days 90")]
     Create {
         // Not `user`, which is the flag of every command.
-        /// The user as whom the program signs in
+        /// User that the key authenticates
         #[arg(value_name = "USER")]
         owner: String,
-        /// How long the key is valid [default: until it is removed]
+        /// Validity period [default: until revoked]
         #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
         days: Option<u32>,
     },
-    /// Make a certificate for a user, with which a program signs in instead of a key
+    /// Create a client certificate for a user, as an alternative to an API key
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster key certificate importer --to importer.pem
   phoenixmldb-cluster key certificate importer --to importer.pem --json
 
-The file has the certificate and its key. It holds for a year, over encrypted connections:
+The file contains the certificate and its private key. The certificate is valid
+for one year and requires TLS:
   phoenixmldb-cluster whoami --tls-ca ca.crt --tls-cert importer.pem --tls-key importer.pem")]
     Certificate {
-        /// The user as whom the program signs in
+        /// User that the certificate authenticates
         #[arg(value_name = "USER")]
         owner: String,
-        /// The new file
+        /// File to write
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
     },
-    /// Remove a key: programs that use it are refused from now on
+    /// Revoke an API key
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster key rm 5f0c9a7b21d4
   phoenixmldb-cluster key rm 5f0c9a7b21d4 --json")]
     Rm {
-        /// What `key ls` shows: the part between the two underscores
+        /// Key ID, as shown by `key ls`: the part of the key between the two underscores
         id: String,
     },
-    /// List keys, without what is secret in them
+    /// List API keys, without their secrets
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster key ls
@@ -66,10 +67,10 @@ Examples:
 impl Command for Key {
     fn aim(&self) -> String {
         match self {
-            Self::Create { owner, .. } => format!("make a key for {owner}"),
-            Self::Certificate { owner, .. } => format!("make a certificate for {owner}"),
-            Self::Rm { id } => format!("remove key {id}"),
-            Self::Ls => "list keys".to_owned(),
+            Self::Create { owner, .. } => format!("create an API key for {owner}"),
+            Self::Certificate { owner, .. } => format!("create a certificate for {owner}"),
+            Self::Rm { id } => format!("revoke API key {id}"),
+            Self::Ls => "list API keys".to_owned(),
         }
     }
 
@@ -102,7 +103,7 @@ impl Command for Key {
                     out.value("KeyList", &keys)?;
                     return Ok(Exit::Ok);
                 }
-                let mut rows = vec![["KEY", "USER", "MADE", "ENDS"].map(str::to_owned).to_vec()];
+                let mut rows = vec![["KEY", "USER", "CREATED", "EXPIRES"].map(str::to_owned).to_vec()];
                 rows.extend(keys.into_iter().map(|key| {
                     let ends = key.ends_ms.map_or_else(|| Some("never".to_owned()), day).unwrap_or_default();
                     vec![key.id, key.user, day(key.since_ms).unwrap_or_default(), ends]

@@ -7,21 +7,23 @@ use crate::global::Global;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-/// End running queries on all shards; their callers are told so
+/// Cancel running queries
+///
+/// Each query is stopped on all shards, and its client receives an error.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster kill 65a1c0de4200001@node1
   phoenixmldb-cluster kill 65a1c0de4200001@node1 65a1c0de4200002@node3 --json")]
 pub(crate) struct Kill {
-    /// Queries, as the first column of `queries` has them
+    /// Query IDs, as shown by `queries`
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
 }
 
 impl Command for Kill {
     fn aim(&self) -> String {
-        format!("end {}", self.ids.join(", "))
+        format!("cancel {}", self.ids.join(", "))
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -43,7 +45,7 @@ impl Command for Kill {
             let refused = refused.iter().map(|(id, error)| json!({ "id": id, "why": error.why }));
             out.value("KilledQueries", &json!({ "killed": ended, "refused": refused.collect::<Vec<Value>>() }))?;
         } else {
-            ended.iter().try_for_each(|id| out.line(&format!("{id} ended")))?;
+            ended.iter().try_for_each(|id| out.line(&format!("{id} cancelled")))?;
         }
         let reasons: Vec<&str> = refused.iter().map(|(_, error)| error.why.as_str()).collect();
         let why = reasons.join("; ");

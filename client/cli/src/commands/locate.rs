@@ -6,7 +6,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use serde_json::json;
 
-/// Show which shard holds a document, or the documents of a shard key
+/// Show which shard holds a document or shard key
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -14,12 +14,12 @@ Examples:
   phoenixmldb-cluster locate orders --shard-key C123
   phoenixmldb-cluster locate orders o1.xml --json")]
 pub(crate) struct Locate {
-    /// Container
+    /// Container name
     container: String,
-    /// Document
+    /// Document name
     #[arg(required_unless_present = "shard_key")]
     name: Option<String>,
-    /// Shard key, in a container with a path to it
+    /// Shard key, if the container has a shard key path
     #[arg(long, conflicts_with = "name")]
     shard_key: Option<String>,
 }
@@ -44,7 +44,7 @@ impl Locate {
             (None, key) => client.locate_key(container, key.as_deref().unwrap_or_default()).await?,
         };
         if found.shard_key_path.is_empty() && shard_key.is_some() {
-            let why = format!("container {container} has no shard key path: names place its documents");
+            let why = format!("container {container} has no shard key path; it is sharded by document name");
             return Err(CliError::usage(why).next(format!("phoenixmldb-cluster locate {container} NAME")));
         }
         // Written like the ranges of shards, so that both can be compared.

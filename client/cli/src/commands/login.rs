@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 /// The context of a cluster that was only given by its addresses.
 const CONTEXT_DEFAULT: &str = "default";
 
-/// Sign in, and stay signed in
+/// Log in and save the credentials in the context
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -22,17 +22,19 @@ Examples:
   phoenixmldb-cluster login --secret-file key.txt
   phoenixmldb-cluster login --forget
 
-A password that is typed goes into a file beside that of the contexts, which only you can read. A file that is given stays where
-it is, and the context remembers its place. Without a name the secret is a key.
+A password entered at the prompt is saved next to the contexts file, readable
+only by you. With --secret-file, the context stores only the path. Without a
+user name, the secret is treated as an API key.
 
-Where the password needs encryption and the cluster's authority is not known yet, its fingerprint is shown and asked about.")]
+If the cluster requires TLS and its certificate authority (CA) is not yet
+trusted, you are asked to confirm the CA's fingerprint.")]
 pub(crate) struct Login {
-    /// The user [default: the one of the context]
+    /// User name [default: the context's user]
     name: Option<String>,
-    /// Forget the login of this context
+    /// Remove the saved credentials from the context
     #[arg(long, conflicts_with = "name")]
     forget: bool,
-    /// Trust the cluster's authority if it has this fingerprint, which `secure` shows
+    /// Trust the cluster's CA if it has this fingerprint, as shown by `secure`
     #[arg(long, value_name = "FINGERPRINT", conflicts_with = "forget")]
     trust: Option<String>,
 }
@@ -54,18 +56,19 @@ async fn trusted_authority(
     let options =
         ClusterClientOptions { tls, no_discovery: true, ..global.unsigned_options(nodes, Context::default()) };
     let Ok(Some(authority)) = Client::new(options)?.get_authority().await else { return Ok(None) };
-    let has = format!("the authority of this cluster has the fingerprint {}", authority.fingerprint);
-    let compare = "compare it with what `phoenixmldb-cluster secure` shows on a node";
+    let has = format!("the cluster's CA has fingerprint {}", authority.fingerprint);
+    let compare = "compare it with the output of `phoenixmldb-cluster secure` on a node";
     let is_trusted = match vouched {
         // OpenSSL writes capitals with colons.
         Some(vouched) => vouched.trim().replace(':', "").eq_ignore_ascii_case(&authority.fingerprint),
         None => {
-            let typed = global.answer(&format!("Not known yet: {has}.\nPlease {compare}. Type yes to trust it: "))?;
+            let typed = global
+                .answer(&format!("Unknown certificate authority: {has}.\nPlease {compare}. Type yes to trust it: "))?;
             typed.is_some_and(|typed| typed.trim().eq_ignore_ascii_case("yes"))
         }
     };
     if !is_trusted {
-        let why = format!("{has}, which nobody has vouched for");
+        let why = format!("{has}, which has not been confirmed");
         return Err(CliError::new(Exit::Auth, why).next(format!("{compare}, then add --trust FINGERPRINT")));
     }
     Ok(Some(authority.certificate))
@@ -88,7 +91,7 @@ impl Login {
 
 impl Command for Login {
     fn aim(&self) -> String {
-        if self.forget { "forget the login".to_owned() } else { "sign in".to_owned() }
+        if self.forget { "remove the saved credentials".to_owned() } else { "log in".to_owned() }
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -104,9 +107,9 @@ impl Command for Login {
             self.name.or_else(|| global.given_user()).or(if given.is_none() { known.user.clone() } else { None });
         let secret = match (given, &user) {
             (Some(secret), _) => secret,
-            (None, Some(user)) => global.ask(&format!("Password of {user}: "))?,
+            (None, Some(user)) => global.ask(&format!("Password for {user}: "))?,
             (None, None) => {
-                return Err(CliError::usage("there is no user to sign in as").next("phoenixmldb-cluster login NAME"));
+                return Err(CliError::usage("no user was specified").next("phoenixmldb-cluster login NAME"));
             }
         };
         let credentials = Some(credentials(user.clone(), secret.clone()));
@@ -122,7 +125,7 @@ impl Command for Login {
             refused => {
                 let Some(authority) = trusted_authority(&global, nodes.clone(), self.trust.as_deref()).await? else {
                     let none = || {
-                        CliError::new(Exit::Refused, "no node has told an authority for certificates")
+                        CliError::new(Exit::Refused, "no node returned a CA certificate")
                             .next("phoenixmldb-cluster secure")
                     };
                     return Err(refused.and_then(Result::err).map_or_else(none, CliError::from));
@@ -134,7 +137,7 @@ impl Command for Login {
             }
         };
         if me.open {
-            let why = "this cluster has no users: everybody may do everything";
+            let why = "authentication is not enabled: the cluster has no users";
             return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster user add NAME --role admin"));
         }
         let secret_file: PathBuf = match file {
@@ -153,7 +156,7 @@ impl Command for Login {
         if out.json() {
             out.value("WhoAmI", &me)?;
         } else {
-            out.line(&format!("signed in as {}, with the roles: {}", me.user, me.roles.join(", ")))?;
+            out.line(&format!("logged in as {} with roles: {}", me.user, me.roles.join(", ")))?;
         }
         Ok(Exit::Ok)
     }

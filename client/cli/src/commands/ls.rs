@@ -12,7 +12,7 @@ use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
 use serde_json::json;
 
-/// List documents, or containers
+/// List documents or containers
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -20,15 +20,15 @@ Examples:
   phoenixmldb-cluster ls orders
   phoenixmldb-cluster ls orders 2026/ --json")]
 pub(crate) struct Ls {
-    /// Container; without one all containers are listed
+    /// Container name; omit it to list all containers
     container: Option<String>,
-    /// Only names that begin so
+    /// List only documents whose names start with this prefix
     #[arg(default_value = "")]
     prefix: String,
-    /// What is listed while a shard has no quorum
+    /// Read consistency
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
-    /// As it was then: a version, or a time such as 2026-01-31T12:00:00Z; 20 minutes back at most
+    /// List as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
     #[arg(long, value_name = "TIME", value_parser = moment, requires = "container")]
     at: Option<u64>,
 }
@@ -84,7 +84,7 @@ pub(crate) async fn list_containers(out: &Out, client: &Client, consistency: Rea
     let counted = if consistency == Reads::Stale { None } else { Some(client.list_containers(true).await) };
     let (containers, is_counted) = match counted {
         Some(Err(error)) if consistency == Reads::Auto && lacks_quorum(&error) => {
-            out.note(&format!("without counts: {error}"));
+            out.note(&format!("counts are unavailable: {error}"));
             (client.list_containers(false).await?, false)
         }
         Some(counted) => (counted?, true),

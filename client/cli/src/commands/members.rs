@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 
-/// List nodes
+/// List the nodes of the cluster
 #[derive(clap::Parser)]
 #[command(
     alias = "nodes",

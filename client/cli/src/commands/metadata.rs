@@ -12,14 +12,14 @@ use phoenixmldb_client::documents::{MetadataChange, ReadOptions};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Metadata: values kept beside a document's content
+/// Read or change a document's key-value metadata
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster metadata get orders o1.xml
   phoenixmldb-cluster metadata set orders o1.xml status=paid")]
 pub(crate) enum Metadata {
-    /// Print all values, or one
+    /// Print all metadata, or the value of one key
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster metadata get orders o1.xml status
@@ -27,10 +27,10 @@ Examples:
     Get {
         #[command(flatten)]
         document: Document,
-        /// Only the value of this key
+        /// Print only the value of this key
         key: Option<String>,
     },
-    /// Set values
+    /// Set metadata values
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster metadata set orders o1.xml status=paid billing:status=open
@@ -39,14 +39,14 @@ Examples:
     Set {
         #[command(flatten)]
         document: Document,
-        /// Keys and values; a key is a word, or namespace:word
+        /// Entries to set; a key has the form name or namespace:name
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = pair)]
         values: Vec<(String, String)>,
-        /// Remove all others
+        /// Remove all other keys
         #[arg(long)]
         replace: bool,
     },
-    /// Remove values
+    /// Remove metadata keys
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster metadata remove orders o1.xml status
@@ -54,7 +54,7 @@ Examples:
     Remove {
         #[command(flatten)]
         document: Document,
-        /// Their keys; one that is not there is no error
+        /// Keys to remove; missing keys are ignored
         #[arg(required = true, value_name = "KEY")]
         keys: Vec<String>,
     },
@@ -62,11 +62,11 @@ Examples:
 
 #[derive(clap::Args)]
 pub(crate) struct Document {
-    /// Container
+    /// Container name
     container: String,
-    /// Document
+    /// Document name
     name: String,
-    /// In this transaction
+    /// Run in this transaction
     #[arg(long, value_name = "ID")]
     txn: Option<String>,
 }
@@ -121,7 +121,7 @@ async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>)
     let mut values: BTreeMap<String, String> = found.unwrap_or_default().values;
     if let Some(key) = key {
         let Some(value) = values.remove(key) else {
-            let why = format!("{container}/{name} has no value for {key:?}");
+            let why = format!("{container}/{name} has no metadata key {key:?}");
             let next = format!("phoenixmldb-cluster metadata get {} {}", quoted(container), quoted(name));
             return Err(CliError::new(Exit::Failed, why).next(next));
         };

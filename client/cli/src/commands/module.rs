@@ -15,23 +15,23 @@ use phoenixmldb_xquery::syntax::{ast::ModuleKind, parse_module};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-/// XQuery modules that queries import by namespace
+/// Manage XQuery library modules
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster module put shop.xqm
   phoenixmldb-cluster module ls")]
 pub(crate) enum Module {
-    /// Store a library module, in place of the one with its namespace
+    /// Store a library module, replacing any module with the same namespace
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster module put shop.xqm
   phoenixmldb-cluster module put shop.xqm --json")]
     Put {
-        /// File with the module; - for standard input
+        /// File containing the module, or - for standard input
         file: PathBuf,
     },
-    /// List the namespaces
+    /// List the namespaces of stored modules
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster module ls
@@ -43,7 +43,7 @@ Examples:
   phoenixmldb-cluster module get urn:shop
   phoenixmldb-cluster module get http://example.com/shop")]
     Get {
-        /// Its namespace
+        /// Module namespace
         namespace: String,
     },
     /// Delete a module
@@ -52,7 +52,7 @@ Examples:
   phoenixmldb-cluster module rm urn:shop
   phoenixmldb-cluster module rm http://example.com/shop")]
     Rm {
-        /// Its namespace
+        /// Module namespace
         namespace: String,
     },
 }
@@ -62,8 +62,8 @@ impl Command for Module {
         match self {
             Self::Put { file } => format!("store the module in {}", file.display()),
             Self::Ls => "list modules".to_owned(),
-            Self::Get { namespace } => format!("read the module of {namespace}"),
-            Self::Rm { namespace } => format!("delete the module of {namespace}"),
+            Self::Get { namespace } => format!("read module {namespace}"),
+            Self::Rm { namespace } => format!("delete module {namespace}"),
         }
     }
 
@@ -111,7 +111,7 @@ fn document(file: &Path) -> Result<(String, String), CliError> {
     let wrong = |why: String| CliError::usage(why).next("a module begins with: module namespace shop = \"urn:shop\";");
     let module = parse_module(&text, None).map_err(|error| wrong(error.to_string()))?;
     let ModuleKind::Library { uri, .. } = &module.kind else {
-        return Err(wrong("it is a query, and no library module".to_owned()));
+        return Err(wrong("the file contains a query, not a library module".to_owned()));
     };
     let mut writer = XmlWriter::default();
     let mut write = || {

@@ -9,33 +9,36 @@ use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_types::NodeName;
 
-/// Take nodes out of service for a while, so that they can be stopped without harm
+/// Put nodes into maintenance, or return them to service
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster node drain node2
   phoenixmldb-cluster node resume node2")]
 pub(crate) enum Node {
-    /// Let others lead, until node resume; it goes on following, and may be stopped and started
+    /// Transfer all leadership away from nodes so that they can be stopped safely
+    ///
+    /// A drained node keeps its replicas as a follower and can be stopped and restarted. `status` shows it as
+    /// maintenance until `node resume`.
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster node drain node2
   phoenixmldb-cluster node drain node2 --no-wait")]
     Drain {
-        /// Their names
+        /// Node names
         #[arg(required = true)]
         nodes: Vec<NodeName>,
-        /// Do not wait until they lead nothing
+        /// Do not wait for the leadership transfers
         #[arg(long)]
         no_wait: bool,
     },
-    /// End its maintenance: it gets its share of leaderships again
+    /// End maintenance, so that the nodes can lead shards again
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster node resume node2
   phoenixmldb-cluster node resume node1 node2")]
     Resume {
-        /// Their names
+        /// Node names
         #[arg(required = true)]
         nodes: Vec<NodeName>,
     },
@@ -71,14 +74,14 @@ impl Command for Node {
             Self::Resume { nodes } => {
                 client.end_maintenance(names(&nodes)).await?;
                 for node in &nodes {
-                    tell(&out, node, "in-service", "", &format!("{node} is in service again"))?;
+                    tell(&out, node, "in-service", "", &format!("{node} is back in service"))?;
                 }
             }
             Self::Drain { nodes, no_wait } => {
                 client.begin_maintenance(names(&nodes)).await?;
                 for node in &nodes {
                     if no_wait {
-                        tell(&out, node, "running", "", &format!("{node} hands over what it leads"))?;
+                        tell(&out, node, "running", "", &format!("{node} is transferring its leadership"))?;
                         continue;
                     }
                     let id = format!("maintenance-{node}");

@@ -16,7 +16,9 @@ use tokio::time::Instant;
 /// Time between two looks at an operation.
 const POLL: Duration = Duration::from_millis(200);
 
-/// Show, await and undo what was begun: nodes that go, disks that are replaced, copies that move, indexes
+/// List, wait for or cancel background operations
+///
+/// Background operations include node removal, rebuilds, maintenance, rebalancing and index builds.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -24,28 +26,30 @@ Examples:
   phoenixmldb-cluster ops wait remove-node4
   phoenixmldb-cluster ops cancel remove-node4")]
 pub(crate) enum Ops {
-    /// List what runs, how far it is, and why it waits
+    /// List running operations, their progress and what blocks them
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster ops ls
   phoenixmldb-cluster ops ls -o wide")]
     Ls,
-    /// Return when it has ended; --timeout is for how long nothing may move
+    /// Wait for an operation to finish
+    ///
+    /// --timeout limits the time without progress, not the total time.
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster ops wait remove-node4
   phoenixmldb-cluster ops wait rebalance --timeout 10m")]
     Wait {
-        /// As `ops ls` shows it
+        /// Operation ID, as shown by `ops ls`
         id: String,
     },
-    /// Undo it, as far as that is possible
+    /// Cancel an operation, where possible
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster ops cancel remove-node4
   phoenixmldb-cluster ops cancel rebalance")]
     Cancel {
-        /// As `ops ls` shows it
+        /// Operation ID, as shown by `ops ls`
         id: String,
     },
 }
@@ -53,7 +57,7 @@ Examples:
 impl Command for Ops {
     fn aim(&self) -> String {
         match self {
-            Self::Ls => "list what runs".to_owned(),
+            Self::Ls => "list operations".to_owned(),
             Self::Wait { id } => format!("wait for {id}"),
             Self::Cancel { id } => format!("cancel {id}"),
         }
@@ -85,19 +89,19 @@ fn list(out: &Out, cluster: &ClusterSnapshot) -> Result<Exit, CliError> {
     if out.json() {
         out.value("OperationList", &cluster.operations)?;
     } else if cluster.operations.is_empty() {
-        out.line("nothing runs")?;
+        out.line("no operations are running")?;
     } else {
         out.text(&rows(cluster, out.wide()))?;
     }
     if !cluster.quorum {
-        out.note(&format!("{} sees no control leader: this may be old", cluster.view_from));
+        out.note(&format!("{} cannot reach a control leader; this list may be stale", cluster.view_from));
     }
     Ok(Exit::Ok)
 }
 
 /// One row for each operation. In a wide table its steps follow, a line each.
 fn rows(cluster: &ClusterSnapshot, is_wide: bool) -> String {
-    let head = ["ID", "STATE", "FOR", "DONE", "WHAT MOVES, OR WHY IT WAITS"].map(str::to_owned).to_vec();
+    let head = ["ID", "STATE", "AGE", "DONE", "DETAILS"].map(str::to_owned).to_vec();
     let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
     let row = |one: &OperationView| {
         let age = or_dash(age(one, cluster.taken_ms));
@@ -126,7 +130,7 @@ impl End {
         match self {
             Self::Done(text) => Ok(text),
             Self::Undone(why) => {
-                let next = format!("phoenixmldb-cluster events, to see what became of {id}");
+                let next = format!("phoenixmldb-cluster events, to see what happened to {id}");
                 Err(CliError::new(Exit::Failed, why).next(next))
             }
         }
@@ -141,21 +145,21 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
         return None;
     }
     if let Some(known) = cluster.operations.iter().find(|known| known.id == id) {
-        let text = format!("{} leads nothing, and may be stopped", known.node);
+        let text = format!("{} holds no leadership and can be stopped", known.node);
         return (known.state == "ready").then_some(End::Done(text));
     }
     let is_member = |name: &str| cluster.nodes.iter().any(|node| node.name == name && !node.raft_id.is_empty());
     Some(match id.split_once('-') {
         Some(("remove", node)) if is_member(node) => {
-            End::Undone(format!("{node} stays: its removal was cancelled, or has not begun"))
+            End::Undone(format!("{node} is still a member: its removal was cancelled or never started"))
         }
-        Some(("remove", node)) => End::Done(format!("{node} is no member")),
-        Some(("rebuild", node)) => End::Done(format!("no copies of {node} are being made again")),
+        Some(("remove", node)) => End::Done(format!("{node} is not a member")),
+        Some(("rebuild", node)) => End::Done(format!("no replicas of {node} are being rebuilt")),
         Some(("index", container)) => End::Done(format!("no index of {container} is being built")),
         Some(("maintenance", node)) => {
-            End::Undone(format!("{node} is in service: its maintenance has ended, or has not begun"))
+            End::Undone(format!("{node} is in service: its maintenance has ended or never started"))
         }
-        Some(_) | None => End::Done(format!("{id} does not run")),
+        Some(_) | None => End::Done(format!("{id} is not running")),
     })
 }
 
@@ -167,7 +171,8 @@ fn check(id: &str) -> Result<(), CliError> {
         return Ok(());
     }
     let why = format!(
-        "{id:?} is no operation: they are called remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, rebalance and copies"
+        "{id:?} is not an operation ID; expected remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, \
+         rebalance or copies"
     );
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
 }
@@ -193,11 +198,10 @@ pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration
         }
         if Instant::now() + POLL >= deadline {
             seen?;
-            let last = if last.is_empty() { "no control leader answers".to_owned() } else { last };
-            let why = format!("nothing has changed for {} s; {last}", limit.as_secs());
-            return Err(
-                CliError::new(Exit::Timeout, why).next(format!("it goes on: phoenixmldb-cluster ops wait {id}"))
-            );
+            let last = if last.is_empty() { "no control leader is reachable".to_owned() } else { last };
+            let why = format!("no progress for {} s; {last}", limit.as_secs());
+            return Err(CliError::new(Exit::Timeout, why)
+                .next(format!("the operation continues: phoenixmldb-cluster ops wait {id}")));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -207,37 +211,40 @@ async fn cancel(out: &Out, client: &Client, id: &str) -> Result<Exit, CliError> 
     check(id)?;
     let cluster = snapshot(client).await?;
     let Some(known) = cluster.operations.iter().find(|known| known.id == id) else {
-        return Err(CliError::new(Exit::Failed, format!("{id} does not run")).next("phoenixmldb-cluster ops ls"));
+        return Err(CliError::new(Exit::Failed, format!("{id} is not running")).next("phoenixmldb-cluster ops ls"));
     };
     let node = known.node.as_str();
     let refuse = |why: String, next: String| Err(CliError::new(Exit::Refused, why).next(next));
     match known.kind.as_str() {
         "remove" => {
             client.keep_node(node).await?;
-            tell(out, id, &format!("{node} stays, with the copies that it still has"))
+            tell(out, id, &format!("{node} remains a member and keeps its remaining replicas"))
         }
         "maintenance" => {
             client.end_maintenance(vec![node.to_owned()]).await?;
-            tell(out, id, &format!("{node} is in service again"))
+            tell(out, id, &format!("{node} is back in service"))
         }
         "rebalance" => {
             client.rebalance(RebalanceRequest { pause: true, ..RebalanceRequest::default() }).await?;
-            tell(out, id, "rebalancing is paused, until: phoenixmldb-cluster rebalance --resume")
+            tell(out, id, "rebalancing is paused; to resume: phoenixmldb-cluster rebalance --resume")
         }
         "index" => {
             let container = id.strip_prefix("index-").unwrap_or(id);
             client.cancel_index_build(container).await?;
-            tell(out, id, &format!("cancelled; to go on: phoenixmldb-cluster index rebuild {container}"))
+            tell(out, id, &format!("cancelled; to resume: phoenixmldb-cluster index rebuild {container}"))
         }
         "rebuild" => refuse(
-            format!("the disk of {node} was given up, and others are making its copies again"),
-            format!("start {node} with an empty folder; see: phoenixmldb-cluster ops wait {id}"),
+            format!("the disk of {node} was declared lost, and its replicas are being rebuilt"),
+            format!("start {node} with an empty data directory, then run: phoenixmldb-cluster ops wait {id}"),
         ),
         "copies" => refuse(
-            "it follows from the number of copies that shards are to have".to_owned(),
+            "the operation results from the configured replication factor".to_owned(),
             "phoenixmldb-cluster config set sharding.replicationFactor=NUMBER".to_owned(),
         ),
-        kind => refuse(format!("this release cannot undo {kind:?}"), "use the release of the nodes".to_owned()),
+        kind => refuse(
+            format!("this client version cannot cancel {kind:?}"),
+            "use the same version as the nodes".to_owned(),
+        ),
     }
 }
 
@@ -267,11 +274,11 @@ mod tests {
         let runs = cluster(&[("remove-node4", "running"), ("maintenance-node2", "ready")]);
         let done = |text: &str| Some(End::Done(text.into()));
         assert_eq!(end(&runs, "remove-node4"), None);
-        assert_eq!(end(&runs, "maintenance-node2"), done("node2 leads nothing, and may be stopped"));
-        assert_eq!(end(&runs, "remove-node5"), done("node5 is no member"));
+        assert_eq!(end(&runs, "maintenance-node2"), done("node2 holds no leadership and can be stopped"));
+        assert_eq!(end(&runs, "remove-node5"), done("node5 is not a member"));
         assert!(matches!(end(&runs, "remove-node2"), Some(End::Undone(_))), "node2 is still there");
         assert!(matches!(end(&cluster(&[]), "maintenance-node2"), Some(End::Undone(_))));
-        assert_eq!(end(&runs, "rebalance"), done("rebalance does not run"));
+        assert_eq!(end(&runs, "rebalance"), done("rebalance is not running"));
         let blind = ClusterSnapshot { quorum: false, operations: Vec::new(), ..runs };
         assert_eq!(end(&blind, "remove-node4"), None, "it shows what the node knows without a leader");
     }
@@ -300,7 +307,7 @@ mod tests {
         cluster.operations[0].steps.push(step);
         cluster.operations[0].waits_for = "shard 7: node5 does not answer".into();
         let expected = "\
-ID            STATE    FOR  DONE            WHAT MOVES, OR WHY IT WAITS
+ID            STATE    AGE  DONE            DETAILS
 remove-node4  waiting  12s  9 of 16 copies  shard 7: node5 does not answer
   shard 7 node4 -> node5 41%: node5 does not answer
 rebalance     running  12s  9 of 16 copies  -

@@ -15,7 +15,7 @@ Examples:
   phoenixmldb-cluster passwd
   phoenixmldb-cluster passwd --user anna --secret-file old.txt --password-file password.txt")]
 pub(crate) struct Passwd {
-    /// File with the new password; - is standard input
+    /// File containing the new password, or - for standard input
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }
@@ -28,7 +28,7 @@ impl Command for Passwd {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         let Some(Credentials::Password { password: old, .. }) = client.options().credentials.clone() else {
-            let why = "only a user who signs in with a password can change it";
+            let why = "you must be logged in with a password to change it";
             return Err(CliError::usage(why).next("phoenixmldb-cluster login NAME"));
         };
         let new = global.new_password(self.password_file.as_deref())?;

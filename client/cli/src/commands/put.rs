@@ -25,19 +25,19 @@ Examples:
   phoenixmldb-cluster put users u1.json user.json
   phoenixmldb-cluster put orders o1.xml order.xml --if-version 470718909188407299")]
 pub(crate) struct Put {
-    /// Container
+    /// Container name
     pub(crate) container: String,
-    /// Document
+    /// Document name
     pub(crate) name: String,
-    /// File with the text, XML or JSON; - for standard input, which is read without a file, too
+    /// XML or JSON file, or - for standard input [default: standard input]
     file: Option<PathBuf>,
-    /// Fail when there is one
+    /// Fail if the document already exists
     #[arg(long)]
     no_overwrite: bool,
-    /// Replace only this version, as --json prints it; 0: only when there is none
+    /// Write only if the current version, as printed by --json, matches; 0 requires that the document does not exist
     #[arg(long, value_parser = version)]
     if_version: Option<u64>,
-    /// Keep this value beside it, in place of all there are; repeatable
+    /// Metadata entry; repeatable. Replaces all existing metadata
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     metadata: Vec<(String, String)>,
 }
@@ -54,7 +54,7 @@ impl Put {
         if self.file.is_none() && std::io::stdin().is_terminal() {
             let again =
                 format!("phoenixmldb-cluster {command} {} {} FILE", quoted(&self.container), quoted(&self.name));
-            return Err(CliError::usage("no file is named, and nothing is piped in").next(again));
+            return Err(CliError::usage("no file was specified, and standard input is a terminal").next(again));
         }
         Ok(self.file.as_deref().unwrap_or(Path::new("-")))
     }
@@ -111,11 +111,11 @@ impl Text {
 impl Put {
     async fn put_file(&self, client: &Client, file: &Path) -> Result<PutDocumentResponse, ClientError> {
         if file.metadata().is_ok_and(|about| about.len() > STREAMED_DOCUMENT_BYTES_MAX as u64) {
-            let message = format!("the document has more than {STREAMED_DOCUMENT_BYTES_MAX} bytes, which is the bound");
+            let message = format!("the document exceeds the limit of {STREAMED_DOCUMENT_BYTES_MAX} bytes");
             let import =
                 format!("phoenixmldb-cluster import {} FILE --split /ELEMENT/ELEMENT", quoted(&self.container));
-            let error = PublicError::new(Code::TooLarge, message)
-                .help(format!("make a document of each of its parts: {import}"));
+            let error =
+                PublicError::new(Code::TooLarge, message).help(format!("split it into smaller documents: {import}"));
             return Err(ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 });
         }
         let open = || fs_err::File::open(file).map(|file| tokio::fs::File::from_std(file.into()));
@@ -142,12 +142,13 @@ impl Command for Put {
             let is_list = error.code() == Some(Code::MalformedDocument) && text.has_values().unwrap_or(false);
             let error = CliError::from(error);
             let file = self.file.as_ref().map_or_else(|| "-".to_owned(), |file| quoted(&file.display().to_string()));
-            let import = format!("make a document of each value: phoenixmldb-cluster import {} {file}", self.container);
+            let import =
+                format!("store each value as a document: phoenixmldb-cluster import {} {file}", self.container);
             if is_list { error.next(import) } else { error }
         })?;
         let info = answer.document.unwrap_or_default();
         if !info.name.is_empty() && info.name != self.name {
-            out.note(&format!("stored as {}: letters and their marks are composed (Unicode NFC)", info.name));
+            out.note(&format!("stored as {}: the name was normalized to Unicode NFC", info.name));
         }
         if out.json() {
             out.value(

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// Columns of a query's text, unless all of it is asked for.
 const TEXT_COLUMNS: usize = 60;
 
-/// List the queries that run now, the longest running first
+/// List running queries, longest-running first
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -37,7 +37,7 @@ impl Command for Queries {
             out.text(&rows(&out, &running.queries))?;
         }
         if !running.missing_nodes.is_empty() {
-            out.note(&format!("without {}, which did not answer", running.missing_nodes.join(", ")));
+            out.note(&format!("the list is incomplete: no response from {}", running.missing_nodes.join(", ")));
         }
         Ok(Exit::Ok)
     }

@@ -6,7 +6,9 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_client::{Client, ClusterClientOptions, RetryPolicy};
 
-/// Tell whether a node serves, the first of --endpoint; for health checks
+/// Check whether a node is ready to serve requests
+///
+/// Checks only the first address in --endpoint. Intended for health checks.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -16,7 +18,7 @@ pub(crate) struct Ready;
 
 impl Command for Ready {
     fn aim(&self) -> String {
-        "tell that the node serves".to_owned()
+        "confirm that the node is ready".to_owned()
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -39,7 +41,7 @@ impl Command for Ready {
         if ready {
             Ok(Exit::Ok)
         } else {
-            Err(CliError::new(Exit::Unhealthy, format!("{} does not serve yet, or no more", nodes[0])))
+            Err(CliError::new(Exit::Unhealthy, format!("{} is not ready to serve requests", nodes[0])))
         }
     }
 }

@@ -10,10 +10,11 @@ use crate::table::table;
 use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, RebalanceRequest};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::bytes;
+use phoenixmldb_status::format::plural;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Move copies and leaderships until the nodes are even
+/// Balance replicas and leaders across the nodes
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -22,25 +23,25 @@ Examples:
   phoenixmldb-cluster rebalance --rate 50MB/s
   phoenixmldb-cluster rebalance --pause")]
 pub(crate) struct Rebalance {
-    /// Show what would move, and change nothing
+    /// Show the planned moves without making them
     #[arg(long, group = "what")]
     dry_run: bool,
-    /// Show how even the nodes are, and why something moves or not
+    /// Show the current imbalance and the reasons for each decision
     #[arg(long, group = "what")]
     explain: bool,
-    /// Begin no more moves until --resume; those under way end
+    /// Start no new moves until --resume; moves in progress complete
     #[arg(long, group = "what")]
     pause: bool,
-    /// End a pause
+    /// Resume paused rebalancing
     #[arg(long, group = "what")]
     resume: bool,
-    /// Most copies that move at a time, 1 to 8 [default: 4]
+    /// Maximum number of concurrent replica moves, 1 to 8 [default: 4]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=8), conflicts_with = "what")]
     max_concurrent: Option<u32>,
-    /// Most that a node sends for copies, as 50MB/s or unlimited; stays until it is changed, as sharding.copyRate
+    /// Per-node bandwidth limit for replica transfers, such as 50MB/s or unlimited; saved as sharding.copyRate
     #[arg(long, value_name = "RATE", conflicts_with = "what")]
     rate: Option<String>,
-    /// Do not wait until the nodes are even
+    /// Do not wait until the cluster is balanced
     #[arg(long, conflicts_with = "what")]
     no_wait: bool,
 }
@@ -90,7 +91,7 @@ impl Command for Rebalance {
         if !balance.balanced {
             return Err(unfinished(&balance, Exit::Partial));
         }
-        tell(&out, &balance, &format!("balanced, after {steps} step{}", if steps == 1 { "" } else { "s" }))
+        tell(&out, &balance, &format!("balanced after {steps} step{}", if steps == 1 { "" } else { "s" }))
     }
 }
 
@@ -121,7 +122,11 @@ fn copies(balance: &BalanceView) -> usize {
 
 fn plan(balance: &BalanceView) -> String {
     if balance.steps.is_empty() {
-        return if balance.balanced { "already balanced\n".to_owned() } else { "nothing can move now\n".to_owned() };
+        return if balance.balanced {
+            "already balanced\n".to_owned()
+        } else {
+            "no moves are currently possible\n".to_owned()
+        };
     }
     let head = ["SHARD", "WHAT", "FROM", "TO", "SIZE", "WHY"].map(str::to_owned).to_vec();
     let row = |step: &BalanceStep| {
@@ -135,12 +140,12 @@ fn explanation(balance: &BalanceView) -> String {
     let BalanceView { copies_percent, leaders_percent, bytes_percent, requests_percent, threshold_percent, .. } =
         balance;
     let mut text = format!(
-        "Uneven: copies {copies_percent}%, leaders {leaders_percent}%, bytes {bytes_percent}%, requests {requests_percent}%; \
-         it begins by itself above {threshold_percent}%\nState: {}\n",
+        "Imbalance: replicas {copies_percent}%, leaders {leaders_percent}%, bytes {bytes_percent}%, \
+         requests {requests_percent}%; automatic rebalancing starts above {threshold_percent}%\nState: {}\n",
         balance.state
     );
     if !balance.waits_for.is_empty() {
-        text += &format!("Waits: {}\n", balance.waits_for);
+        text += &format!("Blocked: {}\n", balance.waits_for);
     }
     text
 }
@@ -151,7 +156,7 @@ fn progress(cluster: &ClusterSnapshot, left: usize, all: usize) -> String {
     let moves = cluster.moves.iter().map(|one| format!("shard {} -> {} {:.0}%", one.shard, one.to, one.percent));
     let moves: Vec<String> = moves.collect();
     let moves = if moves.is_empty() { String::new() } else { format!("; {}", moves.join(", ")) };
-    format!("{moved} of {all} copies moved{moves}")
+    format!("{moved} of {} moved{moves}", plural(all, "replica"))
 }
 
 /// Returns when nothing moves any more. `all` copies are to move. Error: nothing has changed for as long as `limit`.
@@ -170,8 +175,9 @@ async fn follow(out: &Out, client: &Client, all: usize, limit: Duration) -> Resu
             (deadline, last) = (Instant::now() + limit, text);
         }
         if Instant::now() + POLL >= deadline {
-            let why = format!("nothing has moved for {} s; {last}", limit.as_secs());
-            let next = "it goes on: phoenixmldb-cluster events; to stop it: phoenixmldb-cluster rebalance --pause";
+            let why = format!("no progress for {} s; {last}", limit.as_secs());
+            let next = "rebalancing continues: phoenixmldb-cluster events; \
+                        to stop it: phoenixmldb-cluster rebalance --pause";
             return Err(CliError::new(Exit::Timeout, why).next(next));
         }
         tokio::time::sleep(POLL).await;

@@ -10,24 +10,26 @@ use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{NodeView, RebuildNodeResponse};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::NodeName;
 use std::time::Duration;
 
-/// Make the copies of a node again whose disk is lost or damaged
+/// Rebuild a node whose disk is lost or corrupt
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster rebuild-node node3
   phoenixmldb-cluster rebuild-node node3 --timeout 10m
 
-Stop the node first if it runs, and start it with an empty folder. Its copies come from the other nodes.")]
+Stop the node first if it is running, then start it with an empty data
+directory. Its replicas are rebuilt from the other nodes.")]
 pub(crate) struct RebuildNode {
-    /// Its name, which stays
+    /// Node name; the rebuilt node keeps it
     node: NodeName,
-    /// Give up what only lost nodes have of these shards, as shard=7,9: their majority will never come back
+    /// Recover these shards (shard=7,9) from a permanent loss of quorum, discarding writes held only by lost nodes
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
     accept_data_loss: Vec<LostShard>,
-    /// Do not wait until all copies are made
+    /// Do not wait for re-replication to finish
     #[arg(long)]
     no_wait: bool,
 }
@@ -50,9 +52,12 @@ impl Command for RebuildNode {
             return Ok(Exit::Ok);
         }
         out.line(&match (self.no_wait, is_back) {
-            (true, _) => format!("{copies} copies of {node} are made again; start it with an empty folder"),
+            (true, _) => format!(
+                "rebuilding {} of {node}; start it with an empty data directory",
+                plural(copies as usize, "replica")
+            ),
             (false, true) => format!("{node} is rebuilt"),
-            (false, false) => format!("the copies of {node} are made again on other nodes; it may join again"),
+            (false, false) => format!("the replicas of {node} were rebuilt on other nodes; it can rejoin"),
         })?;
         Ok(Exit::Ok)
     }
@@ -78,9 +83,11 @@ pub(super) async fn rebuild(
     let has_started = |nodes: &[NodeView]| nodes.iter().any(|known| known.name == node && known.state != "joining");
     if let Some(limit) = limit {
         if !has_started(&snapshot(client).await?.nodes) {
-            out.note(&format!("start {node} with an empty folder: it gets its copies back"));
+            out.note(&format!("start {node} with an empty data directory to receive its replicas"));
         }
-        let next = format!("it goes on; start {node} with an empty folder, and see: phoenixmldb-cluster status");
+        let next = format!(
+            "the rebuild continues; start {node} with an empty data directory, then check: phoenixmldb-cluster status"
+        );
         follow(out, client, &[&former], limit, &next).await?;
     }
     let is_back = has_started(&snapshot(client).await?.nodes);

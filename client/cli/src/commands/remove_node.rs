@@ -9,6 +9,7 @@ use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::NodeName;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -16,23 +17,23 @@ use tokio::time::Instant;
 /// Time between two looks at the copies that move.
 const POLL: Duration = Duration::from_millis(200);
 
-/// Take nodes out of the cluster, once others have their copies
+/// Decommission nodes after moving their replicas
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster remove-node node4
   phoenixmldb-cluster remove-node node4 node5 --timeout 1m")]
 pub(crate) struct RemoveNode {
-    /// Their names
+    /// Node names
     #[arg(required = true)]
     nodes: Vec<NodeName>,
-    /// Do not wait until they are out
+    /// Do not wait for the removal to finish
     #[arg(long)]
     no_wait: bool,
-    /// Give up what only lost nodes have of these shards, as shard=7,9: their majority will never come back
+    /// Recover these shards (shard=7,9) from a permanent loss of quorum, discarding writes held only by lost nodes
     #[arg(long, value_name = "SHARDS", value_delimiter = ',', conflicts_with = "cancel")]
     accept_data_loss: Vec<LostShard>,
-    /// Let them stay after all, with the copies that they still have
+    /// Cancel the removal; the nodes keep their remaining replicas
     #[arg(long, conflicts_with = "no_wait")]
     cancel: bool,
 }
@@ -55,7 +56,8 @@ impl Command for RemoveNode {
             answers.iter().filter(|(_, removal)| removal.copies_left > 0).map(|(node, _)| *node).collect();
         if !self.no_wait && !leaving.is_empty() {
             let next = format!(
-                "it goes on: phoenixmldb-cluster events; to stop it: phoenixmldb-cluster remove-node {} --cancel",
+                "the removal continues: phoenixmldb-cluster events; \
+                 to stop it: phoenixmldb-cluster remove-node {} --cancel",
                 leaving.join(" ")
             );
             follow(&out, &client, &leaving, global.timeout, &next).await?;
@@ -63,11 +65,11 @@ impl Command for RemoveNode {
         for (node, Removal { was_there, copies_left }) in &answers {
             match (self.no_wait, *copies_left) {
                 (true, left @ 1..) => {
-                    let text = format!("{node} goes once its {left} copies are on other nodes");
+                    let text = format!("{node} will be removed after moving {}", plural(left as usize, "replica"));
                     tell(&out, node, &text, false, left)?;
                 }
                 _ if *was_there => tell(&out, node, &format!("{node} is removed"), true, 0)?,
-                _ => tell(&out, node, &format!("{node} was removed before"), false, 0)?,
+                _ => tell(&out, node, &format!("{node} was already removed"), false, 0)?,
             }
         }
         Ok(Exit::Ok)
@@ -116,12 +118,18 @@ async fn keep(out: &Out, client: &Client, nodes: &[&str]) -> Result<Exit, CliErr
         client.keep_node(node).await?;
         let cluster = snapshot(client).await?;
         let copies = cluster.nodes.iter().find(|known| known.name == *node).map_or(0, |known| known.shard_copies);
-        tell(out, node, &format!("{node} stays, with {copies} copies of shards"), false, copies)?;
+        tell(
+            out,
+            node,
+            &format!("{node} remains a member, with {}", plural(copies as usize, "replica")),
+            false,
+            copies,
+        )?;
     }
     Ok(Exit::Ok)
 }
 
-/// How many copies a node still has, and where they are moving: `4 copies of shards left; shard 7 -> node2 41%`. `None`:
+/// How many copies a node still has, and where they are moving: `4 replicas left; shard 7 -> node2 41%`. `None`:
 /// the node is out of the cluster.
 fn progress(cluster: &ClusterSnapshot, node: &str) -> Option<(u32, String)> {
     let copies = cluster.nodes.iter().find(|known| known.name == node)?.shard_copies;
@@ -129,7 +137,7 @@ fn progress(cluster: &ClusterSnapshot, node: &str) -> Option<(u32, String)> {
     let moves: Vec<String> =
         moves.map(|one| format!("shard {} -> {} {:.0}%", one.shard, one.to, one.percent)).collect();
     let moves = if moves.is_empty() { String::new() } else { format!("; {}", moves.join(", ")) };
-    Some((copies, format!("{copies} copies of shards left{moves}")))
+    Some((copies, format!("{} left{moves}", plural(copies as usize, "replica"))))
 }
 
 /// Why the copies of a node stay where they are; empty if they move.
@@ -170,7 +178,7 @@ pub(super) async fn follow(
             (deadline, last) = (Instant::now() + limit, text);
         }
         if Instant::now() + POLL >= deadline {
-            let why = format!("nothing has moved for {} s; {last}", limit.as_secs());
+            let why = format!("no progress for {} s; {last}", limit.as_secs());
             return Err(CliError::new(Exit::Timeout, why).next(next));
         }
         tokio::time::sleep(POLL).await;

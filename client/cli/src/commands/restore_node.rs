@@ -9,25 +9,28 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::NodeName;
 use std::path::{Path, PathBuf};
 
-/// Bring a node back whose disk is lost, with a backup at hand
+/// Verify a backup, then rebuild a node that lost its disk
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster restore-node node3 --from backup.tar
   phoenixmldb-cluster restore-node node3 --from backup.tar --timeout 10m
 
-Stop the node first if it runs, and start it with an empty folder. Its copies come from the other nodes, which have every
-change since the backup. When most nodes are lost, restore the backup into a new cluster: phoenixmldb-cluster restore --help")]
+Stop the node first if it is running, then start it with an empty data
+directory. Its replicas are rebuilt from the other nodes, which have every
+change since the backup. If a majority of nodes is lost, restore the backup
+into a new cluster instead; see phoenixmldb-cluster restore --help.")]
 pub(crate) struct RestoreNode {
-    /// Its name, which stays
+    /// Node name; the restored node keeps it
     node: NodeName,
     /// Backup of this cluster
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// The backup on which it builds, if it has only changes
+    /// Full backup that an incremental backup is based on
     #[arg(long, value_name = "FILE")]
     base: Option<PathBuf>,
 }
@@ -57,7 +60,7 @@ impl Command for RestoreNode {
             out.value("NodeRestore", &value)?;
             return Ok(Exit::Ok);
         }
-        let place = if is_back { "is restored" } else { "may join again; its copies are on other nodes" };
+        let place = if is_back { "is restored" } else { "can rejoin; its replicas are on other nodes" };
         out.line(&format!("{node} {place}: {}", origin(copies, bytes, &self.from, &source.time)))?;
         Ok(Exit::Ok)
     }
@@ -70,9 +73,6 @@ fn bytes_on(cluster: &ClusterSnapshot, node: &str) -> u64 {
 }
 
 fn origin(copies: u32, bytes: u64, file: &Path, time: &str) -> String {
-    let size = bytesize::ByteSize(bytes);
-    format!(
-        "{copies} copies ({size}) came from the other nodes, and nothing from {}, which ends at {time}",
-        file.display()
-    )
+    let (copies, size) = (plural(copies as usize, "replica"), bytesize::ByteSize(bytes));
+    format!("{copies} ({size}) came from the other nodes, and nothing from {}, which ends at {time}", file.display())
 }

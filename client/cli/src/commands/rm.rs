@@ -11,7 +11,7 @@ use phoenixmldb_client::v1::ListDocumentsResponse;
 use phoenixmldb_client::{Client, ClientError, Code};
 use serde_json::json;
 
-/// Delete a document, or all whose names begin alike
+/// Delete a document, or all documents with a prefix
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -19,15 +19,15 @@ Examples:
   phoenixmldb-cluster rm orders o1.xml --if-exists
   phoenixmldb-cluster rm orders --prefix 2025/ --yes")]
 pub(crate) struct Rm {
-    /// Container
+    /// Container name
     container: String,
-    /// Document
+    /// Document name
     #[arg(required_unless_present = "prefix")]
     name: Option<String>,
-    /// Delete all documents whose names begin so
+    /// Delete all documents whose names start with this prefix
     #[arg(long, conflicts_with = "name")]
     prefix: Option<String>,
-    /// No such document is not an error
+    /// Succeed if the document does not exist
     #[arg(long)]
     if_exists: bool,
 }
@@ -56,7 +56,7 @@ impl Command for Rm {
         if count > 0 {
             let documents = documents(count);
             let which = if prefix.is_empty() { String::new() } else { format!(" whose names begin with {prefix:?}") };
-            global.confirm("container", container, &format!("deletes {documents} of {container}{which}"))?;
+            global.confirm("container", container, &format!("deletes {documents} from {container}{which}"))?;
         }
         let deleted = delete(&client, container, prefix).await?;
         if out.json() {

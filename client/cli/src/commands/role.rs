@@ -6,37 +6,38 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::table::table;
 
-/// Roles: what users may do
+/// Manage roles and their permissions
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster role set clerk query,put:orders* get:prices
   phoenixmldb-cluster role ls")]
 pub(crate) enum Role {
-    /// Give a role these permissions, and no others
+    /// Create a role, or replace all its permissions
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster role set clerk query,put:orders* get:prices
   phoenixmldb-cluster role set anonymous get query
 
-A permission is get, put, delete, query, container, monitor, operate or admin. Behind a colon is the container that it is about, or
-the beginning of several names and a *. Without one it is about all of them.")]
+The permissions are get, put, delete, query, container, monitor, operate and
+admin. Append :NAME to restrict a grant to one container, or :PREFIX* to
+containers with that prefix. Otherwise the grant applies to all containers.")]
     Set {
-        /// The name; a new role is created
+        /// Role name; the role is created if it does not exist
         name: String,
-        /// PERMISSION[,PERMISSION][:CONTAINER]; none: the role allows nothing
+        /// Grants, as PERMISSION[,PERMISSION][:CONTAINER]; a role without grants allows nothing
         grants: Vec<String>,
     },
-    /// Remove a role that no user has
+    /// Remove a role that is not assigned to any user
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster role rm clerk
   phoenixmldb-cluster role rm clerk --json")]
     Rm {
-        /// The name
+        /// Role name
         name: String,
     },
-    /// List roles with what they allow
+    /// List roles and their permissions
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster role ls
@@ -64,8 +65,8 @@ impl Command for Role {
                     out.value("RoleList", &roles)?;
                     return Ok(Exit::Ok);
                 }
-                let mut rows = vec![["ROLE", "ALLOWS"].map(str::to_owned).to_vec()];
-                let allows = |grants: &[String]| if grants.is_empty() { "nothing".into() } else { grants.join(" ") };
+                let mut rows = vec![["ROLE", "PERMISSIONS"].map(str::to_owned).to_vec()];
+                let allows = |grants: &[String]| if grants.is_empty() { "none".into() } else { grants.join(" ") };
                 rows.extend(roles.into_iter().map(|role| vec![role.name, allows(&role.grants)]));
                 out.text(&table(&rows))?;
                 return Ok(Exit::Ok);

@@ -7,14 +7,14 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_client::admin_v1::ShardView;
 
-/// List shards, or show one
+/// List shards, or show one shard
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster shards
   phoenixmldb-cluster shards 7 --json")]
 pub(crate) struct Shards {
-    /// Number of a shard
+    /// Shard number
     shard: Option<u32>,
 }
 
@@ -31,7 +31,7 @@ impl Command for Shards {
         if let Some(only) = self.shard
             && shown.is_empty()
         {
-            let what = format!("shard {only} does not exist; there are {}", cluster.shards.len());
+            let what = format!("shard {only} does not exist; the shard count is {}", cluster.shards.len());
             return Err(CliError::usage(what).next("phoenixmldb-cluster shards"));
         }
         if out.json() {

@@ -13,7 +13,7 @@ use phoenixmldb_status::{Report, balanced, details, healthy, render};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Show whether the cluster is well
+/// Show cluster health
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -22,19 +22,19 @@ Examples:
   phoenixmldb-cluster status --watch 2s --shards
   phoenixmldb-cluster status --json")]
 pub(crate) struct Status {
-    /// End with code 5 unless all is well
+    /// Exit with status 5 unless the cluster is healthy
     #[arg(long)]
     check: bool,
-    /// Wait until the cluster is healthy, or healthy and balanced; code 7 when --timeout passes first
+    /// Wait until the cluster is healthy, or healthy and balanced; exits with status 7 if --timeout expires first
     #[arg(long, value_name = "STATE", value_parser = ["healthy", "balanced"], conflicts_with = "watch")]
     wait: Option<String>,
-    /// Show it again and again, every second unless told otherwise
-    #[arg(long, value_name = "EVERY", value_parser = duration, num_args = 0..=1, default_missing_value = "1s")]
+    /// Refresh continuously at this interval [default: 1s]
+    #[arg(long, value_name = "INTERVAL", value_parser = duration, num_args = 0..=1, default_missing_value = "1s")]
     watch: Option<Duration>,
-    /// Add warnings, settings, and how far behind each copy is
+    /// Include warnings, settings and replication lag
     #[arg(short, long)]
     verbose: bool,
-    /// Add the list of shards
+    /// Include the list of shards
     #[arg(long)]
     shards: bool,
 }

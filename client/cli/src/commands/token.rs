@@ -6,26 +6,29 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_types::NodeName;
 
-/// Make a token with which one node can join a closed cluster, within an hour
+/// Create a join token for a secured cluster
+///
+/// The token admits one node and is valid for one hour.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster token --for node4
   phoenixmldb-cluster token --for node4 --json
 
-Copy the file to the machine of the node, and start it there with the token:
+Save the token to a file, copy it to the new node's host, and pass it to join:
   phoenixmldb-cluster join --node-id node4 --bootstrap-peer node1:5433 --token-file node4.token
 
-Who has the token can join under that name. A node that has lost its certificate needs one too.")]
+Anyone who holds the token can join under that node name. A node that has lost
+its certificate also needs a token.")]
 pub(crate) struct Token {
-    /// The name of the node
+    /// Name of the joining node
     #[arg(long = "for", value_name = "NODE")]
     node: NodeName,
 }
 
 impl Command for Token {
     fn aim(&self) -> String {
-        format!("let {} join", self.node)
+        format!("create a join token for {}", self.node)
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {

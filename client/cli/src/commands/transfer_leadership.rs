@@ -11,7 +11,7 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Move leadership of the control group, or of shards
+/// Transfer leadership of the control group or of shards
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -19,16 +19,16 @@ Examples:
   phoenixmldb-cluster transfer-leadership --to node2 --timeout 5s
   phoenixmldb-cluster transfer-leadership --to node2 --shards --pin 1m")]
 pub(crate) struct TransferLeadership {
-    /// Node that is to lead
+    /// Node that becomes the leader
     #[arg(long)]
     to: NodeName,
-    /// Of this shard; repeatable
+    /// Transfer leadership of this shard; repeatable
     #[arg(long, value_name = "NUMBER")]
     shard: Vec<u32>,
-    /// Of every shard that has a copy there
+    /// Transfer leadership of every shard that has a replica on the node
     #[arg(long, conflicts_with = "shard")]
     shards: bool,
-    /// Time for which rebalancing leaves these shards there
+    /// Prevent rebalancing from moving these leaders for this long
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration)]
     pin: Duration,
 }
@@ -74,13 +74,14 @@ impl TransferLeadership {
                 if out.json() {
                     out.value("Leadership", &json!({ "leader": to, "shards": done }))?;
                 } else {
-                    out.line(&format!("{to} leads shards {}", list(&done)))?;
+                    let noun = if done.len() == 1 { "shard" } else { "shards" };
+                    out.line(&format!("{to} leads {noun} {}", list(&done)))?;
                 }
                 return Ok(Exit::Ok);
             }
             if Instant::now() + POLL >= deadline {
                 let why = format!(
-                    "it does not lead these shards yet: {}; they follow once its copies have everything",
+                    "the node does not lead these shards yet: {}; leadership moves once its replicas catch up",
                     list(&left)
                 );
                 return Err(CliError::new(Exit::Timeout, why).next("phoenixmldb-cluster shards"));

@@ -17,43 +17,43 @@ use phoenixmldb_types::Timestamp;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Transactions: several documents, all or nothing
+/// Run and inspect multi-document transactions
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn begin
   phoenixmldb-cluster txn list")]
 pub(crate) enum Txn {
-    /// Begin a transaction; prints its id
+    /// Begin a transaction and print its ID
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn begin
   phoenixmldb-cluster txn begin --isolation serializable --open-for 2m")]
     Begin {
-        /// What it is protected from
+        /// Isolation level
         #[arg(long, value_enum, default_value = "snapshot")]
         isolation: Isolation,
-        /// How long it may stay open [default: 60s]
+        /// Transaction timeout [default: 60s]
         #[arg(long, value_parser = duration)]
         open_for: Option<Duration>,
-        /// Refuse writes
+        /// Reject writes
         #[arg(long)]
         read_only: bool,
     },
-    /// Print a document as the transaction sees it
+    /// Read a document in a transaction
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn get $TXN orders o1.xml
   phoenixmldb-cluster txn get $TXN orders o1.xml --json")]
     Get {
-        /// Transaction
+        /// Transaction ID
         id: String,
-        /// Container
+        /// Container name
         container: String,
-        /// Document
+        /// Document name
         name: String,
     },
-    /// Store a document when the transaction commits
+    /// Store a document in a transaction
     // The name of the variant must not be that of the flattened struct: clap makes a group of each.
     #[command(
         name = "put",
@@ -63,60 +63,60 @@ Examples:
   phoenixmldb-cluster txn put $TXN orders o1.xml order.xml --no-overwrite"
     )]
     Store {
-        /// Transaction
+        /// Transaction ID
         id: String,
         #[command(flatten)]
         put: Put,
     },
-    /// Delete a document when the transaction commits
+    /// Delete a document in a transaction
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn delete $TXN orders o1.xml
   phoenixmldb-cluster txn delete $TXN orders o1.xml --if-exists")]
     Delete {
-        /// Transaction
+        /// Transaction ID
         id: String,
-        /// Container
+        /// Container name
         container: String,
-        /// Document
+        /// Document name
         name: String,
-        /// No such document is not an error
+        /// Succeed if the document does not exist
         #[arg(long)]
         if_exists: bool,
     },
-    /// Run a query, updating or not, over what the transaction sees
+    /// Run a query or update in a transaction
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn query $TXN \"count(collection('orders')//order)\"
   phoenixmldb-cluster txn query $TXN \"delete node collection('orders')//order[@status='old']/note\"")]
     Query {
-        /// Transaction
+        /// Transaction ID
         id: String,
-        /// The query
+        /// Query text
         query: String,
-        /// Container of collection() without argument
+        /// Default container for collection() without an argument
         #[arg(long, default_value = "")]
         container: String,
     },
-    /// Make all changes visible, or none
+    /// Commit a transaction atomically
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn commit $TXN
   phoenixmldb-cluster txn commit $TXN --json")]
     Commit {
-        /// Transaction
+        /// Transaction ID
         id: String,
     },
-    /// End a transaction without a trace
+    /// Roll back a transaction, discarding its writes
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn rollback $TXN
   phoenixmldb-cluster txn rollback $TXN --json")]
     Rollback {
-        /// Transaction
+        /// Transaction ID
         id: String,
     },
-    /// List open transactions, and what is left of others
+    /// List open and unresolved transactions
     #[command(
         alias = "ls",
         after_help = "\
@@ -125,35 +125,35 @@ Examples:
   phoenixmldb-cluster txn list --stuck --json"
     )]
     List {
-        /// Only those whose time is up and that still hold documents
+        /// List only expired transactions that still hold locks
         #[arg(long)]
         stuck: bool,
     },
-    /// Show what became of a transaction; known for 24 hours
+    /// Show the state of a transaction; outcomes are retained for 24 hours
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn show $TXN
   phoenixmldb-cluster txn show 65a1c0de4200001")]
     Show {
-        /// Transaction, with or without its node
+        /// Transaction ID, with or without the @node suffix
         id: String,
     },
-    /// End a transaction of somebody else; one that nobody holds open is decided for good
+    /// Abort another client's transaction, or permanently resolve an abandoned one
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn abort $TXN
   phoenixmldb-cluster txn abort 65a1c0de4200001")]
     Abort {
-        /// Transaction, with or without its node
+        /// Transaction ID, with or without the @node suffix
         id: String,
     },
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Isolation {
-    /// Reads one snapshot; of two that write one document the first to commit wins
+    /// Reads from one snapshot; the first committer wins a write conflict
     Snapshot,
-    /// As if transactions ran one after another
+    /// Equivalent to running transactions one at a time
     Serializable,
 }
 
@@ -166,7 +166,7 @@ impl Command for Txn {
             Self::Delete { container, name, .. } => format!("delete {container}/{name} in the transaction"),
             Self::Query { .. } => "run the query in the transaction".to_owned(),
             Self::Commit { id } => format!("commit {id}"),
-            Self::Rollback { id } => format!("roll {id} back"),
+            Self::Rollback { id } => format!("roll back {id}"),
             Self::List { .. } => "list transactions".to_owned(),
             Self::Show { id } => format!("show {id}"),
             Self::Abort { id } => format!("abort {id}"),
@@ -300,8 +300,8 @@ pub(crate) async fn in_transaction<T>(
         Err(error) => error,
     };
     abort_lost(client, id, error).await?;
-    let why = "the transaction's node cannot be reached, or does not know it any more; nothing of it has happened";
-    Err(CliError::new(Exit::Failed, why).next("begin it again: phoenixmldb-cluster txn begin"))
+    let why = "the transaction's node is unreachable or no longer knows it; none of its writes were applied";
+    Err(CliError::new(Exit::Failed, why).next("retry the transaction: phoenixmldb-cluster txn begin"))
 }
 
 /// Has the shards abort a transaction after its node has failed to answer with `refused`. An id without its node is
@@ -335,7 +335,7 @@ fn tell_ended(out: &Out, id: &str, rolled_back: bool) -> Result<(), CliError> {
     if out.json() {
         return out.value("Rollback", &json!({ "id": id, "rolledBack": rolled_back }));
     }
-    out.line(if rolled_back { "rolled back" } else { "it had ended before" })
+    out.line(if rolled_back { "rolled back" } else { "the transaction had already ended" })
 }
 
 fn seconds(ms: u64) -> String {
@@ -419,7 +419,7 @@ async fn list(out: &Out, client: &Client, stuck: bool) -> Result<(), CliError> {
         out.text(&table(&rows))?;
     }
     if !found.missing_nodes.is_empty() {
-        out.note(&format!("without {}, which did not answer", found.missing_nodes.join(", ")));
+        out.note(&format!("the list is incomplete: no response from {}", found.missing_nodes.join(", ")));
     }
     Ok(())
 }

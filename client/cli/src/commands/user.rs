@@ -14,72 +14,74 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Users, their roles and passwords
+/// Manage users, their roles and passwords
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster user add anna --role admin
   phoenixmldb-cluster user ls
 
-Without users everybody may do everything. From the first one on, callers without a login have the role anonymous: everything but
-changing users. phoenixmldb-cluster secure login refuses them.")]
+A cluster without users does not check permissions. Once the first user exists,
+unauthenticated clients have the anonymous role, which allows everything except
+managing users. Run phoenixmldb-cluster secure login to reject them.")]
 pub(crate) enum User {
-    /// Add a user; the first one needs the role admin
+    /// Add a user; the first user must have the admin role
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster user add anna --role admin
   phoenixmldb-cluster user add bob --role reader --password-file password.txt
   phoenixmldb-cluster user add importer --role writer --no-password")]
     Add {
-        /// The name; its letter case does not matter
+        /// User name (case-insensitive)
         name: String,
-        /// A role; repeatable. See: phoenixmldb-cluster role ls
+        /// Role to assign, as shown by `role ls`; repeatable
         #[arg(long = "role", required = true, value_name = "ROLE")]
         roles: Vec<String>,
-        /// File with the password; - is standard input [default: it is asked for]
+        /// File containing the password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
-        /// The user signs in with keys only
+        /// Create the user without a password, for use with API keys
         #[arg(long, conflicts_with = "password_file")]
         no_password: bool,
     },
-    /// Give a user other roles
+    /// Replace a user's roles
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster user set bob --role reader --role clerk
   phoenixmldb-cluster user set bob --role admin")]
     Set {
-        /// The name
+        /// User name
         name: String,
-        /// A role that the user is to have; repeatable. Others are taken away
+        /// Role to assign; repeatable. All other roles are removed
         #[arg(long = "role", required = true, value_name = "ROLE")]
         roles: Vec<String>,
     },
-    /// Give a user another password
+    /// Reset a user's password
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster user reset bob
   phoenixmldb-cluster user reset bob --password-file password.txt
 
-When no admin can sign in any more, on the machine of a node, as the owner of its folder:
+If no admin can log in, run this on a node's host as the owner of its data
+directory:
   phoenixmldb-cluster user reset anna --data /data/node1")]
     Reset {
-        /// The name
+        /// User name
         name: String,
-        /// File with the new password; - is standard input [default: it is asked for]
+        /// File containing the new password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
-        /// The folder of a running node on this machine: its owner needs no login
-        #[arg(long, value_name = "FOLDER")]
+        /// Data directory of a running local node; its owner does not need to log in
+        #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
     },
-    /// Remove a user with all keys
+    /// Remove a user and all their API keys
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster user rm bob
   phoenixmldb-cluster user rm bob --yes")]
     Rm {
-        /// The name
+        /// User name
         name: String,
     },
     /// List users
@@ -112,8 +114,10 @@ async fn reset_through(folder: &Path, name: &str, password: &str, limit: Duratio
         fs_err::remove_file(&file).map_err(|error| CliError::io(&error))?;
         return Err(match refused {
             Some(why) => CliError::new(Exit::Refused, why).next("phoenixmldb-cluster user ls"),
-            None => CliError::new(Exit::Timeout, format!("no running node has taken it from {}", folder.display()))
-                .next("give the folder of a running node: its --data"),
+            None => {
+                CliError::new(Exit::Timeout, format!("no running node picked up the request in {}", folder.display()))
+                    .next("pass the --data directory of a running node")
+            }
         });
     }
 }
@@ -122,8 +126,8 @@ impl Command for User {
     fn aim(&self) -> String {
         match self {
             Self::Add { name, .. } => format!("add user {name}"),
-            Self::Set { name, .. } => format!("give {name} other roles"),
-            Self::Reset { name, .. } => format!("give {name} another password"),
+            Self::Set { name, .. } => format!("change the roles of {name}"),
+            Self::Reset { name, .. } => format!("reset the password of {name}"),
             Self::Rm { name } => format!("remove user {name}"),
             Self::Ls => "list users".to_owned(),
         }
@@ -133,7 +137,7 @@ impl Command for User {
         if let Self::Reset { name, password_file, data: Some(folder) } = self {
             let password = global.new_password(password_file.as_deref())?;
             reset_through(&folder, &name, &password, global.timeout).await?;
-            global.out()?.note(&format!("{name} has the new password"));
+            global.out()?.note(&format!("the password of {name} was reset"));
             return Ok(Exit::Ok);
         }
         let (out, client) = (global.out()?, global.client()?);
@@ -148,7 +152,7 @@ impl Command for User {
                 client.set_user(&name, Some(&password), Vec::new()).await?
             }
             Self::Rm { name } => {
-                global.confirm("user", &name, "removes the user with all keys")?;
+                global.confirm("user", &name, "removes the user and all their API keys")?;
                 client.remove_user(&name).await?
             }
             Self::Ls => {

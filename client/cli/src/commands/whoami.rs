@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 
-/// Show who you are to the cluster, and what you may do
+/// Show the current user, roles and permissions
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -15,7 +15,7 @@ pub(crate) struct WhoAmI {}
 
 impl Command for WhoAmI {
     fn aim(&self) -> String {
-        "show who you are".to_owned()
+        "show the current user".to_owned()
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
@@ -25,8 +25,8 @@ impl Command for WhoAmI {
             return Ok(Exit::Ok);
         }
         let user = match (me.open, me.user.as_str()) {
-            (true, _) => "nobody in particular: this cluster has no users",
-            (false, "") => "a caller without a login",
+            (true, _) => "none (the cluster has no users)",
+            (false, "") => "anonymous (not logged in)",
             (false, user) => user,
         };
         let or_none = |words: &[String], separator: &str| match words.is_empty() {
@@ -34,7 +34,7 @@ impl Command for WhoAmI {
             false => words.join(separator),
         };
         let may = or_none(&me.grants, " ");
-        out.text(&format!("User: {user}\nRoles: {}\nMay: {may}\n", or_none(&me.roles, ", ")))?;
+        out.text(&format!("User: {user}\nRoles: {}\nPermissions: {may}\n", or_none(&me.roles, ", ")))?;
         Ok(Exit::Ok)
     }
 }

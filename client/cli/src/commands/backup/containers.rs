@@ -14,8 +14,9 @@ pub(crate) async fn confirmed(client: &Client) -> Result<ClusterSnapshot, CliErr
     if cluster.quorum && cluster.formed {
         return Ok(cluster);
     }
-    let state = if cluster.formed { "the control group has no quorum within reach" } else { "the cluster is forming" };
-    let why = format!("{state}, so nobody can say which containers there are");
+    let state =
+        if cluster.formed { "the control group has no reachable quorum" } else { "the cluster is bootstrapping" };
+    let why = format!("{state}, so the list of containers cannot be confirmed");
     Err(CliError::new(Exit::Unhealthy, why).next("phoenixmldb-cluster status"))
 }
 
@@ -34,8 +35,8 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
             return Ok(known.into_iter().filter(|known| wanted.iter().any(|wanted| wanted.id == known.id)).collect());
         };
         if Instant::now() >= deadline {
-            let why = format!("container {} was deleted just now, or no node has heard of it yet", unknown.name);
-            return Err(CliError::new(Exit::Failed, why).next("run it again"));
+            let why = format!("container {} was just deleted, or is not yet known to any node", unknown.name);
+            return Err(CliError::new(Exit::Failed, why).next("retry the command"));
         }
         tokio::time::sleep(POLL).await;
     }

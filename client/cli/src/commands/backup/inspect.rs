@@ -7,6 +7,7 @@ use crate::output::Out;
 use crate::table::table;
 use bytesize::ByteSize;
 use phoenixmldb_backup::{Archive, Manifest};
+use phoenixmldb_status::format::plural;
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -29,8 +30,9 @@ pub(super) fn verify(out: &Out, file: &Path, base: Option<&Path>) -> Result<Exit
     if out.json() {
         out.value("BackupCheck", &summary(file, manifest))?;
     } else {
-        let (documents, containers) = (manifest.documents(), manifest.containers.len());
-        out.line(&format!("{} is whole: {documents} documents of {containers} containers", file.display()))?;
+        let documents = plural(manifest.documents() as usize, "document");
+        let containers = plural(manifest.containers.len(), "container");
+        out.line(&format!("{} is intact: {documents} in {containers}", file.display()))?;
     }
     Ok(Exit::Ok)
 }
@@ -64,7 +66,7 @@ fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, 
         out.value("BackupContents", &value)?;
         return Ok(Exit::Ok);
     }
-    out.note(&format!("cluster {} as it was at {}", manifest.source.cluster_id, manifest.source.time));
+    out.note(&format!("snapshot of cluster {} at {}", manifest.source.cluster_id, manifest.source.time));
     let mut rows = vec![["CONTAINER", "DOCUMENTS", "BYTES"].map(str::to_owned).to_vec()];
     rows.extend(manifest.containers.iter().map(|container| {
         vec![container.name.to_string(), container.documents.to_string(), container.bytes.to_string()]

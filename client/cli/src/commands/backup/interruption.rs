@@ -13,8 +13,8 @@ pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T, C
     let mut hangup = signal(SignalKind::hangup()).map_err(io)?;
     tokio::select! {
         done = work => done,
-        _ = interrupt.recv() => Err(CliError::new(Exit::Interrupted, "it was interrupted")),
-        _ = terminate.recv() => Err(CliError::new(Exit::Interrupted, "it was told to end")),
-        _ = hangup.recv() => Err(CliError::new(Exit::Interrupted, "its terminal was closed")),
+        _ = interrupt.recv() => Err(CliError::new(Exit::Interrupted, "the command was interrupted")),
+        _ = terminate.recv() => Err(CliError::new(Exit::Interrupted, "the command was terminated")),
+        _ = hangup.recv() => Err(CliError::new(Exit::Interrupted, "the terminal was closed")),
     }
 }

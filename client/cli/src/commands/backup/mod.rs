@@ -32,7 +32,7 @@ use phoenixmldb_types::ContainerName;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Write all documents to one file, as they are at one moment
+/// Write a consistent snapshot of all documents to a file
 #[derive(clap::Parser)]
 #[command(
     subcommand_negates_reqs = true,
@@ -46,7 +46,7 @@ Examples:
 pub(crate) struct Backup {
     #[command(subcommand)]
     look: Option<Look>,
-    /// File for the backup
+    /// Backup file to write
     #[arg(long, value_name = "FILE", required = true)]
     to: Option<PathBuf>,
     #[command(flatten)]
@@ -56,43 +56,43 @@ pub(crate) struct Backup {
 /// What is backed up, and what may happen to the file.
 #[derive(clap::Args)]
 struct What {
-    /// Only this container; repeatable
+    /// Back up only this container; repeatable
     #[arg(long = "container", value_name = "NAME", value_parser = ContainerName::parse)]
     containers: Vec<ContainerName>,
-    /// As it was then: a version, or a time such as 2026-01-31T12:00:00Z; 20 minutes back at most
+    /// Snapshot to back up: a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
     #[arg(long, value_name = "TIME", value_parser = moment)]
     at: Option<u64>,
-    /// Only what has changed since this complete backup
+    /// Take an incremental backup of the changes since this full backup
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
-    /// What the nodes that are left have, after most copies were lost for good
+    /// Back up from the surviving replicas after a permanent loss of quorum
     #[arg(long, conflicts_with_all = ["at", "since"])]
     stale: bool,
-    /// Replace the file if it exists, once the new backup is whole
+    /// Replace an existing file once the new backup is complete
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
     secrets: secrets::SecretFlags,
-    /// For how long documents are read at one timestamp; the cluster keeps old versions for 20 minutes
+    /// Maximum time spent reading at one timestamp; the cluster retains old versions for 20 minutes
     #[arg(long, hide = true, default_value = "15m", value_parser = duration)]
     round: Duration,
 }
 
 #[derive(clap::Subcommand)]
 enum Look {
-    /// Read a whole backup, and say whether anything in it is damaged
+    /// Read a backup in full and check it for corruption
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster backup verify backup.tar
   phoenixmldb-cluster backup verify backup.tar --json")]
     Verify {
-        /// Backup
+        /// Backup file
         file: PathBuf,
-        /// The backup on which it builds, if it has only changes
+        /// Full backup that an incremental backup is based on
         #[arg(long, value_name = "FILE")]
         base: Option<PathBuf>,
     },
-    /// List the backups in a folder, or the containers in a backup
+    /// List the backups in a directory, or the containers in a backup
     #[command(
         alias = "list",
         after_help = "\
@@ -101,7 +101,7 @@ Examples:
   phoenixmldb-cluster backup ls backup.tar"
     )]
     Ls {
-        /// Folder, or backup
+        /// Directory or backup file
         path: PathBuf,
     },
 }
@@ -120,8 +120,8 @@ impl Command for Backup {
             (Some(Look::Verify { file, base }), None) => inspect::verify(&global.out()?, &file, base.as_deref()),
             (Some(Look::Ls { path }), None) => inspect::list(&global.out()?, &path),
             (None, Some(to)) => take::run(&global, &to, self.what).await,
-            (Some(_), Some(_)) => Err(CliError::usage("--to is for taking a backup; verify and ls read one")),
-            (None, None) => Err(CliError::usage("--to is missing")),
+            (Some(_), Some(_)) => Err(CliError::usage("--to applies only when taking a backup, not to verify or ls")),
+            (None, None) => Err(CliError::usage("--to is required")),
         }
     }
 }
@@ -144,12 +144,12 @@ pub(crate) fn open_on(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err
 pub(crate) fn open(file: &Path) -> Result<Archive<fs_err::File>, CliError> {
     if file == Path::new("-") {
         let next = "write it to a file first: cat > backup.tar";
-        return Err(CliError::usage("a backup is read from a file, not from standard input").next(next));
+        return Err(CliError::usage("a backup must be read from a file, not from standard input").next(next));
     }
     let opened = fs_err::File::open(file).map_err(|error| CliError::io(&error))?;
     if file.is_dir() {
         let next = format!("phoenixmldb-cluster backup ls {}", crate::output::quoted(&file.display().to_string()));
-        return Err(CliError::new(Exit::Failed, format!("{} is a folder", file.display())).next(next));
+        return Err(CliError::new(Exit::Failed, format!("{} is a directory", file.display())).next(next));
     }
     Archive::open(opened).map_err(refused)
 }

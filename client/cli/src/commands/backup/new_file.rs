@@ -23,7 +23,7 @@ pub(super) struct NewFile {
 
 fn exists(path: &Path) -> CliError {
     let why = format!("{} exists", path.display());
-    CliError::new(Exit::Failed, why).next("name another file, or add --overwrite to replace it")
+    CliError::new(Exit::Failed, why).next("choose another file name, or add --overwrite to replace it")
 }
 
 impl NewFile {
@@ -32,7 +32,7 @@ impl NewFile {
     pub(super) fn create(path: &Path, may_replace: bool) -> Result<Self, CliError> {
         if path.file_name().is_none() || path.is_dir() {
             let next = format!("--to {}", quoted(&path.join("backup.tar").display().to_string()));
-            return Err(CliError::new(Exit::Failed, format!("{} is a folder", path.display())).next(next));
+            return Err(CliError::new(Exit::Failed, format!("{} is a directory", path.display())).next(next));
         }
         if !may_replace && path.symlink_metadata().is_ok() {
             return Err(exists(path));
@@ -69,7 +69,7 @@ impl NewFile {
         let is_file = fs_err::symlink_metadata(partial).map_err(io)?.is_file();
         if is_file && matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
             let why = format!("another backup is writing {}", partial.display());
-            return Err(CliError::new(Exit::Failed, why).next("wait for it, or name another file"));
+            return Err(CliError::new(Exit::Failed, why).next("wait for it to finish, or choose another file name"));
         }
         fs_err::remove_file(partial).map_err(io)
     }

@@ -173,7 +173,7 @@ async fn line(
     let options = ReadOptions { consistency, at_timestamp: Some(at), ..ReadOptions::default() };
     let got = client.get_document_with(&info.container, &info.name, options).await;
     let got = got.map_err(|error| unread(error, &what, can_wait))?;
-    let no_text = |_| CliError::new(Exit::Failed, format!("{what}: the node has sent what is not UTF-8"));
+    let no_text = |_| CliError::new(Exit::Failed, format!("{what}: the node returned invalid UTF-8"));
     let content = String::from_utf8(got.content.into()).map_err(no_text)?;
     Ok(Document {
         name: parse(&info.name)?,

@@ -8,16 +8,17 @@ use crate::secrets::read;
 use phoenixmldb_access::password::PASSWORD_BYTES_MIN;
 use phoenixmldb_backup::{Manifest, Secrets};
 use phoenixmldb_client::Client;
+use phoenixmldb_status::format::plural;
 use std::path::PathBuf;
 
 const FLAG: &str = "--passphrase-file";
 
 #[derive(clap::Args)]
 pub(crate) struct SecretFlags {
-    /// Also users, roles and keys, which the backup has encrypted with a passphrase; only admins may
+    /// Include users, roles and API keys, which are encrypted with a passphrase in the backup; admins only
     #[arg(long)]
     with_secrets: bool,
-    /// File with that passphrase; - is standard input [default: it is asked for]
+    /// File containing the passphrase, or - for standard input [default: prompt]
     #[arg(long, value_name = "FILE", requires = "with_secrets")]
     passphrase_file: Option<PathBuf>,
 }
@@ -30,8 +31,9 @@ impl SecretFlags {
         }
         let passphrase = global.new_secret("passphrase", FLAG, self.passphrase_file.as_deref())?;
         if passphrase.len() < PASSWORD_BYTES_MIN {
-            let why = format!("the passphrase has {} bytes; it needs {PASSWORD_BYTES_MIN} or more", passphrase.len());
-            return Err(CliError::usage(why).next("three or four words that do not belong together"));
+            let why =
+                format!("the passphrase has {}; the minimum is {PASSWORD_BYTES_MIN}", plural(passphrase.len(), "byte"));
+            return Err(CliError::usage(why).next("use three or four unrelated words"));
         }
         let exported = client.export_access().await?;
         Secrets::encrypt(&exported, &passphrase, uuid::Uuid::new_v4().into_bytes()).map(Some).map_err(refused)
@@ -44,12 +46,12 @@ impl SecretFlags {
             return Ok(None);
         }
         let Some(secrets) = &manifest.secrets else {
-            let why = "the backup was taken without --with-secrets, and has no users";
-            return Err(CliError::new(Exit::Failed, why).next("leave out --with-secrets"));
+            let why = "the backup was taken without --with-secrets and contains no users";
+            return Err(CliError::new(Exit::Failed, why).next("omit --with-secrets"));
         };
         let passphrase = match &self.passphrase_file {
             Some(file) => read(FLAG, file)?,
-            None => global.ask_for(FLAG, "Passphrase of the backup: ")?,
+            None => global.ask_for(FLAG, "Backup passphrase: ")?,
         };
         secrets.decrypt(&passphrase).map(Some).map_err(refused)
     }

@@ -28,6 +28,7 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView, LastBackup, N
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ContainerInfo;
 use phoenixmldb_client::{Client, TransactionOptions};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, Timestamp};
 use serde_json::json;
 use std::path::Path;
@@ -40,9 +41,9 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     let new = NewFile::create(to, what.overwrite)?;
     let written = unless_interrupted(Box::pin(write(&out, &client, &new, base, secrets, &what))).await;
     let manifest = written.map_err(|error| match error.exit {
-        Exit::Interrupted => error.next("nothing is left of the backup: run it again"),
+        Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
         Exit::Unhealthy | Exit::Timeout if !what.stale => {
-            error.next("phoenixmldb-cluster status; if the other nodes are lost for good, add --stale")
+            error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")
         }
         _ => error,
     })?;
@@ -56,7 +57,7 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
         };
         // The backup is whole, whatever the cluster says. An older release does not know the call.
         if let Err(error) = client.record_backup(backup).await {
-            out.note(&format!("the cluster was not told of this backup: {error}"));
+            out.note(&format!("the backup could not be recorded in the cluster: {error}"));
         }
     }
     let (containers, documents, bytes) = (manifest.containers.len(), manifest.documents(), manifest.bytes());
@@ -67,9 +68,8 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     } else {
         let [size, file_size] = [bytes, file_bytes].map(bytesize::ByteSize);
         let ms = begun.elapsed().as_millis();
-        out.line(&format!(
-            "{documents} documents of {containers} containers backed up, {size} in {ms} ms; the file has {file_size}"
-        ))?;
+        let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
+        out.line(&format!("{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}"))?;
     }
     Ok(Exit::Ok)
 }
@@ -99,8 +99,8 @@ async fn write(
         // After the timestamp: a container with a document from before it is listed.
         let cluster = known(client, what.stale).await?;
         if base_cluster.as_ref().is_some_and(|base| *base != cluster.incarnation) {
-            let why = format!("the backup of --since is from another cluster than {}", cluster.cluster_id);
-            return Err(CliError::new(Exit::Failed, why).next("leave out --since"));
+            let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
+            return Err(CliError::new(Exit::Failed, why).next("omit --since"));
         }
         let deadline = if fixed.is_none() { Some(begun + what.round) } else { None };
         let mut round = Round {
@@ -125,7 +125,7 @@ async fn write(
                     containers.push(container);
                 }
                 End::Deleted => {
-                    out.note(&format!("container {} was deleted meanwhile, and is left out", container.name))
+                    out.note(&format!("container {} was deleted during the backup and is skipped", container.name))
                 }
                 End::Late => {
                     is_late = true;
@@ -134,24 +134,24 @@ async fn write(
             }
         }
         if fixed.is_some() && containers.is_empty() {
-            let why = format!("at {} there was no container", time(at));
-            return Err(CliError::new(Exit::Failed, why).next("choose a later moment, or leave out --at"));
+            let why = format!("no container existed at {}", time(at));
+            return Err(CliError::new(Exit::Failed, why).next("choose a later time, or omit --at"));
         }
         if !is_late {
             let (_, manifest) = writer.finish(source(&cluster, at), since, containers).map_err(refused)?;
             return Ok(manifest);
         }
         at = timestamp(client, None).await?;
-        out.note("the cluster keeps old versions for 20 minutes only: the backup will show a later moment");
+        out.note("old versions are retained for only 20 minutes; continuing from a later snapshot");
     }
-    let why = format!("after {LAYERS_MAX} rounds there is still more to read: documents change faster than that");
-    Err(CliError::new(Exit::Failed, why).next("run it when less is written, or back up containers one by one"))
+    let why = format!("incomplete after {LAYERS_MAX} passes: documents change faster than they can be read");
+    Err(CliError::new(Exit::Failed, why).next("retry under a lower write load, or back up one container at a time"))
 }
 
 /// The last moment that all shards can still show, with or without a quorum.
 async fn last_common(client: &Client) -> Result<u64, CliError> {
     let Some(first) = client.list_containers(false).await?.into_iter().next() else {
-        return Err(CliError::new(Exit::Failed, "there is no container".to_owned()));
+        return Err(CliError::new(Exit::Failed, "the cluster has no containers".to_owned()));
     };
     let options = ListOptions { page_size: 1, ..ListOptions::default() };
     let read = client.list_documents_with(&first.name, options).await?.read;
@@ -172,11 +172,11 @@ async fn timestamp(client: &Client, given: Option<u64>) -> Result<u64, CliError>
 
 /// What the new backup says of its base. Errors: the base has only changes itself, or is newer.
 fn check_base(base: &Archive<fs_err::File>, at: u64) -> Result<Since, CliError> {
-    base.complete().map_err(|error| refused(error).next("name a complete backup for --since"))?;
+    base.complete().map_err(|error| refused(error).next("pass a full backup to --since"))?;
     let source = &base.manifest().source;
     if source.timestamp > at {
-        let why = format!("the backup of --since shows {}, which is later", source.time);
-        return Err(CliError::new(Exit::Failed, why).next("name an earlier one"));
+        let why = format!("the --since backup is newer than the requested snapshot: {}", source.time);
+        return Err(CliError::new(Exit::Failed, why).next("choose an earlier backup"));
     }
     Ok(Since { time: source.time.clone(), sha256: base.sha256().to_owned() })
 }

@@ -19,7 +19,7 @@ pub(super) async fn run(global: &Global, reach: &Reach) -> Result<Exit, CliError
         out.value("DrillList", &found.map(value).collect::<Vec<_>>())?;
         return Ok(Exit::Ok);
     }
-    let mut rows = vec![["DRILL", "RUNS", "WHAT IT BREAKS", "WHY NOT"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["DRILL", "RUNS", "FAULT", "WHY NOT"].map(str::to_owned).to_vec()];
     rows.extend(found.map(|(row, why)| {
         let runs = if why.is_none() { "yes" } else { "no" };
         vec![row.name.to_owned(), runs.to_owned(), row.breaks.to_owned(), why.unwrap_or_default()]

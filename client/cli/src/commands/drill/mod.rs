@@ -28,7 +28,7 @@ use std::time::Duration;
 /// Stands for all drills that can run.
 const ALL: &str = "all";
 
-/// Break something on purpose, prove that nothing is lost, and mend it
+/// Inject a fault and verify that the cluster recovers
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -42,7 +42,7 @@ pub(crate) struct Drill {
 
 #[derive(clap::Subcommand)]
 enum What {
-    /// List the drills: what each one breaks, and whether it can run here
+    /// List the drills, the fault each injects, and whether it can run here
     #[command(
         alias = "list",
         after_help = "\
@@ -54,21 +54,23 @@ Examples:
         #[command(flatten)]
         reach: Reach,
     },
-    /// Run a drill; code 0 only if nothing was lost or stale, and all is well again
+    /// Run a drill
+    ///
+    /// Exits with status 0 only if no write was lost, no read was stale and the cluster is healthy again.
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster drill run failover --data /data/node1
   phoenixmldb-cluster drill run leadership --yes
   phoenixmldb-cluster drill run all --yes --reports reports")]
     Run {
-        /// Its name, or all: every drill that can run here, one after the other
+        /// Drill name, or all to run every available drill in sequence
         #[arg(value_parser = PossibleValuesParser::new(DRILLS.iter().map(|row| row.name).chain([ALL])))]
         drill: String,
         #[command(flatten)]
         reach: Reach,
         #[command(flatten)]
         reports: Reports,
-        /// Longest time for what the drill breaks; after it the drill mends that and ends
+        /// Maximum duration of the fault; the drill then reverts it and exits
         #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration)]
         limit: Duration,
     },
@@ -78,7 +80,7 @@ Examples:
   phoenixmldb-cluster drill report
   phoenixmldb-cluster drill report --json")]
     Report {
-        /// Another report
+        /// Report file [default: the latest report]
         file: Option<PathBuf>,
         #[command(flatten)]
         reports: Reports,

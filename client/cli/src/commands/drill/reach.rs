@@ -11,8 +11,8 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub(super) struct Reach {
-    /// Folders of nodes on this machine, which drills may stop; or a folder with such folders [default: those of the demo]
-    #[arg(long, value_name = "FOLDER", num_args = 1..)]
+    /// Data directories of local nodes that drills may stop, or their parent directory [default: the demo's nodes]
+    #[arg(long, value_name = "DIR", num_args = 1..)]
     data: Vec<PathBuf>,
 }
 
@@ -27,7 +27,7 @@ impl Reach {
             match found {
                 Ok(server) => drop(servers.insert(server.node.clone(), server)),
                 Err(error) if is_given => {
-                    let next = "give the folders of running nodes of this cluster: --data FOLDER";
+                    let next = "pass the data directories of running nodes of this cluster: --data DIR";
                     return Err(CliError::new(Exit::Refused, error.to_string()).next(next));
                 }
                 Err(_) => {}

@@ -13,8 +13,8 @@ pub(super) const KIND: &str = "DrillReport";
 
 #[derive(clap::Args)]
 pub(super) struct Reports {
-    /// Folder with the reports [default: ~/.local/state/phoenixmldb/drills]
-    #[arg(long, value_name = "FOLDER")]
+    /// Report directory [default: ~/.local/state/phoenixmldb/drills]
+    #[arg(long, value_name = "DIR")]
     reports: Option<PathBuf>,
 }
 
@@ -40,7 +40,8 @@ impl Reports {
         let state = || set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(".local/state")));
         let found = self.reports.clone().or_else(|| Some(state()?.join("phoenixmldb/drills")));
         found.ok_or_else(|| {
-            CliError::new(Exit::Refused, "no place for reports: HOME is not set").next("name one: --reports FOLDER")
+            CliError::new(Exit::Refused, "there is no default report directory: HOME is not set")
+                .next("specify one: --reports DIR")
         })
     }
 
@@ -59,8 +60,8 @@ impl Reports {
         };
         let text = fs_err::read(&file).map_err(io)?;
         let report: Report = serde_json::from_slice(&text).map_err(|error| {
-            let why = format!("{} is no report of a drill: {error}", file.display());
-            CliError::new(Exit::Failed, why).next("name a file that ends in .json, from a folder with reports")
+            let why = format!("{} is not a drill report: {error}", file.display());
+            CliError::new(Exit::Failed, why).next("pass a .json file from the report directory")
         })?;
         if out.json() {
             out.value(KIND, &report)?

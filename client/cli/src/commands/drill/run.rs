@@ -49,7 +49,7 @@ pub(super) async fn run(
             }
             Err(reason) => {
                 if name == ALL {
-                    out.note(&format!("{} is left out: {reason}", row.name));
+                    out.note(&format!("skipping {}: {reason}", row.name));
                 }
                 why.get_or_insert(reason);
             }

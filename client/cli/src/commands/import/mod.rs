@@ -27,7 +27,7 @@ use tokio::time::Instant;
 /// Calls in flight at once: enough to keep every shard of a small cluster busy.
 pub(crate) const CALLS_MAX: usize = 32;
 
-/// Store files and folders of documents
+/// Import documents from files, directories and archives
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -36,25 +36,25 @@ Examples:
   phoenixmldb-cluster import news feed.xml --split /feed/entry
   phoenixmldb-cluster import orders orders.zip --name '{/order/@id}.xml'")]
 pub(crate) struct Import {
-    /// Container
+    /// Container name
     container: String,
-    /// Files, folders, and zip and tar archives of files that hold XML or JSON; - for standard input. In .ndjson and
-    /// .jsonl files every value is a document
+    /// XML or JSON files, directories, zip or tar archives, or - for standard input. Each value in an .ndjson or .jsonl
+    /// file becomes a document
     #[arg(required = true)]
     paths: Vec<PathBuf>,
-    /// What the names of the documents begin with, before the path below the folder
+    /// Prefix for document names, prepended to each file's relative path
     #[arg(long, default_value = "")]
     prefix: String,
-    /// Names in place of the files' names, with XQuery in braces: {/order/@id}.xml
+    /// Template for document names, with XQuery in braces: {/order/@id}.xml
     #[arg(long, value_name = "TEMPLATE")]
     name: Option<String>,
-    /// Make a document of each element at this path, as /feed/entry; of JSON, /array/_ has the items of an array
+    /// Store each element at this path, such as /feed/entry, as a document; /array/_ selects the items of a JSON array
     #[arg(long, value_name = "PATH")]
     split: Option<SplitPath>,
-    /// Store a file whose name can be none of a document under the nearest name that can
+    /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
     rename: bool,
-    /// Leave documents as they are that exist, to go on with an import that has ended early
+    /// Skip documents that already exist, to resume an interrupted import
     #[arg(long)]
     resume: bool,
 }
@@ -90,7 +90,7 @@ impl Command for Import {
         }
         Told { done: &done, listing: &listing, took: begun.elapsed() }.tell(&out)?;
         if let Some(error) = done.ended {
-            return Err(CliError::new(Exit::Partial, error.why).next(format!("go on: {}", self.again())));
+            return Err(CliError::new(Exit::Partial, error.why).next(format!("resume with: {}", self.again())));
         }
         Ok(match (done.refused.is_empty(), done.documents + done.there == 0) {
             (true, _) => Exit::Ok,
@@ -108,18 +108,20 @@ impl Import {
         // An empty file, or a container without documents, is no error.
         let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
         if is_none && !listing.has_empty() {
-            let error = CliError::usage("there is no file that holds XML or JSON");
-            return Err(error.next("name files one by one to import others"));
+            let error = CliError::usage("no XML or JSON files were found");
+            return Err(error.next("to import other files, list them explicitly"));
         }
         let clashes = if self.name.is_some() { Vec::new() } else { listing.clashes(self.split.as_ref()) };
         if clashes.is_empty() {
             return Ok(listing);
         }
-        let pairs: Vec<String> =
-            clashes.iter().map(|(first, second, name)| format!("{first} and {second} would both be {name}")).collect();
+        let pairs: Vec<String> = clashes
+            .iter()
+            .map(|(first, second, name)| format!("{first} and {second} would both be stored as {name}"))
+            .collect();
         let (first, second) = (Path::new(&clashes[0].0), Path::new(&clashes[0].1));
         if self.paths.iter().any(|path| first.starts_with(path) && second.starts_with(path)) {
-            let next = "rename one of them, or import it by itself with a --prefix";
+            let next = "rename one of them, or import it separately with --prefix";
             return Err(CliError::new(Exit::Refused, shortened(&pairs)).next(next));
         }
         // The advice is to import the second file's folder alone, with the folder's name as prefix.
@@ -128,7 +130,7 @@ impl Import {
         let prefix = folder.map_or_else(|| "more".to_owned(), |name| name.to_string_lossy().into_owned());
         let again = [&self.container, &path.display().to_string()].map(|word| quoted(word)).join(" ");
         let prefix = quoted(&(prefix + "/"));
-        let next = format!("import one after the other: phoenixmldb-cluster import {again} --prefix {prefix}");
+        let next = format!("import them separately: phoenixmldb-cluster import {again} --prefix {prefix}");
         Err(CliError::new(Exit::Refused, shortened(&pairs)).next(next))
     }
 
@@ -165,15 +167,13 @@ async fn create(out: &Out, client: &Client, container: &str, settings: &Settings
     match client.create_container(container, settings.options(), true).await {
         Ok(answer) => {
             if answer.created {
-                out.note(&format!("container {container} is created, as the exported one was"));
+                out.note(&format!("created container {container} with the exported settings"));
             }
             Ok(())
         }
         Err(error) if error.code() == Some(Code::ContainerExists) => {
             let look = format!("phoenixmldb-cluster container info {}", quoted(container));
-            out.note(&format!(
-                "container {container} keeps its settings, which are not those of the exported one: {look}"
-            ));
+            out.note(&format!("container {container} keeps its settings, which differ from the exported ones: {look}"));
             Ok(())
         }
         Err(error) => Err(error.into()),

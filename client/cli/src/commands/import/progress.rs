@@ -3,6 +3,7 @@
 use crate::files::place::Counter;
 use crate::output::Out;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use phoenixmldb_status::format::plural;
 use std::time::Duration;
 
 /// Time between two pictures of the bar, also while nothing is stored.
@@ -39,7 +40,7 @@ impl Progress {
 
     pub(super) fn show(&self, documents: u64) {
         if !self.bar.is_hidden() {
-            self.bar.set_message(format!("{documents} documents"));
+            self.bar.set_message(plural(documents as usize, "document"));
             self.bar.set_position(self.counter.bytes() - self.before);
         }
     }

@@ -4,6 +4,7 @@ use crate::commands::import::store::Done;
 use crate::error::CliError;
 use crate::files::listing::{Listing, Refusal};
 use crate::output::Out;
+use phoenixmldb_status::format::plural;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,25 +50,23 @@ impl Told<'_> {
         }
         // Names of files may have line ends, and each file is to be one line.
         let note = |line: String| out.note(&line.replace('\n', "\\u{a}"));
-        refused.iter().for_each(|refusal| note(format!("refused: {}: {}", refusal.what, refusal.why)));
-        by_reason(passed_over).iter().for_each(|line| note(format!("passed over: {line}")));
-        let names: Vec<String> = renamed.iter().map(|(path, name)| format!("{path} is {name}")).collect();
+        refused.iter().for_each(|refusal| note(format!("rejected: {}: {}", refusal.what, refusal.why)));
+        by_reason(passed_over).iter().for_each(|line| note(format!("skipped: {line}")));
+        let names: Vec<String> = renamed.iter().map(|(path, name)| format!("{path} to {name}")).collect();
         if !names.is_empty() {
             note(format!("renamed: {}", shortened(&names)));
         }
         if *composed > 0 {
-            out.note(&format!(
-                "composed: letters and their marks in the names of {composed} files, as Unicode's NFC has them"
-            ));
+            out.note(&format!("normalized: {} converted to Unicode NFC", plural(*composed, "file name")));
         }
         if !listing.arrays.is_empty() {
             let arrays = shortened(&listing.arrays);
-            out.note(&format!("arrays: {arrays}: stored as it is; --split /array/_ makes a document of each item"));
+            out.note(&format!("arrays: {arrays}: stored whole; use --split /array/_ to store each item as a document"));
         }
         let (size, ms) = (bytesize::ByteSize(*bytes), took.as_millis());
-        let there = if *there > 0 { format!(", {there} there already") } else { String::new() };
-        let passed =
-            if passed_over.is_empty() { String::new() } else { format!(", {} passed over", passed_over.len()) };
-        out.line(&format!("{documents} documents stored, {size} in {ms} ms; {} refused{passed}{there}", refused.len()))
+        let there = if *there > 0 { format!(", {there} already present") } else { String::new() };
+        let passed = if passed_over.is_empty() { String::new() } else { format!(", {} skipped", passed_over.len()) };
+        let documents = plural(*documents as usize, "document");
+        out.line(&format!("{documents} stored, {size} in {ms} ms; {} rejected{passed}{there}", refused.len()))
     }
 }

@@ -25,7 +25,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wait::{POLL, wait};
 
-/// Record how another node joins; prints the server's command line
+/// Prepare a node to join a cluster
+///
+/// Records the bootstrap peer in the data directory and prints the command that starts the server. Run it before the
+/// node's first start.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -37,28 +40,29 @@ pub(crate) struct Join {
     /// Name of this node: [a-z0-9][a-z0-9._-]{0,62}
     #[arg(long)]
     node_id: NodeName,
-    /// Name of the cluster; learned from the peer when it is not given
+    /// Cluster name [default: obtained from the bootstrap peer]
     #[arg(long)]
     cluster_id: Option<ClusterId>,
-    /// Raft port of any member, as host:port
+    /// Raft address of any member, as host:port
     #[arg(long)]
     bootstrap_peer: String,
-    /// The node's folder [default: $PHOENIXMLDB_DATA, or /data/<node-id>]
+    /// Data directory [default: $PHOENIXMLDB_DATA, or /data/<node-id>]
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Where the node stands, for spreading copies
+    /// Availability zone of this node; replicas are spread across zones
     #[arg(long, default_value = "")]
     zone: String,
     #[command(flatten)]
     ports: Ports,
-    /// Give the node a vote in the control group too; run 1, 3 or 5 controllers
+    /// Also make the node a voting member of the control group; run 1, 3 or 5 controllers
     #[arg(long)]
     as_controller: bool,
-    /// Wait until the node has started and has its shards, at most so long [default: --timeout]; code 6 when the peer
-    /// cannot be reached, 7 when it takes longer. Without it an unreachable peer is recorded all the same
+    /// Wait up to this long for the node to start and receive the replicas assigned to it so far [default: --timeout].
+    /// Exits with status 6 if the peer is unreachable, or 7 on timeout. Without --wait, the join is recorded even if
+    /// the peer is unreachable
     #[arg(long, value_name = "TIME", value_parser = duration, num_args = 0..=1, conflicts_with = "token_file")]
     wait: Option<Option<Duration>>,
-    /// File with a join token, for a cluster that takes nodes with a certificate only; - is standard input
+    /// File containing a join token, or - for standard input; required if the cluster uses mutual TLS
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 }
@@ -75,7 +79,7 @@ impl Command for Join {
         let (address, added) = peer_address(self.bootstrap_peer.trim(), PEER_PORT_DEFAULT)
             .map_err(|rule| usage(format!("--bootstrap-peer: {rule}")))?;
         if address == format!("{}:{}", self.node_id, self.ports.raft()) {
-            return Err(usage(format!("--bootstrap-peer: {address} is this node itself; give a member")));
+            return Err(usage(format!("--bootstrap-peer: {address} is this node; specify an existing member")));
         }
         let (folder, ports) = (folder(self.data, &self.node_id), self.ports);
         let wanted = BootstrapIntent {
@@ -144,13 +148,14 @@ fn with_token(
     server: &str,
 ) -> Result<Exit, CliError> {
     if file.to_string_lossy().contains("-----BEGIN") {
-        let why = "--token-file takes the name of a file: others on this machine can read a token among the arguments";
-        return Err(CliError::usage(why)
-            .next("make another token, and give it as a file, or on standard input: --token-file -"));
+        let why = "--token-file expects a file name; a token passed as an argument is visible to other local users";
+        return Err(
+            CliError::usage(why).next("create a new token and pass it in a file, or on standard input: --token-file -")
+        );
     }
     let token = read_text(file, "--token-file")?;
     if !token.contains("-----BEGIN CERTIFICATE-----") {
-        let why = format!("--token-file: there is no join token in {}", file.display());
+        let why = format!("--token-file: {} does not contain a join token", file.display());
         return Err(
             CliError::usage(why).next(format!("on a member: phoenixmldb-cluster token --for {}", intent.node_id))
         );
@@ -182,12 +187,12 @@ fn with_token(
 fn refused(error: &PeerError) -> CliError {
     match error {
         PeerError::Unreachable { .. } => CliError::new(Exit::Unreachable, error.to_string())
-            .next("start that node, or leave --wait out: the join is then recorded for later"),
+            .next("start that node, or omit --wait to record the join for later"),
         PeerError::ClientPort { .. } | PeerError::Stranger { .. } => CliError::new(Exit::Failed, error.to_string())
-            .next("give the raft port of a member: --bootstrap-peer host:5433"),
+            .next("use the Raft port of a member: --bootstrap-peer host:5433"),
         PeerError::Refused(refusal) => {
             let help = if refusal.help.is_empty() && refusal.code == Code::WrongCluster {
-                "leave --cluster-id out to learn it from the peer, or ask another peer"
+                "omit --cluster-id to obtain it from the peer, or use another peer"
             } else {
                 refusal.help.as_str()
             };
@@ -221,7 +226,7 @@ async fn announce_to(address: &str, peer: Option<&Peer>, intent: &BootstrapInten
     let recorded = format!("{node} is recorded; it will join through {address} when it starts.");
     let Some(peer) = peer else { return Ok(recorded) };
     let Some(cluster) = intent.cluster_id.as_ref().filter(|_| peer.formed) else {
-        return Ok(format!("{node} is recorded; {} is up and still forming the cluster.", peer.node));
+        return Ok(format!("{node} is recorded; {} is up and still bootstrapping the cluster.", peer.node));
     };
     match announce(address, cluster.as_str(), node).await {
         Ok(()) => Ok(format!("{node} is known to cluster {cluster}; it will join through {address} when it starts.")),
@@ -248,7 +253,7 @@ async fn repeated(
     } else if let Some(cluster) = cluster.as_ref().filter(|_| *is_member) {
         out.line(&format!("{node} belongs to cluster {cluster}."))?;
     } else {
-        out.line(&format!("{node} was recorded before; it will join through {address} when it starts."))?;
+        out.line(&format!("{node} is already recorded; it will join through {address} when it starts."))?;
         out.line("Next:")?;
         out.line(server)?;
     }

@@ -6,6 +6,7 @@ use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::peer::{PeerError, greet, look};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ClusterId, NodeName};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,10 +55,10 @@ fn progress(cluster: &ClusterSnapshot, name: &str) -> Progress {
     let all = copies().count();
     let role = match node.control_role.as_str() {
         "leader" | "follower" => "voter",
-        _ => "no vote",
+        _ => "non-voter",
     };
-    let learning = if learning > 0 { format!(", {learning} learning") } else { String::new() };
-    let shards = format!("{received} of {all} shards received{learning}");
+    let learning = if learning > 0 { format!(", {learning} catching up") } else { String::new() };
+    let shards = format!("{received} of {} received{learning}", plural(all, "shard"));
     if !cluster.formed {
         at(Stage::Forming, format!("started ({role}); {}", cluster.formation))
     } else if node.state == "healthy" && received == all {
@@ -103,8 +104,8 @@ pub(super) async fn wait(
             return Ok(());
         }
         if Instant::now() + POLL >= deadline {
-            let why = format!("it takes longer than was to be waited; {}", furthest.text);
-            let next = "nothing is lost: start the node, and look with: phoenixmldb-cluster members";
+            let why = format!("timed out waiting for the node; {}", furthest.text);
+            let next = "the join is still recorded; start the node and check: phoenixmldb-cluster members";
             return Err(CliError::new(Exit::Timeout, why).next(next));
         }
         tokio::time::sleep(POLL).await;
@@ -149,11 +150,11 @@ mod tests {
             (cluster(vec![node("", "joining", "data")], &[]), "node4: not started"),
             (
                 cluster(vec![node("4", "joining", "data")], &[("learner", "unknown"), ("learner", "healthy")]),
-                "node4: joining (no vote), 0 of 2 shards received, 2 learning",
+                "node4: joining (non-voter), 0 of 2 shards received, 2 catching up",
             ),
             (
                 cluster(vec![node("4", "healthy", "data")], &[("follower", "healthy"), ("learner", "healthy")]),
-                "node4: healthy (no vote), 1 of 2 shards received, 1 learning",
+                "node4: healthy (non-voter), 1 of 2 shards received, 1 catching up",
             ),
             (
                 cluster(vec![node("4", "healthy", "follower")], &[("follower", "healthy"), ("leader", "healthy")]),

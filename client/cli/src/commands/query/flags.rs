@@ -8,7 +8,7 @@ use crate::output::Output;
 use crate::values::moment;
 use std::path::{Path, PathBuf};
 
-/// Run a query
+/// Run an XQuery query or update
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -16,40 +16,41 @@ Examples:
   phoenixmldb-cluster query --container orders --timing 'sum(collection()//total)'
   phoenixmldb-cluster query --input order.xml '//total/string()'
   phoenixmldb-cluster query --local -o json 'map { \"a\": 1 }'
-Values: --var n=5 has the type the query declares for $n; --var 'd:=xs:date(\"2024-02-29\")' is an expression.
+Variables: --var n=5 is cast to the type that the query declares for $n;
+--var 'd:=xs:date(\"2024-02-29\")' is evaluated as an expression.
 Examples:
   phoenixmldb-cluster query \"count(collection('orders')//order)\"
   phoenixmldb-cluster query --file report.xq -v year=2026 --method json
   phoenixmldb-cluster query --explain \"collection('orders')//order[total > 1000]\"")]
 pub(crate) struct Query {
-    /// The query; - for standard input
+    /// Query text, or - for standard input
     #[arg(required_unless_present = "file")]
     pub(super) query: Option<String>,
-    /// File with the query
+    /// Read the query from this file
     #[arg(short, long, conflicts_with = "query")]
     pub(super) file: Option<PathBuf>,
-    /// External variable: name=value, or name:=expression; Q{uri}local for a name in a namespace
+    /// Bind an external variable: name=value or name:=expression; write a namespaced name as Q{uri}local
     #[arg(short = 'v', long = "var", alias = "variable", value_name = "NAME=VALUE")]
     pub(super) variables: Vec<String>,
-    /// Print how it would run instead
+    /// Print the query plan instead of running the query
     #[arg(long, aliases = ["plan", "dry-run"])]
     pub(super) explain: bool,
-    /// Lines and indentation for people
+    /// Indent the output
     #[arg(long)]
     pub(super) indent: bool,
-    /// Most items [default: 10000 in a cluster, no bound here]
+    /// Maximum number of result items [default: 10000 in a cluster, unlimited locally]
     #[arg(long, value_name = "ITEMS", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) max_results: Option<u64>,
-    /// Stop at the bound instead of failing
+    /// Truncate the result at the limit instead of failing
     #[arg(long)]
     pub(super) truncate: bool,
-    /// Print times on stderr, and what each shard did
+    /// Print timings and per-shard statistics to stderr
     #[arg(long)]
     pub(super) timing: bool,
-    /// Run it, and print on stderr how it was split and how each shard found its documents
+    /// Run the query, and print its plan and each shard's access path to stderr
     #[arg(long, conflicts_with_all = ["explain", "timing", "input", "local"])]
     pub(super) profile: bool,
-    /// The output method, as -o
+    /// Output method; same as -o
     #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive"])]
     method: Option<String>,
     #[command(flatten)]
@@ -59,53 +60,53 @@ pub(crate) struct Query {
 }
 
 #[derive(clap::Args)]
-#[command(next_help_heading = "In a cluster")]
+#[command(next_help_heading = "Cluster options")]
 pub(crate) struct ClusterFlags {
-    /// Container of collection() without argument
+    /// Default container for collection() without an argument
     #[arg(long, default_value = "", conflicts_with = "local_only")]
     pub(super) container: String,
-    /// Ask only the shard of this shard key; where names place documents, of this document
+    /// Query only the shard that holds this shard key, or this document if the container is sharded by name
     #[arg(long, conflicts_with = "local_only")]
     pub(super) shard_key: Option<String>,
-    /// What is read while a shard has no quorum
+    /// Read consistency
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "local_only")]
     pub(super) consistency: Reads,
-    /// Over what was there then: a version, or a time such as 2026-01-31T12:00:00Z; 20 minutes back at most
+    /// Query as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "local_only")]
     pub(super) at: Option<u64>,
-    /// Answer without the shards that are down
+    /// Return partial results if shards are unavailable
     #[arg(long, conflicts_with = "local_only")]
     pub(super) allow_partial: bool,
-    /// One JSON object per item: text, kind, document
+    /// Print one JSON object per item, with the fields text, kind and document
     #[arg(long, conflicts_with = "local_only")]
     pub(super) records: bool,
 }
 
 #[derive(clap::Args)]
-#[command(next_help_heading = "On this machine, without a cluster")]
+#[command(next_help_heading = "Local options (without a cluster)")]
 pub(crate) struct LocalFlags {
-    /// Evaluate here, without an input document
+    /// Evaluate locally, without an input document
     #[arg(long, group = "local_only")]
     local: bool,
-    /// Evaluate here, with this document as context item; - for standard input
+    /// Evaluate locally with this document as the context item; - reads standard input
     #[arg(long, value_name = "FILE", group = "local_only")]
     pub(super) input: Option<PathBuf>,
-    /// Let doc(), collection() and unparsed-text() read below this folder; repeatable
+    /// Allow doc(), collection() and unparsed-text() to read files under this directory; repeatable
     #[arg(long, value_name = "DIR")]
     pub(super) allow_files: Vec<PathBuf>,
-    /// Where imported modules are found; repeatable
+    /// Directory to search for imported modules; repeatable
     #[arg(long, value_name = "DIR")]
     pub(super) module_path: Vec<PathBuf>,
-    /// Most memory that values may hold, such as 256MB or 1GiB [default: 1GiB]
+    /// Memory limit for values, such as 256MB or 1GiB [default: 1GiB]
     #[arg(long, value_name = "BYTES")]
     pub(super) limit_memory: Option<bytesize::ByteSize>,
-    /// Most stack for functions that call each other [default: 256MiB]
+    /// Stack limit for nested function calls [default: 256MiB]
     #[arg(long, value_name = "BYTES")]
     pub(super) limit_stack: Option<bytesize::ByteSize>,
-    /// Most steps of evaluation [default: no bound]
+    /// Maximum number of evaluation steps [default: unlimited]
     #[arg(long, value_name = "STEPS")]
     pub(super) limit_steps: Option<u64>,
-    /// Longest written result [default: no bound]
+    /// Maximum size of the serialized result [default: unlimited]
     #[arg(long, value_name = "BYTES")]
     pub(super) limit_output: Option<bytesize::ByteSize>,
 }

@@ -32,14 +32,14 @@ impl Command for Query {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, output) = (global.out_of_query()?, global.output());
         if matches!(output, Some(Output::Table | Output::Wide)) {
-            let error = CliError::usage("a query prints its result by an output method");
+            let error = CliError::usage("query results cannot be printed as a table; choose an output method");
             return Err(error.next("-o xml, json, text or adaptive"));
         }
         if self.is_local() {
             return local::run(self, output, global.timeout);
         }
         if let Some(flag) = self.local.misplaced() {
-            let error = CliError::usage(format!("{flag} is for queries that are evaluated here"));
+            let error = CliError::usage(format!("{flag} applies only to local queries"));
             return Err(error.next("add --input FILE, or --local"));
         }
         let source = self.source()?;
@@ -127,7 +127,7 @@ impl Query {
         if summary.missing_shards.is_empty() {
             return Ok(Exit::Ok);
         }
-        report(&format!("without shards {:?}, which could not be asked", summary.missing_shards));
+        report(&format!("partial result: shards {:?} were unavailable", summary.missing_shards));
         Ok(Exit::Partial)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::table::table;
 use phoenixmldb_client::v1::{QuerySummary, ShardStats};
+use phoenixmldb_status::format::plural;
 
 fn ms(us: u64) -> String {
     format!("{:.1} ms", us as f64 / 1000.0)
@@ -9,8 +10,8 @@ fn ms(us: u64) -> String {
 
 fn whole(summary: &QuerySummary) -> String {
     format!(
-        "{} items{} in {}, shards {} of {}{}",
-        summary.items,
+        "{}{} in {}, shards {} of {}{}",
+        plural(summary.items as usize, "item"),
         if summary.truncated { " (truncated)" } else { "" },
         ms(summary.elapsed_us),
         summary.shards_queried,
@@ -22,7 +23,8 @@ fn whole(summary: &QuerySummary) -> String {
 /// A line for the whole query, and one for each shard.
 pub(super) fn timing(summary: &QuerySummary) -> String {
     let line = |ShardStats { shard, node, documents, items, elapsed_us, .. }: &ShardStats| {
-        format!("\n  shard {shard} on {node}: {documents} documents, {items} items, {}", ms(*elapsed_us))
+        let (documents, items) = (plural(*documents as usize, "document"), plural(*items as usize, "item"));
+        format!("\n  shard {shard} on {node}: {documents}, {items}, {}", ms(*elapsed_us))
     };
     whole(summary) + &summary.shards.iter().map(line).collect::<String>()
 }
@@ -30,7 +32,7 @@ pub(super) fn timing(summary: &QuerySummary) -> String {
 /// A row for each shard, the slowest first, and a line for the whole query.
 pub(super) fn profile(summary: &QuerySummary) -> String {
     let head =
-        ["SHARD", "NODE", "EXPECTED", "LOOKED AT", "BYTES", "ITEMS", "TIME", "FOUND BY"].map(str::to_owned).to_vec();
+        ["SHARD", "NODE", "EXPECTED", "SCANNED", "BYTES", "ITEMS", "TIME", "ACCESS PATH"].map(str::to_owned).to_vec();
     let row = |shard: &ShardStats| {
         vec![
             shard.shard.to_string(),

@@ -18,12 +18,12 @@ pub(super) fn binding(given: &str) -> Result<(QName, Sequence), CliError> {
     let bare = given.strip_prefix('$').unwrap_or(given);
     // The URI of a name may contain "=".
     let uri_end = if bare.starts_with("Q{") { bare.find('}').ok_or_else(|| wrong("\"}\" is missing"))? } else { 0 };
-    let equals = bare[uri_end..].find('=').ok_or_else(|| wrong("it has to be name=value"))? + uri_end;
+    let equals = bare[uri_end..].find('=').ok_or_else(|| wrong("expected name=value"))? + uri_end;
     let (name, value) = (&bare[..equals], &bare[equals + 1..]);
     let (name, typed) = name.strip_suffix(':').map_or((name, false), |name| (name, true));
     let (uri, local) = name.strip_prefix("Q{").and_then(|rest| rest.split_once('}')).unwrap_or(("", name));
     if !phoenixmldb_xdm::names::is_ncname(local.trim()) {
-        return Err(wrong("what is before \"=\" is not a name; one in a namespace is Q{uri}local"));
+        return Err(wrong("the text before \"=\" is not a valid name; write a namespaced name as Q{uri}local"));
     }
     let name = QName::new("", uri, local.trim());
     if !typed {

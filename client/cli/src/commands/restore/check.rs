@@ -9,6 +9,7 @@ use crate::error::CliError;
 use phoenixmldb_backup::{Archive, Document};
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use std::io::{Read, Seek};
 
@@ -42,7 +43,7 @@ pub(super) async fn run<R: Read + Seek>(
         if target.exists {
             let documents = client.get_container(target.name.as_str()).await?.documents;
             if documents > target.there {
-                let how = format!("with {} documents that are not in the backup", documents - target.there);
+                let how = format!("with {} not in the backup", plural((documents - target.there) as usize, "document"));
                 return Err(occupied(&target.name, &how));
             }
         }
@@ -58,7 +59,7 @@ async fn is_there(client: &Client, container: ContainerName, document: Document)
             if found.content == document.content.as_bytes() && metadata == document.metadata {
                 return Ok(true);
             }
-            Err(occupied(&container, &format!("and its document {name} is not that of the backup")))
+            Err(occupied(&container, &format!("and its document {name} differs from the backup")))
         }
         Err(error) if error.code() == Some(Code::DocumentNotFound) => Ok(false),
         Err(error) => Err(error.into()),

@@ -26,13 +26,14 @@ use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_backup::Manifest;
 use phoenixmldb_client::Client;
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use targets::Target;
 use tokio::time::Instant;
 
-/// Put the documents of a backup into a cluster
+/// Restore documents from a backup
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -40,19 +41,19 @@ Examples:
   phoenixmldb-cluster restore --from backup.tar
   phoenixmldb-cluster restore --from backup.tar --container orders --as orders-before")]
 pub(crate) struct Restore {
-    /// Backup
+    /// Backup file
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// Only this container, into a cluster that may have others; without it, the cluster has to be empty
+    /// Restore only this container; without this flag, the cluster must be empty
     #[arg(long, value_name = "NAME", value_parser = ContainerName::parse)]
     container: Option<ContainerName>,
-    /// Another name for that container
+    /// Restore the container under this name
     #[arg(long = "as", value_name = "NAME", requires = "container", value_parser = ContainerName::parse)]
     new_name: Option<ContainerName>,
-    /// The backup on which it builds, if it has only changes
+    /// Full backup that an incremental backup is based on
     #[arg(long, value_name = "FILE")]
     base: Option<PathBuf>,
-    /// Check the backup and the cluster, and write nothing
+    /// Validate the backup and the cluster without writing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -78,14 +79,14 @@ impl Command for Restore {
         if let Some(users) = &users {
             client.import_access(users, true).await?;
         } else if manifest.secrets.is_some() && self.container.is_none() {
-            out.note("the backup has users, roles and keys too: --with-secrets restores them");
+            out.note("the backup also contains users, roles and API keys; add --with-secrets to restore them");
         }
         targets::find(client, &manifest, &mut targets, self.container.is_none(), &self.from).await?;
         let documents = targets.iter().map(|target| manifest.containers[target.place].documents).sum();
         let mut progress = Progress::new(&out, "checked", documents);
         let checked = check::run(client, &mut archive, &mut targets, &mut progress);
         unless_interrupted(Box::pin(checked)).await.map_err(|error| match error.exit {
-            Exit::Interrupted => error.next("nothing was written: run it again"),
+            Exit::Interrupted => error.next("nothing was written; run the command again"),
             _ => error,
         })?;
         if self.dry_run {
@@ -96,7 +97,7 @@ impl Command for Restore {
         let done = unless_interrupted(Box::pin(stored)).await.map_err(|error| {
             // Some of it is stored, whatever the reason was.
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
-            CliError { exit, ..error }.next("run it again: it goes on where it was, and replaces nothing")
+            CliError { exit, ..error }.next("run the command again; it resumes without overwriting anything")
         })?;
         // Last of all: from then on the cluster may want a login that this command does not have.
         let told = match &users {
@@ -112,14 +113,14 @@ async fn restore_users(out: &Out, client: &Client, users: &[u8]) -> Result<Exit,
         let error = CliError::from(error);
         CliError {
             exit: Exit::Partial,
-            why: format!("the documents are restored, and the users are not: {}", error.why),
+            why: format!("the documents were restored, but the users were not: {}", error.why),
             ..error
         }
     })?;
-    out.note(&format!("{} users restored, with their roles and keys", done.users));
+    out.note(&format!("{} restored, with roles and API keys", plural(done.users as usize, "user")));
     if !done.left_out.is_empty() {
         out.note(&format!(
-            "left out, because the cluster has other users of these names: {}",
+            "skipped because the cluster has different users with these names: {}",
             done.left_out.join(", ")
         ));
     }
@@ -128,7 +129,7 @@ async fn restore_users(out: &Out, client: &Client, users: &[u8]) -> Result<Exit,
 
 /// What a restore would do.
 fn tell_plan(out: &Out, manifest: &Manifest, targets: &[Target]) -> Result<Exit, CliError> {
-    let mut rows = vec![["CONTAINER", "AS", "DOCUMENTS", "BYTES", "THERE ALREADY"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["CONTAINER", "AS", "DOCUMENTS", "BYTES", "EXISTING"].map(str::to_owned).to_vec()];
     let mut values: Vec<Value> = Vec::new();
     for target in targets {
         let container = &manifest.containers[target.place];
@@ -141,7 +142,7 @@ fn tell_plan(out: &Out, manifest: &Manifest, targets: &[Target]) -> Result<Exit,
         out.value("RestorePlan", &values)?;
     } else {
         out.text(&table(&rows))?;
-        out.note("the backup is whole, and the cluster can take it; nothing was written");
+        out.note("the backup is intact and can be restored to this cluster; nothing was written");
     }
     Ok(Exit::Ok)
 }

@@ -10,6 +10,7 @@ use crate::output::Out;
 use phoenixmldb_backup::{Archive, Document};
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use serde_json::json;
 use std::io::{Read, Seek};
@@ -111,13 +112,12 @@ impl Done {
                 &json!({ "containers": containers, "documents": documents, "bytes": bytes, "there": there, "refused": refused, "named": named }),
             )?;
         } else {
-            named.iter().for_each(|(what, why)| out.note(&format!("refused: {what}: {why}")));
-            let before = if there > 0 { format!("; {there} were there already") } else { String::new() };
-            let lost = if refused > 0 { format!("; {refused} refused") } else { String::new() };
+            named.iter().for_each(|(what, why)| out.note(&format!("rejected: {what}: {why}")));
+            let before = if there > 0 { format!("; {there} already present") } else { String::new() };
+            let lost = if refused > 0 { format!("; {refused} rejected") } else { String::new() };
             let (size, ms) = (bytesize::ByteSize(bytes), took.as_millis());
-            out.line(&format!(
-                "{documents} documents of {containers} containers restored, {size} in {ms} ms{before}{lost}"
-            ))?;
+            let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
+            out.line(&format!("{documents} in {containers} restored, {size} in {ms} ms{before}{lost}"))?;
         }
         Ok(if refused == 0 { Exit::Ok } else { Exit::Partial })
     }

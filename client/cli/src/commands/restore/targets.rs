@@ -78,14 +78,15 @@ pub(super) async fn find(
         let more = if others.len() > 1 { format!(" and {} more", others.len() - 1) } else { String::new() };
         let why = format!("the cluster is not empty: it has container {}{more}", other.name);
         let from = quoted(&file.display().to_string());
-        let next = format!("restore containers one by one: phoenixmldb-cluster restore --from {from} --container NAME");
+        let next =
+            format!("restore one container at a time: phoenixmldb-cluster restore --from {from} --container NAME");
         return Err(CliError::new(Exit::Failed, why).next(next));
     }
     for found in described(client, &known).await? {
         let Some(target) = targets.iter_mut().find(|target| target.name.as_str() == found.name) else { continue };
         let expected = options(&manifest.containers[target.place]);
         if comparable(found.options.unwrap_or_default()) != comparable(expected) {
-            return Err(occupied(&target.name, "with other settings than in the backup"));
+            return Err(occupied(&target.name, "with settings that differ from the backup"));
         }
         target.exists = true;
     }
@@ -94,7 +95,7 @@ pub(super) async fn find(
 
 /// The error for a container in the cluster that is not what an interrupted restore has left.
 pub(super) fn occupied(container: &ContainerName, how: &str) -> CliError {
-    let why = format!("container {container} exists, {how}; restore replaces nothing");
+    let why = format!("container {container} exists, {how}; restore never overwrites data");
     let next = format!("restore it under another name: --container NAME --as {container}-restored");
     CliError::new(Exit::Failed, why).next(next)
 }

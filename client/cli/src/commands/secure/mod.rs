@@ -19,7 +19,7 @@ use phoenixmldb_types::SecurityLevel;
 use std::path::{Path, PathBuf};
 use steps::{close_all, settled};
 
-/// Show how closed the cluster is, or close it, one step at a time
+/// Show the security level, or enable TLS and authentication
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -28,30 +28,30 @@ Examples:
   phoenixmldb-cluster secure --ca ca.crt
   phoenixmldb-cluster secure --all --user admin --secret-file password.txt --ca ca.crt --yes")]
 pub(crate) struct Secure {
-    /// tls: nodes get certificates, and encrypt what they send each other; clients may encrypt. peers: only nodes with a
-    /// certificate of the cluster are taken for nodes. clients: clients have to encrypt, too. login: callers without a login
-    /// are refused, whatever is encrypted
+    /// Level to enable. tls: nodes receive certificates and encrypt traffic between them; TLS is optional for clients.
+    /// peers: nodes require mutual TLS. clients: clients must also use TLS. login: clients must authenticate,
+    /// regardless of the TLS level
     #[arg(value_parser = closed)]
     level: Option<SecurityLevel>,
-    /// Go back to the level before this one
+    /// Revert to the level below the given one
     #[arg(long, requires = "level")]
     undo: bool,
-    /// Make new authorities for certificates. Nodes and clients go on; twice, and the present ones count no more
+    /// Rotate the certificate authority (CA) without downtime; a second rotation revokes the current CA
     #[arg(long, conflicts_with = "level")]
     new_authority: bool,
-    /// Write the certificates by which clients verify nodes to this file, for --tls-ca
+    /// Write the CA certificates to this file, for use with --tls-ca
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Take all steps at once, with --user as the first admin. Clients that do not encrypt or sign in are shut out
+    /// Enable all levels at once, with --user as the first admin. Clients without TLS or credentials are locked out
     #[arg(long, requires = "ca", conflicts_with_all = ["level", "new_authority", "chain", "no_chain"])]
     all: bool,
-    /// Write a request to this file, with which another authority can sign that of the cluster
+    /// Write a certificate signing request (CSR) for the cluster's CA to this file, for an external CA to sign
     #[arg(long, value_name = "FILE")]
     request: Option<PathBuf>,
-    /// What that authority has made of the request. Clients that trust it accept the nodes from now on
+    /// Install the certificate chain issued for that request; clients that trust the external CA then accept the nodes
     #[arg(long, value_name = "FILE", conflicts_with_all = ["level", "new_authority"])]
     chain: Option<PathBuf>,
-    /// Show the certificates of that authority no more
+    /// Stop presenting the external CA's certificate chain
     #[arg(long, conflicts_with_all = ["level", "new_authority", "chain"])]
     no_chain: bool,
 }
@@ -59,7 +59,7 @@ pub(crate) struct Secure {
 /// Reads a level that closes something.
 fn closed(text: &str) -> Result<SecurityLevel, String> {
     match text.parse()? {
-        SecurityLevel::Open => Err("to open the cluster again: secure tls --undo".to_owned()),
+        SecurityLevel::Open => Err("to return to level open, run: secure tls --undo".to_owned()),
         level => Ok(level),
     }
 }
@@ -73,11 +73,11 @@ fn before(level: SecurityLevel) -> SecurityLevel {
 /// Writes something of the cluster's authority to a file, and says what to do with it.
 fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, next: &str) -> Result<(), CliError> {
     if view.authorities.is_empty() {
-        let why = "the cluster has no authority for certificates yet";
+        let why = "the cluster has no certificate authority yet";
         return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster secure tls"));
     }
     if text.is_empty() {
-        let why = "the control leader does not have the key of the authority yet, or runs an older release";
+        let why = "the control leader does not have the CA key yet, or its version does not support this";
         return Err(CliError::new(Exit::Unhealthy, why).next("try again in a moment"));
     }
     replace(file, &extended(file, ".partial"), text.as_bytes(), false).map_err(|error| CliError::io(&error))?;
@@ -96,8 +96,8 @@ fn read_chain(file: &Path) -> Result<String, CliError> {
     if chain.is_empty() {
         // A file that cannot be read has another cause than one that is no text.
         fs_err::read(file).map_err(|error| CliError::io(&error))?;
-        let why = format!("--chain: {} holds no certificate in PEM form", file.display());
-        return Err(CliError::usage(why).next("a binary one is converted by: openssl x509 -inform der -in FILE"));
+        let why = format!("--chain: {} contains no PEM certificate", file.display());
+        return Err(CliError::usage(why).next("convert a DER file with: openssl x509 -inform der -in FILE"));
     }
     Ok(chain)
 }
@@ -105,12 +105,12 @@ fn read_chain(file: &Path) -> Result<String, CliError> {
 impl Command for Secure {
     fn aim(&self) -> String {
         match self.level {
-            Some(level) if self.undo => format!("go back from level {level}"),
-            Some(level) => format!("close the cluster to level {level}"),
-            None if self.new_authority => "replace the authorities for certificates".to_owned(),
-            None if self.all => "close the cluster".to_owned(),
-            None if self.chain.is_some() || self.no_chain => "change the chain of certificates".to_owned(),
-            None => "show how closed the cluster is".to_owned(),
+            Some(level) if self.undo => format!("revert security level {level}"),
+            Some(level) => format!("enable security level {level}"),
+            None if self.new_authority => "rotate the certificate authority".to_owned(),
+            None if self.all => "secure the cluster".to_owned(),
+            None if self.chain.is_some() || self.no_chain => "change the certificate chain".to_owned(),
+            None => "show the security level".to_owned(),
         }
     }
 
@@ -120,7 +120,7 @@ impl Command for Secure {
             Some(ca) => {
                 let options = global.options()?;
                 let admin = global.given_user().unwrap_or_else(|| "admin".to_owned());
-                global.confirm("admin", &admin, "shuts out every client that does not encrypt and sign in")?;
+                global.confirm("admin", &admin, "locks out every client that does not use TLS and authenticate")?;
                 Box::pin(close_all(options, ca, global.timeout)).await?
             }
             None => global.client()?,

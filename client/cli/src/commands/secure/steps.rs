@@ -51,7 +51,7 @@ async fn reach(given: &ClusterClientOptions, encrypted: &ClusterClientOptions) -
 /// the certificates of the nodes.
 pub(crate) async fn close_all(options: ClusterClientOptions, ca: &Path, limit: Duration) -> Result<Client, CliError> {
     let Some(Credentials::Password { user, password }) = options.credentials.clone() else {
-        return Err(CliError::usage("it needs the name and the password of the first admin").next("add --user NAME"));
+        return Err(CliError::usage("the name and password of the first admin are required").next("add --user NAME"));
     };
     password::hash(&password).map_err(|error| CliError::usage(error.to_string()).next("choose another password"))?;
     let tls = Some(Tls { ca: Some(ca.to_owned()), ..Tls::default() });
@@ -72,8 +72,8 @@ pub(crate) async fn close_all(options: ClusterClientOptions, ca: &Path, limit: D
     }
     let missing = admin.require_login(true).await?;
     if !missing.is_empty() {
-        let why = format!("{} did not hear of the first user", missing.join(", "));
-        return Err(CliError::new(Exit::Partial, why).next("run it again when all nodes answer"));
+        let why = format!("{} did not acknowledge the first user", missing.join(", "));
+        return Err(CliError::new(Exit::Partial, why).next("run the command again when all nodes are reachable"));
     }
     admin.shut_out_plain_clients().await?;
     Ok(Client::new(closed)?)

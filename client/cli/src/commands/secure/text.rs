@@ -8,17 +8,13 @@ use std::collections::BTreeSet;
 /// What the level means, and the next step.
 fn explained(level: &str) -> (&'static str, &'static str) {
     match level.parse() {
-        Ok(SecurityLevel::Open) => ("nothing has to be encrypted", "phoenixmldb-cluster secure tls"),
-        Ok(SecurityLevel::Tls) => {
-            ("nodes encrypt what they send each other, clients may", "phoenixmldb-cluster secure peers")
-        }
+        Ok(SecurityLevel::Open) => ("TLS is not required", "phoenixmldb-cluster secure tls"),
+        Ok(SecurityLevel::Tls) => ("TLS between nodes, optional for clients", "phoenixmldb-cluster secure peers"),
         Ok(SecurityLevel::Peers) => {
-            let meaning = "only nodes with a certificate are taken for nodes, clients may encrypt";
+            let meaning = "mutual TLS between nodes, TLS optional for clients";
             (meaning, "phoenixmldb-cluster secure clients")
         }
-        Ok(SecurityLevel::Clients) => {
-            ("only nodes with a certificate are taken for nodes, clients have to encrypt", "")
-        }
+        Ok(SecurityLevel::Clients) => ("mutual TLS between nodes, TLS required for clients", ""),
         Ok(SecurityLevel::Login) | Err(_) => ("", ""),
     }
 }
@@ -32,7 +28,7 @@ pub(super) fn shown(view: &SecurityView) -> String {
     let mut text = format!("Level: {} ({meaning})\n", view.level);
     if view.authority_ends_ms > 0 {
         let signed = if view.signed_by.is_empty() { String::new() } else { format!(", signed by {}", view.signed_by) };
-        text += &format!("Authority: until {}{signed}\n", date(view.authority_ends_ms));
+        text += &format!("CA: valid until {}{signed}\n", date(view.authority_ends_ms));
         if !view.fingerprint.is_empty() {
             text += &format!("Fingerprint: {}\n", view.fingerprint);
         }
@@ -46,7 +42,7 @@ pub(super) fn shown(view: &SecurityView) -> String {
     }
     let plain: BTreeSet<&str> = view.nodes.iter().flat_map(|node| &node.plain_clients).map(String::as_str).collect();
     let anonymous = view.nodes.iter().flat_map(|node| &node.anonymous_clients).map(String::as_str).collect();
-    for (lacks, clients) in [("encryption", plain), ("a login", anonymous)] {
+    for (lacks, clients) in [("TLS", plain), ("credentials", anonymous)] {
         if !clients.is_empty() {
             text += &format!("Clients without {lacks} in the last hour: {}\n", Vec::from_iter(clients).join(", "));
         }
@@ -65,7 +61,7 @@ mod tests {
     #[test]
     fn an_open_cluster_is_told_the_next_step() {
         let view = SecurityView { level: "open".into(), ..SecurityView::default() };
-        let text = "Level: open (nothing has to be encrypted)\nNext: phoenixmldb-cluster secure tls\n";
+        let text = "Level: open (TLS is not required)\nNext: phoenixmldb-cluster secure tls\n";
         assert_eq!(shown(&view), text);
         let node = |node: &str, ends_ms, obstacle: &str| NodeCertificate {
             node: node.into(),
@@ -85,14 +81,14 @@ mod tests {
         };
         assert_eq!(
             shown(&view),
-            "Level: tls (nodes encrypt what they send each other, clients may)\n\
-             Authority: until 2036-01-01, signed by CN=Company\n\
+            "Level: tls (TLS between nodes, optional for clients)\n\
+             CA: valid until 2036-01-01, signed by CN=Company\n\
              Fingerprint: 0f\n\
              NODE   CERTIFICATE       PROBLEM\n\
              node1  until 2027-01-01  -\n\
              node2  -                 it has no certificate yet\n\
-             Clients without encryption in the last hour: 10.0.0.7\n\
-             Clients without a login in the last hour: 10.0.0.8\n\
+             Clients without TLS in the last hour: 10.0.0.7\n\
+             Clients without credentials in the last hour: 10.0.0.8\n\
              Next: phoenixmldb-cluster secure peers\n"
         );
     }

@@ -71,10 +71,11 @@ impl Files {
 
     /// The path of a URI. Error, with this code: the file must not be read, or does not exist.
     fn allowed(&self, uri: &str, code: &'static str) -> Result<PathBuf> {
-        let path = path_of(uri).ok_or_else(|| fail(code, format!("{uri} is not a file, and nothing else is read")))?;
+        let path =
+            path_of(uri).ok_or_else(|| fail(code, format!("{uri} is not a file URI; only files can be read")))?;
         let refused = || {
             let folder = path.parent().unwrap_or(&path).display();
-            fail(code, format!("{} may not be read; allow its folder: --allow-files {folder}", path.display()))
+            fail(code, format!("access to {} is not allowed; add --allow-files {folder}", path.display()))
         };
         if self.folders.is_empty() {
             return Err(refused());
@@ -111,7 +112,7 @@ impl Files {
     /// The XML and JSON files of a folder, sorted by name.
     fn members(&self, uri: Option<&str>) -> Result<Vec<PathBuf>> {
         let uri = uri.ok_or_else(|| {
-            fail("FODC0002", "collection() without argument needs a cluster; here it takes a folder: collection('dir')")
+            fail("FODC0002", "collection() without an argument requires a cluster; pass a directory: collection('dir')")
         })?;
         let folder = self.allowed(uri, "FODC0002")?;
         let wrong = |error: std::io::Error| fail("FODC0002", format!("{}: {error}", folder.display()));
@@ -190,7 +191,7 @@ impl Resolver for Files {
             return Err(fail("XQST0059", format!("no module was found for namespace {namespace}: {why}")));
         }
         if found.is_empty() {
-            let next = if self.module_folders.is_empty() { "; name its folder: --module-path DIR" } else { "" };
+            let next = if self.module_folders.is_empty() { "; specify its directory: --module-path DIR" } else { "" };
             return Err(fail("XQST0059", format!("no module was found for namespace {namespace}{next}")));
         }
         Ok(found)

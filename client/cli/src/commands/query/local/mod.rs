@@ -19,6 +19,7 @@ use crate::exit::Exit;
 use crate::files::read_input;
 use crate::output::{Output, report};
 use files::{Files, file_uri};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::parse_document;
@@ -71,7 +72,7 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
     let reads_stdin = flags.query.as_deref() == Some("-") || flags.file.as_deref() == Some(Path::new("-"));
     let input = match flags.local.input.as_deref() {
         Some(path) if path == Path::new("-") && reads_stdin => {
-            return Err(CliError::usage("standard input is either the query or the input document"));
+            return Err(CliError::usage("the query and the input document cannot both be read from standard input"));
         }
         Some(path) => Some(read_input(path)?),
         None => None,
@@ -93,7 +94,7 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
     let done = receiver.recv_timeout(timeout + GRACE).unwrap_or_else(|error| {
         let problem = match error {
             RecvTimeoutError::Timeout => {
-                Problem::new(Limit::Deadline.code(), "the query passed its deadline").help("raise --timeout")
+                Problem::new(Limit::Deadline.code(), "the query exceeded its deadline").help("raise --timeout")
             }
             RecvTimeoutError::Disconnected => Problem::new("", "the query ended without a result; please report it"),
         };
@@ -105,7 +106,7 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
             if timing {
                 report(&summary(&done, &budget));
             } else if done.truncated {
-                report(&format!("only the first {} items were printed", done.items));
+                report(&format!("the result was truncated to {}", plural(done.items as usize, "item")));
             }
             Ok(Exit::Ok)
         }
@@ -121,14 +122,14 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
 fn summary(done: &Done, budget: &QueryBudget) -> String {
     let ms = |time: Duration| format!("{:.1} ms", time.as_secs_f64() * 1000.0);
     format!(
-        "{} items{}: parse {}, compile {}, evaluate {}, print {}; {} steps, values held at most {}",
-        done.items,
+        "{}{}: parse {}, compile {}, evaluate {}, print {}; {}, peak memory {}",
+        plural(done.items as usize, "item"),
         if done.truncated { " (truncated)" } else { "" },
         ms(done.parse),
         ms(done.compile),
         ms(done.evaluate),
         ms(done.print),
-        budget.spent(),
+        plural(budget.spent() as usize, "step"),
         phoenixmldb_xdm::budget::bytes_text(budget.peak_bytes()),
     )
 }
@@ -184,8 +185,8 @@ impl Job {
         let tree = parse_document(bytes, &options).map_err(|error| {
             let name = if is_stdin { "stdin".to_owned() } else { path.display().to_string() };
             let verdict = match error.needs_other_files {
-                _ if error.is_no_document => "is no document",
-                true => "cannot be read without other files",
+                _ if error.is_no_document => "is not a document",
+                true => "depends on external files",
                 false => "is not well-formed",
             };
             let problem = Problem::new("FODC0002", format!("the input {verdict}: {}", error.message));
@@ -230,7 +231,8 @@ impl Job {
                     wrote(out.flush())?;
                     return Ok((items, true));
                 }
-                let error = Limit::ResultItems.exceeded(format!("the result has more than {max} items"));
+                let error =
+                    Limit::ResultItems.exceeded(format!("the result has more than {}", plural(max as usize, "item")));
                 return Err(self.problem_with(&self.of_the_whole(error), "raise --max-results, or add --truncate"));
             }
             self.budget.charge(1).map_err(|error| self.problem(&error))?;
@@ -239,7 +241,7 @@ impl Job {
             let bytes = printer.item(&text);
             written += bytes.len() as u64;
             if let Some(bytes_max) = bytes_max.filter(|max| written > max.as_u64()) {
-                let error = Limit::ResultBytes.exceeded(format!("the written result is longer than {bytes_max}"));
+                let error = Limit::ResultBytes.exceeded(format!("the serialized result exceeds {bytes_max}"));
                 return Err(self.problem_with(&self.of_the_whole(error), "raise --limit-output"));
             }
             wrote(out.write_all(&bytes))?;
@@ -262,8 +264,8 @@ impl Job {
     fn problem(&self, error: &Error) -> Failure {
         let help = match Limit::of(error) {
             Some(Limit::Fuel) if self.flags.local.limit_steps.is_some() => "raise --limit-steps",
-            Some(Limit::Memory) => "raise --limit-memory, or have the query keep less at a time",
-            Some(Limit::Stack) => "raise --limit-stack, or call in tail position",
+            Some(Limit::Memory) => "raise --limit-memory, or reduce the data that the query holds at once",
+            Some(Limit::Stack) => "raise --limit-stack, or use tail recursion",
             Some(Limit::Deadline) => "raise --timeout",
             Some(Limit::Fuel | Limit::Cancelled | Limit::ResultItems | Limit::ResultBytes) => "",
             None => hint(&error.code.local, &error.message),
