@@ -47,7 +47,7 @@ async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
     );
 }
 
-/// The commands of `docs/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.
+/// The commands of `docs/operate/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
     let _turn = turn().await;
@@ -76,7 +76,8 @@ async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
         assert!(code == 2 && error.contains(why), "{code} {error}");
     }
 
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/tls.md")).unwrap();
+    let page =
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/tls.md")).unwrap();
     let documented =
         page.split("```sh\n").find(|block| block.starts_with("phoenixmldb-cluster secure --request")).unwrap();
     let shown = ok(&shell(documented.split("```").next().unwrap()));
