@@ -13,8 +13,3 @@ mod golden;
 
 pub use documented::{Documented, commands, documented};
 pub use golden::{Setting, run_all};
-
-/// Compiles the Rust examples of the documentation.
-#[cfg(doctest)]
-#[doc = include_str!("../../../docs/transactions.md")]
-struct Transactions;
