@@ -70,7 +70,7 @@ async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
     };
     assert!(accepts("first.crt") && !accepts("company.crt"));
     for (file, why) in
-        [("company.key", "holds no certificate in PEM form"), ("company.crt", "no certificate in it has the key")]
+        [("company.key", "contains no PEM certificate"), ("company.crt", "none of its certificates matches the key")]
     {
         let (code, error) = refused(&shell(&format!("phoenixmldb-cluster secure --chain {file}")));
         assert!(code == 2 && error.contains(why), "{code} {error}");
