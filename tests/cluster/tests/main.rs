@@ -66,3 +66,4 @@ mod storage_model;
 mod tls;
 mod transaction_failover;
 mod transactions;
+mod tutorial;
