@@ -56,9 +56,9 @@ pub struct End {
 /// The first line that is not as it was written.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Damage {
-    #[error("line {line} was changed")]
+    #[error("line {line} has been modified")]
     Changed { line: usize },
-    #[error("between lines {} and {line}, entries are missing: {before} is followed by {number}", line - 1)]
+    #[error("entries are missing between lines {} and {line}: entry {before} is followed by entry {number}", line - 1)]
     Missing { line: usize, before: u64, number: u64 },
 }
 

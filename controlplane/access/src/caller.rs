@@ -90,7 +90,7 @@ impl Caller {
     /// The caller in messages: `anna`, or `a caller without login`.
     #[must_use]
     pub fn shown(&self) -> &str {
-        self.user.as_deref().unwrap_or("a caller without login")
+        self.user.as_deref().unwrap_or("an anonymous client")
     }
 
     /// Whether something that `owner` has begun is this caller's own. `None` stands for all who have not signed in.

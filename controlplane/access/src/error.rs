@@ -7,16 +7,20 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AccessError {
     #[error(
-        "{0:?} is no name for a user or a role: a letter or digit, then letters, digits, '.', '-', '_', '@' and '+', 1 to 128 bytes"
+        "{0:?} is not a valid user or role name: use 1 to 128 bytes of letters, digits, '.', '-', '_', '@' and \
+         '+', starting with a letter or digit"
     )]
     Name(String),
-    #[error("{name:?} in {grant:?} is no permission; there are {}", Permission::ALL.map(Permission::name).join(", "))]
+    #[error("{name:?} in {grant:?} is not a permission; valid permissions: {}", Permission::ALL.map(Permission::name).join(", "))]
     UnknownPermission { name: String, grant: String },
-    #[error("{0:?} is no name of a container, nor the beginning of one with a * behind it")]
+    #[error("{0:?} is not a container name or a name prefix followed by *")]
     Pattern(String),
-    #[error("{permission} is about the whole cluster, not about {pattern:?}: grant it without a container")]
+    #[error(
+        "{permission} applies to the whole cluster and cannot be limited to {pattern:?}: grant it without a \
+         container"
+    )]
     WholeCluster { permission: &'static str, pattern: String },
-    #[error("the password has {bytes} bytes; it needs {min} to {max}")]
+    #[error("the password is {bytes} bytes long; it must be {min} to {max} bytes")]
     PasswordLength { bytes: usize, min: usize, max: usize },
     #[error("the password could not be hashed: {0}")]
     Hash(String),
@@ -47,7 +51,8 @@ impl Denied {
     #[must_use]
     pub fn help(&self) -> String {
         format!(
-            "ask an admin for: phoenixmldb-cluster role set ROLE {}; yours: phoenixmldb-cluster whoami",
+            "ask an administrator to run: phoenixmldb-cluster role set ROLE {}; to list your permissions: \
+             phoenixmldb-cluster whoami",
             self.grant()
         )
     }
@@ -55,6 +60,6 @@ impl Denied {
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} may not do that: it needs {}", self.who, self.grant())
+        write!(f, "permission denied: {} needs {}", self.who, self.grant())
     }
 }

@@ -29,8 +29,9 @@ impl Controller {
             heartbeats.get(name).is_some_and(|last| last.command_generation < command.generation())
         };
         if let Some(old) = self.state.borrow().nodes.keys().find(is_old) {
-            let message = format!("{old} has an older release, which lets everybody in");
-            let help = format!("start {old} with the release of the others; see: phoenixmldb-cluster members -o wide");
+            let message = format!("{old} runs a version that does not enforce authentication");
+            let help =
+                format!("upgrade {old} to the version of the other nodes; see: phoenixmldb-cluster members -o wide");
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
         self.propose(&command).await?;

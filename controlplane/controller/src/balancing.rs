@@ -76,9 +76,11 @@ impl FailedMoves {
             *why = reason;
         }
         let stuck = found.into_iter().map(|(to, (groups, why))| {
-            let text =
-                format!("copies stuck on their way to it, {FAILED_MOVES_MAX} times: {}: {why}", groups.join(", "));
-            let next = "mend that, then: phoenixmldb-cluster rebalance".to_owned();
+            let text = format!(
+                "copies stuck moving to this node after {FAILED_MOVES_MAX} attempts: {}: {why}",
+                groups.join(", ")
+            );
+            let next = "fix the cause, then run: phoenixmldb-cluster rebalance".to_owned();
             problem("copies", "notice", to, text, next)
         });
         stuck.collect()
@@ -163,17 +165,18 @@ impl Balancer<'_> {
         state.shards.groups().find_map(|(group, _)| {
             let name = subject(group);
             if let Some(copy) = state.voters(group).find(|copy| self.health(&copy.node) != Health::Healthy) {
-                return Some(format!("{} does not answer", copy.node));
+                return Some(format!("{} is not responding", copy.node));
             }
             let Some((_, report)) = self.heartbeats.leader(group, self.now) else {
                 return Some(format!("{name} has no leader"));
             };
             let copies = state.voters(group).count();
             if group.as_shard().is_some() && copies < wanted {
-                return Some(format!("{name} has {copies} of {wanted} copies"));
+                return Some(format!("{name} has {copies} of {wanted} replicas"));
             }
             let lacks_votes = report.joint || state.voters(group).any(|copy| !has_vote(report, copy.raft_id));
-            (lacks_votes && !state.moves.contains_key(&group)).then(|| format!("a new copy of {name} is catching up"))
+            (lacks_votes && !state.moves.contains_key(&group))
+                .then(|| format!("a new replica of {name} is catching up"))
         })
     }
 
@@ -223,7 +226,7 @@ impl Balancer<'_> {
         let by_number = even_leaders(&self.nodes(), &shards.refs(), &|shard| self.is_pinned(shard));
         match by_number.is_empty().then(|| self.relief(shards)).flatten() {
             Some(relief) => (relief.shards.clone(), why_relief(&relief)),
-            None => (by_number, "it leads fewer shards".to_owned()),
+            None => (by_number, "the target node leads fewer shards".to_owned()),
         }
     }
 
@@ -258,7 +261,7 @@ impl Balancer<'_> {
             return Some(why(next.reason));
         }
         let can_lead = uneven.leaders > threshold && !self.leaders(shards).is_empty();
-        let by_number = can_lead.then(|| "some nodes lead more shards than others".to_owned());
+        let by_number = can_lead.then(|| "shard leaders are unevenly distributed".to_owned());
         by_number.or_else(|| self.relief(shards).as_ref().map(why_relief))
     }
 
@@ -280,7 +283,7 @@ impl Balancer<'_> {
             Balancing::Running { moves_max } => moves_max as usize,
         };
         let room = moves_max.saturating_sub(self.state.moves.len());
-        let reason = "to even out the nodes".to_owned();
+        let reason = "to balance the nodes".to_owned();
         let moves = self.relocations(&shards, &self.moves_to_begin(&shards, room));
         if !moves.is_empty() {
             return Some(Command::BeginMoves { moves, reason, now_ms });
@@ -347,7 +350,7 @@ impl Balancer<'_> {
             } else if self.heartbeats.silent_ms(&to.node, self.now) >= MOVE_SILENT_MS_MAX {
                 format!("{} is down", to.node)
             } else if self.now_ms.saturating_sub(*since_ms) > limit_ms {
-                "it does not catch up".to_owned()
+                "the new replica is not catching up".to_owned()
             } else {
                 return None;
             };
@@ -381,13 +384,17 @@ impl Balancer<'_> {
         } else if let Some(obstacle) = self.obstacle() {
             obstacle
         } else if self.state.balancing == Balancing::Paused {
-            "an operator has paused it".to_owned()
+            "rebalancing was paused by an operator".to_owned()
         } else if is_idle {
             self.what_stays(&shards)
         } else if begins {
             String::new()
         } else {
-            format!("{} is not above the threshold of {}", percent(uneven.worst()), percent(threshold))
+            format!(
+                "the imbalance of {} does not exceed the threshold of {}",
+                percent(uneven.worst()),
+                percent(threshold)
+            )
         };
         let mut steps: Vec<BalanceStep> = moves.iter().take(most).map(|one| self.copy_step(one, &shards)).collect();
         if moves.len() < most {
@@ -438,9 +445,9 @@ impl Balancer<'_> {
             return format!("{} cannot move to {to}: {reason}", subject(group));
         }
         if !even_leaders(&self.nodes(), &shards.refs(), &|_| false).is_empty() {
-            return "an operator has chosen leaders, who stay for a while".to_owned();
+            return "leaders are temporarily pinned by an operator".to_owned();
         }
-        "leaders return to the nodes where they should be".to_owned()
+        "leaders are returning to their preferred nodes".to_owned()
     }
 
     fn copy_step(&self, one: &CopyMove, shards: &Shards) -> BalanceStep {
@@ -469,14 +476,14 @@ impl Balancer<'_> {
 
 fn why(reason: Reason) -> String {
     match reason {
-        Reason::Zones => "another zone has fewer copies".to_owned(),
-        Reason::Copies { from, to } => format!("one node has {from} copies, another one {to}"),
-        Reason::Bytes { from, to } => format!("one node has {}, another one {}", size(from), size(to)),
+        Reason::Zones => "another zone has fewer replicas".to_owned(),
+        Reason::Copies { from, to } => format!("one node has {from} replicas, another {to}"),
+        Reason::Bytes { from, to } => format!("one node has {}, another {}", size(from), size(to)),
     }
 }
 
 fn why_relief(Relief { from_per_s, to_per_s, .. }: &Relief) -> String {
-    format!("one node gets {from_per_s:.0} requests a second, another one {to_per_s:.0}")
+    format!("one node serves {from_per_s:.0} requests per second, another {to_per_s:.0}")
 }
 
 /// In percent, with one digit behind the point.

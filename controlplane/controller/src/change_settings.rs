@@ -14,7 +14,7 @@ fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, 
     let mut found: Vec<(&Setting, &String)> = Vec::new();
     for (key, value) in &request.changes {
         let known = SETTINGS.iter().find(|setting| !setting.key.is_empty() && setting.key.eq_ignore_ascii_case(key));
-        found.push((known.ok_or_else(|| invalid(format!("there is no setting {key:?}")))?, value));
+        found.push((known.ok_or_else(|| invalid(format!("unknown setting {key:?}")))?, value));
     }
     // A preset stands for several values, and each of them may be given as well.
     found.sort_by_key(|(setting, _)| !matches!(setting.read, Read::Preset { .. }));

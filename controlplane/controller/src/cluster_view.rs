@@ -70,7 +70,8 @@ pub fn snapshot(
     if short > 0 {
         let placed = state.shards.shards.iter().map(|shard| shard.replicas.len()).min().unwrap_or(0);
         warnings.push(format!(
-            "{short} shards have {placed} of {copies} copies: add {} more data node{}",
+            "{short} {} {placed} of {copies} replicas: add {} more data node{}",
+            if short == 1 { "shard has" } else { "shards have" },
             copies - placed,
             if copies - placed == 1 { "" } else { "s" }
         ));
@@ -254,8 +255,9 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
 /// What keeps a node in the cluster that is being removed.
 fn left_on(state: &ClusterState, record: &NodeRecord) -> String {
     match state.copies_on(&record.node.name) {
-        0 if record.node.controller => "its vote in the control group is left".to_owned(),
-        copies => format!("{copies} copies left"),
+        0 if record.node.controller => "still a voter in the control group".to_owned(),
+        1 => "1 replica left".to_owned(),
+        copies => format!("{copies} replicas left"),
     }
 }
 
@@ -289,9 +291,10 @@ fn node_views(
             Health::Down if record.draining => left_on(state, record),
             Health::Suspect | Health::Down => heartbeats.why_silent(&node.name, viewpoint.now),
             Health::Healthy if record.draining => left_on(state, record),
+            Health::Healthy if is_maintained && shard_leaders == 1 => "still leads 1 shard".to_owned(),
             Health::Healthy if is_maintained && shard_leaders > 0 => format!("still leads {shard_leaders} shards"),
             Health::Healthy if behind_ms > 0 => {
-                let copies = if copies_behind == 1 { "copy" } else { "copies" };
+                let copies = if copies_behind == 1 { "replica" } else { "replicas" };
                 format!("{copies_behind} {copies} behind for {} s", behind_ms / 1000)
             }
             Health::Healthy if lagging => format!("{lag_entries} entries behind"),

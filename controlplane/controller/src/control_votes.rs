@@ -27,7 +27,7 @@ impl Controller {
         let steps = vote_steps(state, &self.heartbeats.lock(), &voters, self.clock.monotonic());
         let now_ms = self.clock.wall_ms();
         if !steps.added.is_empty() {
-            let (added, reason) = (steps.added, "three votes bear the loss of one".to_owned());
+            let (added, reason) = (steps.added, "three voters tolerate one failure".to_owned());
             self.propose_or_log(&Command::SetControllers { added, removed: Vec::new(), reason, now_ms }).await;
             return;
         }
@@ -36,7 +36,7 @@ impl Controller {
         }
         match self.group.change_members(&steps.voters).await {
             Ok(true) if !steps.removed.is_empty() => {
-                let (removed, reason) = (steps.removed, "it is lost, or is being removed".to_owned());
+                let (removed, reason) = (steps.removed, "the node is lost or is being removed".to_owned());
                 self.propose_or_log(&Command::SetControllers { added: Vec::new(), removed, reason, now_ms }).await;
             }
             Ok(_) => {}
@@ -60,11 +60,11 @@ impl Controller {
         };
         if others.is_empty() {
             let Some(free) = free else { return Ok(()) };
-            let (reason, now_ms) = (format!("{node} is to go"), self.clock.wall_ms());
+            let (reason, now_ms) = (format!("{node} is being removed"), self.clock.wall_ms());
             self.propose(&Command::SetControllers { added: vec![free], removed: Vec::new(), reason, now_ms }).await?;
         } else if silent.len() * 2 >= others.len() {
             let message =
-                format!("the control group has no quorum without {node}: {} does not answer", silent.join(", "));
+                format!("the control group has no quorum without {node}: no response from {}", silent.join(", "));
             return Err(PublicError::new(Code::Refused, message).help(format!("start {} first", silent.join(", "))));
         }
         Ok(())

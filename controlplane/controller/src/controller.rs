@@ -136,9 +136,11 @@ impl Controller {
     #[boxed]
     pub async fn propose(&self, command: &Command) -> Result<Outcome, PublicError> {
         if let Some(outdated) = self.outdated_controller(command.generation()) {
-            let message = format!("{outdated} has an older release, or was not heard of since {} leads", self.own);
-            let help =
-                format!("start {outdated} with the release of the others; see: phoenixmldb-cluster members -o wide");
+            let message =
+                format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
+            let help = format!(
+                "upgrade {outdated} to the version of the other nodes; see: phoenixmldb-cluster members -o wide"
+            );
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
         let limit = Duration::from_millis(LEADER_SEARCH_MS);
@@ -193,7 +195,7 @@ impl Controller {
             heartbeat.is_last &= node != self.own;
             let mut heartbeats = self.heartbeats.lock();
             if heartbeats.has_other_process(&node, heartbeat.boot_id, heartbeat.at) {
-                let message = format!("another process sends heartbeats as {node}");
+                let message = format!("another process is sending heartbeats as {node}");
                 return Err(PublicError::new(Code::IdentityMismatch, message).help("register again"));
             }
             heartbeats.record(node, heartbeat.bounded(&state));
@@ -289,7 +291,7 @@ impl Controller {
         if !view.balanced && view.waits_for.is_empty() {
             let outdated = self.outdated_controller(GENERATION);
             view.waits_for =
-                outdated.map(|name| format!("{name} has an older release, or does not answer")).unwrap_or_default();
+                outdated.map(|name| format!("{name} runs an older version or is not responding")).unwrap_or_default();
         }
         view
     }

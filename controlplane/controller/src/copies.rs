@@ -74,7 +74,7 @@ fn turn_back(found: Vec<FailedMove>, now_ms: u64) -> (Option<Command>, Vec<(Grou
     let Some(why) = found.first().map(|one| one.reason.clone()) else { return (None, Vec::new()) };
     let alike = found.into_iter().filter(|one| one.reason == why);
     let (moves, failed) = alike.map(|one| (one.back.clone(), (one.back.group, one.to, one.reason))).unzip();
-    (Some(Command::BeginMoves { moves, reason: format!("their moves have failed, {why}"), now_ms }), failed)
+    (Some(Command::BeginMoves { moves, reason: format!("the moves failed: {why}"), now_ms }), failed)
 }
 
 pub(crate) struct Planner<'a> {
@@ -115,7 +115,7 @@ impl Planner<'_> {
         } else if self.state.is_in_maintenance(name) {
             Some("is in maintenance")
         } else if self.heartbeats.health(name, self.now) != Health::Healthy {
-            Some("does not answer")
+            Some("is not responding")
         } else {
             None
         }
@@ -142,8 +142,8 @@ impl Planner<'_> {
         let free = self.without_copy(group);
         let unfit: Vec<String> = free.filter_map(|name| Some(format!("{name} {}", self.unfit(name)?))).collect();
         match unfit.is_empty() {
-            true => "every data node has a copy of it already; add one".to_owned(),
-            false => format!("no other node can take a copy of it: {}", unfit.join(", ")),
+            true => "every data node already holds a replica; add a data node".to_owned(),
+            false => format!("no other node can accept a replica: {}", unfit.join(", ")),
         }
     }
 
@@ -158,12 +158,14 @@ impl Planner<'_> {
 
     /// Why a new copy of a group does not get on. Empty if it does.
     pub(crate) fn why_copy_waits(&self, placed: &PlacedGroup<'_>, copy: &Replica) -> String {
-        let Some(report) = placed.report else { return "it has no leader to copy from".to_owned() };
+        let Some(report) = placed.report else { return "no leader to replicate from".to_owned() };
         if self.heartbeats.health(&copy.node, self.now) != Health::Healthy {
-            return format!("{} does not answer", copy.node);
+            return format!("{} is not responding", copy.node);
         }
         let unaware = self.unaware(placed.group, report);
-        unaware.map(|name| format!("{name} has not got the map with its new copy yet")).unwrap_or_default()
+        unaware
+            .map(|name| format!("{name} has not yet received the shard map with its new replica"))
+            .unwrap_or_default()
     }
 
     /// Whether nobody waits for the node: it is lost, or it is down and being removed.
@@ -215,13 +217,19 @@ impl Planner<'_> {
             return Some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
         }
         let nodes = self.targets();
-        let silence = format!("not heard of for {} s", self.state.settings.repair_after_ms / 1_000);
+        let silence = format!("no heartbeat for {} s", self.state.settings.repair_after_ms / 1_000);
         let moves = [
-            (self.cancelled_moves(placed), "the new copies are lost".to_owned()),
+            (self.cancelled_moves(placed), "the new replicas are lost".to_owned()),
             (self.replacements(placed, &nodes, &|name| self.is_lost(name), room), silence),
-            (self.replacements(placed, &nodes, &|name| self.is_draining(name), room), "it is being removed".to_owned()),
-            (self.surplus_clock_copy(placed).into_iter().collect(), "the clock group needs fewer copies".to_owned()),
-            (self.surplus_copies(placed, room), "shards are to have fewer copies".to_owned()),
+            (
+                self.replacements(placed, &nodes, &|name| self.is_draining(name), room),
+                "the node is being removed".to_owned(),
+            ),
+            (
+                self.surplus_clock_copy(placed).into_iter().collect(),
+                "the timestamp oracle needs fewer replicas".to_owned(),
+            ),
+            (self.surplus_copies(placed, room), "the replication factor was lowered".to_owned()),
         ];
         if let Some((moves, reason)) = moves.into_iter().find(|(moves, _)| !moves.is_empty()) {
             return Some(Command::BeginMoves { moves, reason, now_ms });

@@ -34,16 +34,17 @@ fn last_copy(planner: &Planner<'_>, shard: ShardId) -> Result<Replica, PublicErr
         .partition(|copy| heartbeats.health(&copy.node, now) == Health::Down);
     if !lacks_majority(state, heartbeats, shard, now) {
         let there = there.iter().map(|copy| copy.node.as_str()).collect::<Vec<_>>().join(", ");
-        let message = format!("shard {shard} has a majority, on {there}: nothing of it has to be given up");
+        let message = format!("shard {shard} still has a quorum on {there}, so there is no data loss to accept");
         return Err(refused(message, "phoenixmldb-cluster shards"));
     }
     if let Some(away) = lost.iter().map(|copy| &copy.node).find(|name| state.is_in_maintenance(name)) {
-        let message = format!("shard {shard} has a copy on {away}, which is in maintenance and will come back");
+        let message =
+            format!("shard {shard} has a replica on {away}, which is in maintenance and is expected to return");
         return Err(refused(message, &format!("start {away}")));
     }
     if let Some(copy) = there.iter().find(|copy| heartbeats.health(&copy.node, now) != Health::Healthy) {
-        let message = format!("shard {shard} has a copy on {}, which is starting or does not answer", copy.node);
-        return Err(refused(message, "try again when it answers or is down"));
+        let message = format!("shard {shard} has a replica on {}, which is starting or not responding", copy.node);
+        return Err(refused(message, "retry when the node responds or is marked down"));
     }
     let log = |copy: &&&Replica| {
         let report = heartbeats.get(&copy.node)?.groups.get(&GroupId::shard(shard).0)?;
@@ -54,7 +55,7 @@ fn last_copy(planner: &Planner<'_>, shard: ShardId) -> Result<Replica, PublicErr
     }
     let target = planner.targets().into_iter().min_by_key(|node| state.copies_on(&node.name));
     let target = target.ok_or_else(|| {
-        refused(format!("no data node can take shard {shard}"), "add one first: phoenixmldb-cluster join")
+        refused(format!("no data node can host shard {shard}"), "add a data node first: phoenixmldb-cluster join")
     })?;
     Ok(Replica { node: target.name, raft_id: target.raft_id })
 }
@@ -71,7 +72,7 @@ impl Controller {
         for &shard in shards {
             let copies = state.shards.copies(GroupId::shard(shard));
             if copies.is_empty() {
-                let message = format!("shard {shard} does not exist; there are {}", state.shards.shards.len());
+                let message = format!("shard {shard} does not exist; the shard count is {}", state.shards.shards.len());
                 return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster shards"));
             }
             let before = state.shards.alone_since(GroupId::shard(shard)).and(copies.first());

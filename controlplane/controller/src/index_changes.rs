@@ -20,9 +20,11 @@ impl Controller {
         let state = self.state().borrow().clone();
         let command = Command::ChangeIndexes { container, change, call_id, now_ms: self.now_ms() };
         if let Some(outdated) = outdated_data_node(&state, &self.heartbeats.lock(), command.generation()) {
-            let message = format!("{outdated} has an older release, or was not heard of since {} leads", self.own);
-            let help =
-                format!("start {outdated} with the release of the others; see: phoenixmldb-cluster members -o wide");
+            let message =
+                format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
+            let help = format!(
+                "upgrade {outdated} to the version of the other nodes; see: phoenixmldb-cluster members -o wide"
+            );
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
         match self.propose(&command).await? {

@@ -44,7 +44,7 @@ impl Controller {
                 tracing::info!(term = token.term, "leading the control group");
             }
             if let Err(error) = self.perform_duties().await {
-                tracing::debug!(%error, "a duty of the control leader has failed and is tried again");
+                tracing::debug!(%error, "a control leader task failed and will be retried");
             }
         }
     }

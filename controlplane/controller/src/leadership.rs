@@ -11,7 +11,10 @@ use phoenixmldb_types::{Code, NodeName, ShardId, boxed};
 
 /// The error for a node that is to lead nothing.
 fn in_maintenance(node: &NodeName) -> PublicError {
-    let error = PublicError::new(Code::Refused, format!("{node} is in maintenance, and leads nothing until that ends"));
+    let error = PublicError::new(
+        Code::Refused,
+        format!("{node} is in maintenance and cannot be a leader until maintenance ends"),
+    );
     error.help(format!("phoenixmldb-cluster node resume {node}"))
 }
 
@@ -25,8 +28,8 @@ impl Controller {
         }
         let mut names: Vec<&str> = status.voters.values().map(|peer| peer.name.as_str()).collect();
         names.sort_unstable();
-        let verb = if names.len() == 1 { "has" } else { "have" };
-        let message = format!("{to} has no vote in the control group; {} {verb}", names.join(", "));
+        let voters = if names.len() == 1 { "the voter is" } else { "the voters are" };
+        let message = format!("{to} is not a voter in the control group; {voters} {}", names.join(", "));
         let other = status.voters.values().find(|peer| Some(&peer.name) != status.leader.as_ref().map(|l| &l.name));
         let help = match other {
             _ if state.holds_copies(to) => {
@@ -59,13 +62,14 @@ impl Controller {
         }
         let all = &state.shards.shards;
         if let Some(unknown) = wanted.iter().find(|id| state.shards.shard(**id).is_none()) {
-            let message = format!("shard {unknown} does not exist; there are {}", all.len());
+            let message = format!("shard {unknown} does not exist; the shard count is {}", all.len());
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster shards"));
         }
         let is_there = |shard: &Shard| shard.replicas.iter().any(|replica| replica.node == *to);
         if let Some(elsewhere) = all.iter().find(|shard| wanted.contains(&shard.id) && !is_there(shard)) {
             let nodes: Vec<&str> = elsewhere.replicas.iter().map(|replica| replica.node.as_str()).collect();
-            let message = format!("{to} has no copy of shard {}; {} have one", elsewhere.id, nodes.join(", "));
+            let message =
+                format!("{to} has no replica of shard {}; its replicas are on {}", elsewhere.id, nodes.join(", "));
             return Err(PublicError::new(Code::Unsupported, message).help("phoenixmldb-cluster shards"));
         }
         let chosen = all.iter().filter(|shard| is_there(shard) && (wanted.is_empty() || wanted.contains(&shard.id)));
@@ -77,12 +81,13 @@ impl Controller {
         let shards: Vec<Arrangement> = chosen.map(arranged).collect();
         let ids: Vec<ShardId> = shards.iter().map(|arranged| arranged.shard).collect();
         if ids.is_empty() {
-            let message = format!("{to} has no copy of any shard");
+            let message = format!("{to} holds no shard replicas");
             return Err(PublicError::new(Code::Unsupported, message).help("phoenixmldb-cluster shards"));
         }
         let (now_ms, pin_ms) = (self.clock.wall_ms(), pin_ms.unwrap_or(PIN_MS_DEFAULT));
         let (list, last) = (ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "), span(pin_ms / 1_000));
-        let text = format!("{to} is to lead shards {list}, for {last} at least");
+        let noun = if ids.len() == 1 { "shard" } else { "shards" };
+        let text = format!("leadership of {noun} {list} is pinned to {to} for at least {last}");
         let pin = Command::PinLeaders { shards: ids.clone(), until_ms: now_ms.saturating_add(pin_ms), text, now_ms };
         if let Err(error) = self.propose(&pin).await {
             // While some controllers have an older release, nobody evens out leaders either.

@@ -30,7 +30,7 @@ impl ControlMachine {
         let fault = |reason: String| StateFault::new(format!("reading {}", file.display()), reason);
         let (state, position) = match fs::read(&file) {
             Ok(bytes) => {
-                let (position, state) = split(&bytes).ok_or_else(|| fault("it is damaged".to_owned()))?;
+                let (position, state) = split(&bytes).ok_or_else(|| fault("the file is corrupt".to_owned()))?;
                 let state = ClusterState::from_bytes(state).map_err(|error| fault(error.to_string()))?;
                 (state, Some(Bytes::copy_from_slice(position)))
             }

@@ -70,8 +70,9 @@ impl Controller {
                 };
                 let (own, others) = (list(&mut new.iter()), list(&mut silent.iter()));
                 let more = if groups.len() > 1 { format!(" (and {} more)", groups.len() - 1) } else { String::new() };
-                let verb = if silent.len() == 1 { "does" } else { "do" };
-                let message = format!("only {own} can lead {}{more} now: {others} {verb} not answer", subject(*first));
+                let verb = if silent.len() == 1 { "is" } else { "are" };
+                let message =
+                    format!("only {own} can currently lead {}{more}: {others} {verb} not responding", subject(*first));
                 return Err(PublicError::new(Code::Refused, message).help(format!("start {others} first")));
             }
         }

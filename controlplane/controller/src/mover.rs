@@ -51,7 +51,7 @@ impl Controller {
     pub async fn rebalance(&self, request: &RebalanceRequest) -> Result<BalanceView, PublicError> {
         let RebalanceRequest { dry_run, pause, resume, moves_max } = *request;
         if moves_max > BALANCING_MOVES_MAX {
-            let message = format!("{moves_max} copies cannot move at a time; {BALANCING_MOVES_MAX} can");
+            let message = format!("cannot move {moves_max} replicas concurrently; the limit is {BALANCING_MOVES_MAX}");
             return Err(PublicError::new(Code::InvalidArgument, message));
         }
         self.confirm_leader().await?;
@@ -69,7 +69,7 @@ impl Controller {
             if pause { (Balancing::Paused, "rebalancing is paused") } else { resumed }
         } else {
             if is_paused {
-                let error = PublicError::new(Code::Refused, "an operator has paused it");
+                let error = PublicError::new(Code::Refused, "rebalancing was paused by an operator");
                 return Err(error.help("phoenixmldb-cluster rebalance --resume"));
             }
             self.failed_moves.lock().forget();
@@ -81,7 +81,7 @@ impl Controller {
                 return Ok(view);
             }
             let moves_max = if moves_max == 0 { BALANCING_MOVES_DEFAULT } else { moves_max };
-            (Balancing::Running { moves_max }, "rebalancing begins: an operator wants it")
+            (Balancing::Running { moves_max }, "rebalancing begins: requested by an operator")
         };
         let (text, by, now_ms) = (text.to_owned(), "operator".to_owned(), self.clock.wall_ms());
         self.propose(&Command::SetBalancing { balancing, text, by, now_ms }).await?;
@@ -93,7 +93,7 @@ impl Controller {
     pub(crate) async fn propose_or_log(&self, command: &Command) -> bool {
         let proposed = self.propose(command).await;
         if let Err(error) = &proposed {
-            tracing::debug!(%error, "a change of copies has failed and is tried again");
+            tracing::debug!(%error, "a replica change failed and will be retried");
         }
         proposed.is_ok()
     }
@@ -120,7 +120,7 @@ impl Controller {
             epoch: state.shards.epoch.0,
         };
         let ask = async {
-            let known = state.nodes.get(leader).ok_or_else(|| "it is no member".to_owned())?;
+            let known = state.nodes.get(leader).ok_or_else(|| "the node is not a member".to_owned())?;
             let answer = shard_service(&known.node.peer_address).await?.change_members(request).await;
             answer.map(|answer| answer.into_inner().agreed).map_err(|status| PublicError::from(&status).message)
         };
@@ -133,12 +133,12 @@ impl Controller {
             }
             Ok(Ok(false)) => self.stalls.lock().end(*group),
             Ok(Err(reason)) => {
-                tracing::debug!(%group, %leader, reason, "the members of a group cannot change yet");
+                tracing::debug!(%group, %leader, reason, "the membership of a group cannot change yet");
                 self.stalls.lock().record(*group, &reason, self.clock.monotonic());
             }
             Err(_) => {
-                tracing::debug!(%group, %leader, "no answer to a change of members");
-                let reason = format!("{leader} does not answer");
+                tracing::debug!(%group, %leader, "no response to a membership change");
+                let reason = format!("{leader} is not responding");
                 self.stalls.lock().record(*group, &reason, self.clock.monotonic());
             }
         }

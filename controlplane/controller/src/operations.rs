@@ -122,7 +122,7 @@ impl View<'_> {
                 // Another copy of the group moves first.
                 Some(_) => None,
                 None if one.report.is_none() => {
-                    Some(Self::waiting(one.group, from, "it has no leader to copy from".to_owned()))
+                    Some(Self::waiting(one.group, from, "no leader to replicate from".to_owned()))
                 }
                 None if without_place.contains(&one.group) => {
                     Some(Self::waiting(one.group, from, self.planner.why_no_target(one.group)))
@@ -159,8 +159,10 @@ impl View<'_> {
         let silent: Vec<&str> = silent.map(|other| other.node.name.as_str()).collect();
         let waits_for = match (gets_on, silent.is_empty()) {
             (true, _) => String::new(),
-            (false, true) => "no other node can vote in its place".to_owned(),
-            (false, false) => format!("its vote is needed while others do not answer: {}", silent.join(", ")),
+            (false, true) => "no other node can replace it as a voter".to_owned(),
+            (false, false) => {
+                format!("its vote is needed while other voters are not responding: {}", silent.join(", "))
+            }
         };
         Some(Self::waiting(GroupId::CONTROL, record.node.name.as_str(), waits_for))
     }
@@ -188,7 +190,7 @@ impl View<'_> {
         let steps: Vec<OperationStep> = led
             .map(|(group, voters, _)| {
                 let can_go = voters.iter().any(|other| *other != name && self.can_lead(other));
-                let why = if can_go { "" } else { "no other node with a copy of it can lead now" };
+                let why = if can_go { "" } else { "no other replica can currently become leader" };
                 Self::waiting(*group, name.as_str(), why.to_owned())
             })
             .collect();
@@ -199,8 +201,8 @@ impl View<'_> {
             here.iter().filter(|(_, voters, _)| needs_it(voters)).map(|(group, ..)| *group).collect();
         let more = if needing.len() > 1 { format!(" (and {} more)", needing.len() - 1) } else { String::new() };
         let warning = match needing.first() {
-            Some(first) => format!("{}{more} cannot be changed while {name} is stopped", subject(*first)),
-            None if is_down => format!("the copies of {name} are not made again on other nodes until maintenance ends"),
+            Some(first) => format!("{}{more} cannot accept writes while {name} is stopped", subject(*first)),
+            None if is_down => format!("the replicas on {name} will not be re-replicated until maintenance ends"),
             None => String::new(),
         };
         let is_ready = steps.is_empty();
@@ -282,7 +284,7 @@ impl View<'_> {
             let new: Vec<&Replica> = state.voters(one.group).filter(|copy| !votes(copy)).collect();
             steps.extend(new.iter().map(|copy| self.arriving(one, from, copy)));
             if new.is_empty() && one.report.is_none() {
-                steps.push(Self::waiting(one.group, from, "it has no leader to copy from".to_owned()));
+                steps.push(Self::waiting(one.group, from, "no leader to replicate from".to_owned()));
             } else if new.is_empty() && !self.planner.has_target(one.group) {
                 steps.push(Self::waiting(one.group, from, self.planner.why_no_target(one.group)));
             }

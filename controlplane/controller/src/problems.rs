@@ -126,18 +126,18 @@ impl Observations<'_> {
     fn disk(&self, name: &NodeName) -> Option<Problem> {
         let load = &self.heartbeats.get(name)?.load;
         if let Some(text) = full(load) {
-            let next = "free space on it, or give it a larger one; until then the node only reads";
+            let next = "free up disk space or enlarge the disk; until then the node is read-only";
             return Some(problem("disk", "warn", name, text, next.to_owned()));
         }
-        let next = "free space on it, or give it a larger one, before it is full";
+        let next = "free up disk space or enlarge the disk before it fills up";
         filling(load).map(|text| problem("disk", "notice", name, text, next.to_owned()))
     }
 
     fn clock(&self, name: &NodeName) -> Option<Problem> {
         let offset_ms = self.trends.clock_offset_ms(name);
         let way = if offset_ms > 0 { "ahead of" } else { "behind" };
-        let text = format!("clock {} {way} the others", span(offset_ms.unsigned_abs() / 1_000));
-        let next = "have a time server set it: timedatectl, or chronyc tracking";
+        let text = format!("clock {} {way} the other nodes", span(offset_ms.unsigned_abs() / 1_000));
+        let next = "synchronize the clock with a time server; check with timedatectl or chronyc tracking";
         (offset_ms.unsigned_abs() >= CLOCK_OFF_MS).then(|| problem("clock", "notice", name, text, next.to_owned()))
     }
 
@@ -145,9 +145,11 @@ impl Observations<'_> {
     /// same.
     fn database_time(&self) -> Option<Problem> {
         let ahead_ms = self.trends.database_ahead_ms();
-        let text =
-            format!("time of the database {} ahead of the clocks, because one was wrong", span(ahead_ms / 1_000));
-        let next = "nothing has to be done; until it has lost that, read the past by versions, not by the time of day";
+        let text = format!(
+            "time of the database is {} ahead of the system clocks, because a clock was wrong",
+            span(ahead_ms / 1_000)
+        );
+        let next = "no action is needed; until the clocks catch up, read past data by version instead of by time";
         (ahead_ms > 0).then(|| problem("clock", "notice", GroupId::CLOCK, text, next.to_owned()))
     }
 
@@ -172,7 +174,7 @@ impl Observations<'_> {
         let named: Vec<String> = groups.iter().take(GROUPS_NAMED_MAX).map(|group| subject(*group)).collect();
         let more = if groups.len() > named.len() { ", …" } else { "" };
         let text = format!("copies behind for {}: {}{more}", span(longest_ms / 1_000), named.join(", "));
-        let next = "look at its log, its disk and its load; if they are well, start it again";
+        let next = "check the node's log, disk and load; if they look healthy, restart the node";
         (!groups.is_empty()).then(|| problem("copies", "warn", name, text, next.to_owned()))
     }
 
@@ -180,8 +182,9 @@ impl Observations<'_> {
     fn half_changed(&self) -> impl Iterator<Item = Problem> {
         self.state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]).filter_map(|group| {
             let joint_ms = self.trends.joint_ms(group);
-            let text = format!("members half changed for {}", span(joint_ms / 1_000));
-            let next = "keep the nodes with its copies running until that has ended, also those that are to go";
+            let text = format!("members half changed for {}: a membership change has not completed", span(joint_ms / 1_000));
+            let next = "keep all nodes with a replica of this group running until the change completes, including nodes \
+                 being removed";
             (joint_ms > 0).then(|| problem("members", "warn", subject(group), text, next.to_owned()))
         })
     }
@@ -209,7 +212,7 @@ impl Observations<'_> {
         let next = format!("start {}", names(&gone));
         if there.len() * 2 <= of && of > 0 {
             let text = format!(
-                "timestamps missing, so that nothing is written: {} of the {of} nodes that give them out are there",
+                "timestamps missing, so writes are blocked: {} of {of} timestamp oracle replicas available",
                 there.len()
             );
             return Some(problem("timestamps", "error", GroupId::CLOCK, text, next));
@@ -218,7 +221,7 @@ impl Observations<'_> {
         let spare = |(there, gone): (Vec<&NodeName>, Vec<&NodeName>)| there.len() > (there.len() + gone.len()) / 2 + 1;
         let shards = &self.state.shards.shards;
         let is_weakest = !gone.is_empty() && shards.iter().all(|shard| spare(self.voters(GroupId::shard(shard.id))));
-        let text = format!("timestamps need each of {}: without one of them nothing is written", names(&there));
+        let text = format!("timestamps need all of {}: if one of them fails, writes are blocked", names(&there));
         (is_weakest && there.len() == of / 2 + 1).then(|| problem("timestamps", "notice", GroupId::CLOCK, text, next))
     }
 }

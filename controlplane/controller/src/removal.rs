@@ -19,15 +19,15 @@ fn former_name(state: &ClusterState, node: &NodeName) -> Result<NodeName, Public
     let numbered = (2..).map(|number| format!("{node}-old{number}"));
     for text in std::iter::once(format!("{node}-old")).chain(numbered) {
         let name = NodeName::parse(&text).map_err(|_| {
-            let message = format!("the name {node} is too long to be changed into {node}-old");
-            let help = format!("phoenixmldb-cluster remove-node {node}, and let it join with another name");
+            let message = format!("the name {node} is too long to be renamed to {node}-old");
+            let help = format!("phoenixmldb-cluster remove-node {node}, then join the node under another name");
             PublicError::new(Code::Refused, message).help(help)
         })?;
         if is_free(&name) {
             return Ok(name);
         }
     }
-    Err(PublicError::new(Code::Refused, format!("there is no free name for the lost disk of {node}")))
+    Err(PublicError::new(Code::Refused, format!("no name is available for the lost disk of {node}")))
 }
 
 /// The name that stands for a lost disk of the node whose copies are being made again. A call may be repeated: the operator
@@ -41,7 +41,7 @@ fn already_former(state: &ClusterState, node: &NodeName) -> Option<NodeName> {
 /// Error: the name stands for a lost disk. It would keep its copies and its vote, and never answer.
 fn check_can_stay(state: &ClusterState, name: &NodeName) -> Result<(), PublicError> {
     let Some(node) = state.lost_disk_of(name) else { return Ok(()) };
-    let message = format!("{name} is the disk of {node} that was given up, and others are making its copies again");
+    let message = format!("{name} is the abandoned disk of {node}, and its replicas are being rebuilt on other nodes");
     Err(PublicError::new(Code::Refused, message).help(format!("phoenixmldb-cluster ops wait rebuild-{node}")))
 }
 
@@ -100,9 +100,10 @@ impl Controller {
         }
         if is_here {
             if health != Health::Down {
-                let message = format!("{node} runs with its disk: it was heard of {} s ago", silent_ms / 1_000);
+                let message =
+                    format!("{node} is still running with its disk: it was last seen {} s ago", silent_ms / 1_000);
                 let help =
-                    format!("stop {node}, empty its folder, and try again; the copies on that disk are lost then");
+                    format!("stop {node}, empty its data directory and retry; this discards the replicas on that disk");
                 return Err(PublicError::new(Code::Refused, message).help(help).with(SILENT_MS, silent_ms));
             }
             self.check_quorums_without(&state, &node)?;
@@ -125,7 +126,7 @@ impl Controller {
         let Some(first) = without.first() else { return Ok(()) };
         let more = if without.len() > 1 { format!(" (and {} more)", without.len() - 1) } else { String::new() };
         let message = format!(
-            "{}{more} has no quorum without {node}, and its copy there is needed to make another",
+            "{}{more} has no quorum without {node}, whose replica is needed for re-replication",
             subject(*first)
         );
         let shards: Vec<ShardId> = without.iter().filter_map(|group| group.as_shard()).collect();
@@ -133,10 +134,11 @@ impl Controller {
         let help = if are_lost && shards.len() == without.len() {
             let shards = shards.iter().map(|shard| format!("shard={shard}")).collect::<Vec<_>>().join(",");
             format!(
-                "start {node} again; if that is impossible, give up what nobody else has: --accept-data-loss {shards}"
+                "restart {node}; if that is impossible, abandon the data that only it holds: --accept-data-loss \
+                 {shards}"
             )
         } else {
-            format!("start {node} again")
+            format!("restart {node}")
         };
         Err(PublicError::new(Code::Refused, message).help(help))
     }

@@ -20,7 +20,7 @@ impl Controller {
         if blocked.is_empty() {
             return Ok(());
         }
-        let message = format!("these nodes would be shut out: {}", blocked.join("; "));
+        let message = format!("these nodes would be locked out: {}", blocked.join("; "));
         let help = if state.security.level == SecurityLevel::Open { " tls" } else { "" };
         Err(PublicError::new(Code::Refused, message).help(format!("phoenixmldb-cluster secure{help}")))
     }
@@ -61,7 +61,7 @@ impl Controller {
         self.confirm_leader().await?;
         let state = self.state.borrow().clone();
         if level == SecurityLevel::Login {
-            let message = "whether clients have to sign in does not depend on what is encrypted";
+            let message = "client authentication is configured separately from the encryption level";
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster secure login"));
         }
         if level >= SecurityLevel::Peers && state.security.level < SecurityLevel::Peers {
@@ -73,9 +73,9 @@ impl Controller {
                 self.certificates(&state).into_iter().flat_map(|node| node.plain_clients).collect();
             if !clients.is_empty() {
                 let clients: Vec<String> = clients.into_iter().collect();
-                let message = format!("these clients have called without encryption lately: {}", clients.join(", "));
+                let message = format!("these clients recently connected without TLS: {}", clients.join(", "));
                 return Err(PublicError::new(Code::Refused, message).help(
-                    "give them the flag --tls-ca ca.crt; or shut them out: phoenixmldb-cluster secure clients --yes",
+                    "configure them with --tls-ca ca.crt, or lock them out: phoenixmldb-cluster secure clients --yes",
                 ));
             }
         }

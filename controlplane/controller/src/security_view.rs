@@ -9,13 +9,14 @@ use std::time::Duration;
 /// Why a node is not ready for a cluster that takes nodes with certificates only. Empty: it is.
 fn obstacle(last: Option<&Heartbeat>, now: Duration) -> String {
     match last {
-        None => "it has not been heard of".to_owned(),
+        None => "no heartbeat has been received from it".to_owned(),
         Some(last) if now.saturating_sub(last.at) >= Duration::from_millis(SUSPECT_AFTER_MS) => {
-            "it does not answer".to_owned()
+            "it is not responding".to_owned()
         }
         Some(Heartbeat { certificate_ends_ms: None, .. }) => "it has no certificate yet".to_owned(),
         Some(Heartbeat { plain_peers: 0, .. }) => String::new(),
-        Some(Heartbeat { plain_peers, .. }) => format!("it reaches {plain_peers} nodes without encryption"),
+        Some(Heartbeat { plain_peers: 1, .. }) => "it connects to 1 node without TLS".to_owned(),
+        Some(Heartbeat { plain_peers, .. }) => format!("it connects to {plain_peers} nodes without TLS"),
     }
 }
 

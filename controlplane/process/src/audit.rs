@@ -49,7 +49,7 @@ impl AuditLog {
             .name("audit".to_owned())
             .spawn(move || writer.run(&receiver, &shared, clock.as_ref()));
         if let Err(error) = begun {
-            tracing::error!(%error, "the audit log has no thread; admins are refused");
+            tracing::error!(%error, "cannot start the audit log thread; administrative requests are rejected");
             state.is_broken.store(true, Ordering::Relaxed);
         }
         Self { lines, state }
@@ -185,12 +185,14 @@ impl Writer {
             }
             match failure {
                 Some(error) if !state.is_broken.swap(true, Ordering::Relaxed) => {
-                    tracing::error!(%error, "the audit log cannot be written; admins are refused until it can");
+                    tracing::error!(%error, "cannot write the audit log; administrative requests are rejected until it is writable");
                 }
                 Some(_) => {}
                 None if is_unsynced || !state.is_broken.load(Ordering::Relaxed) => {}
                 // Tries by itself, because nothing that would be logged is let in meanwhile.
-                None => match self.write(&Entry { call: "the log is written again".to_owned(), ..Entry::default() }) {
+                None => match self
+                    .write(&Entry { call: "the audit log is writable again".to_owned(), ..Entry::default() })
+                {
                     Ok(()) => state.is_broken.store(false, Ordering::Relaxed),
                     Err(error) => tracing::debug!(%error, "the audit log still cannot be written"),
                 },

@@ -111,7 +111,7 @@ impl DataDir {
         match fs::read(&path) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
                 Ok(Format { format: Some(format) }) if format != FORMAT => {
-                    Err(fault(format!("format {format} is not {FORMAT}; use the release that wrote it")))
+                    Err(fault(format!("unsupported format {format}, expected {FORMAT}; use the version that wrote it")))
                 }
                 _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| fault(error.to_string())),
             },

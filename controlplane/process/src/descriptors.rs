@@ -16,12 +16,13 @@ impl Descriptors {
     pub fn raised() -> Self {
         let maximum = getrlimit(Resource::Nofile).maximum;
         if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
-            tracing::warn!(%error, "the number of file descriptors cannot be raised");
+            tracing::warn!(%error, "cannot raise the file descriptor limit");
         }
         let all = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         if all < DESCRIPTORS_MIN {
             tracing::warn!(
-                "{all} file descriptors are few for a database: allow {DESCRIPTORS_MIN} or more (ulimit -Hn)"
+                "the file descriptor limit of {all} is low for a database: allow at least {DESCRIPTORS_MIN} \
+                 (ulimit -Hn)"
             );
         }
         Self(all)
@@ -56,7 +57,9 @@ impl Descriptors {
     pub fn for_clients_up_to(self, wanted: Option<u64>) -> usize {
         let (most, wanted) = (self.for_clients(), wanted.and_then(|wanted| usize::try_from(wanted).ok()));
         if wanted.is_some_and(|wanted| wanted > most) {
-            tracing::warn!("server.maxConnections is more than the file descriptors allow: it is {most} (ulimit -Hn)");
+            tracing::warn!(
+                "server.maxConnections exceeds what the file descriptor limit allows; using {most} (ulimit -Hn)"
+            );
         }
         wanted.map_or(most, |wanted| wanted.min(most))
     }

@@ -26,7 +26,7 @@ pub(crate) async fn follow_drills(file: PathBuf, clock: Arc<dyn Clock>) {
             if wanted == Faults::default() {
                 tracing::info!("the drill has ended");
             } else {
-                tracing::warn!(faults = ?wanted, "a drill breaks this node on purpose");
+                tracing::warn!(faults = ?wanted, "a drill is injecting a fault into this node");
             }
             drill_faults::set(wanted);
             known = wanted;

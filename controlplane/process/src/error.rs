@@ -18,7 +18,8 @@ pub enum StartError {
     OtherNode { path: PathBuf, owner: NodeName, given: NodeName },
     /// Another process has the identity of this disk.
     #[error(
-        "{name} runs at {address} already: another process has the identity of this folder, so one of them is a copy"
+        "{name} is already running at {address}: another process has the identity of this data directory, so one \
+         of the two directories is a copy"
     )]
     Duplicate { name: String, address: String },
     #[error("port {port} {reason}")]
@@ -27,13 +28,15 @@ pub enum StartError {
     #[error("{0}")]
     Tls(TlsError),
     /// `--advertise` cannot be resolved.
-    #[error("--advertise {0}: the name cannot be resolved")]
+    #[error("--advertise {0}: cannot resolve the host name")]
     Advertise(String),
     /// A flag or a variable has another number of shards than the cluster, where it is fixed.
-    #[error("sharding.shardCount is {known} since the cluster formed; {origin} says {given}")]
+    #[error(
+        "sharding.shardCount was fixed at {known} when the cluster was bootstrapped, but {origin} specifies {given}"
+    )]
     ShardCount { known: u32, given: String, origin: Origin },
     /// The node joined in order to vote in the control group, and is started without the controller role.
-    #[error("this node joined with --as-controller, and --roles leaves that role out")]
+    #[error("this node joined with --as-controller, but --roles omits the controller role")]
     NoController,
     /// The peers belong to another cluster, or to another incarnation of it.
     #[error("{0}")]
@@ -48,21 +51,24 @@ impl StartError {
     #[must_use]
     pub fn help(&self) -> String {
         match self {
-            Self::DataDir { .. } => "check the path, its owner and the space on its disk".to_owned(),
+            Self::DataDir { .. } => "check the path, its ownership and the free disk space".to_owned(),
             Self::InUse { pid, .. } => format!("stop process {pid}, or choose another --data"),
             Self::OtherNode { owner, .. } => format!("start it with --node-id {owner}, or choose another --data"),
             Self::Duplicate { address, .. } => format!(
-                "stop that one; or empty this folder, and: phoenixmldb-cluster join --bootstrap-peer {address} --node-id ANOTHER-NAME"
+                "stop the other process; or empty this data directory and run: phoenixmldb-cluster join \
+                 --bootstrap-peer {address} --node-id ANOTHER-NAME"
             ),
             Self::Port { .. } => "choose another --port or --raft-port".to_owned(),
             Self::Tls(error) => error.help(),
             Self::Advertise(_) => {
-                "give a name or address that the other nodes can use: --advertise host:port".to_owned()
+                "specify a host name or address that the other nodes can reach: --advertise host:port".to_owned()
             }
-            Self::ShardCount { origin, known, .. } => format!("leave out the {origin}, or set it to {known}"),
-            Self::NoController => "add controller to --roles, or leave --roles out".to_owned(),
-            Self::WrongCluster(_) => "check --cluster-id and --peers; a folder joins one cluster only".to_owned(),
-            Self::Fault(_) => "check the disk that holds --data, and what was logged before".to_owned(),
+            Self::ShardCount { origin, known, .. } => format!("remove the {origin}, or set it to {known}"),
+            Self::NoController => "add controller to --roles, or omit --roles".to_owned(),
+            Self::WrongCluster(_) => {
+                "check --cluster-id and --peers; a data directory belongs to only one cluster".to_owned()
+            }
+            Self::Fault(_) => "check the disk that holds --data, and the earlier log messages".to_owned(),
         }
     }
 }

@@ -140,7 +140,9 @@ impl Process {
         let mut peers = self.greet_peers(&self.config.peers, &mut search.silent).await?;
         let members = self.greet_peers(&self.config.bootstrap, &mut search.silent).await?;
         if let Some(itself) = members.only_self.first() {
-            return Err(StartError::WrongCluster(format!("{itself} is this node itself; join through a member")));
+            return Err(StartError::WrongCluster(format!(
+                "{itself} is this node itself; join through an existing member"
+            )));
         }
         if search.peers != peers.addresses {
             (search.peers, search.since) = (peers.addresses.clone(), Instant::now());
@@ -162,7 +164,7 @@ impl Process {
         let is_settled = !peers.shares_name || search.since.elapsed() >= Duration::from_millis(FORMING_STEADY_MS);
         Ok(match step {
             Step::Vote(membership) if membership.founder && !is_settled => Step::Wait(format!(
-                "forming: {} nodes share the name in --peers; waiting a moment for more",
+                "forming: the name in --peers resolves to {} nodes; waiting briefly for more",
                 membership.voters.len()
             )),
             step => step,
@@ -208,7 +210,7 @@ impl Process {
                 return Ok(Some(other).filter(|_| !own.is_duplicate_of(&claim)));
             }
             Ok(Err(rule)) => {
-                tracing::warn!(%address, %rule, "a greeting cannot be read");
+                tracing::warn!(%address, %rule, "cannot decode a greeting");
                 return Ok(None);
             }
             Err(unanswered) => &unanswered.error,
@@ -217,7 +219,7 @@ impl Process {
             return Err(StartError::WrongCluster(error.message.clone()));
         }
         if matches!(error.code, Code::Unsupported | Code::Forming | Code::NotInitialised) {
-            let text = format!("{address}: that is the client port; use the raft port (5433)");
+            let text = format!("{address} is a client port; use the Raft port (5433)");
             return Err(StartError::WrongCluster(text));
         }
         if error.code == Code::TlsRequired {
@@ -225,7 +227,7 @@ impl Process {
             self.readiness.set_refused(format!("{}; {}", error.message, error.help));
         }
         if silent.get(address) != Some(&error.message) {
-            tracing::info!("{address} does not answer: {}", error.message);
+            tracing::info!("{address} is not responding: {}", error.message);
             silent.insert(address.to_owned(), error.message.clone());
         }
         Ok(None)
@@ -245,7 +247,7 @@ impl Process {
             Some(expected) if *expected != other.member.name => {
                 let found = &other.member.name;
                 Err(StartError::WrongCluster(format!(
-                    "{address} answers as {found}, the configuration says {expected}"
+                    "{address} identifies itself as {found}, but the configuration expects {expected}"
                 )))
             }
             _ => Ok(()),

@@ -32,10 +32,10 @@ async fn hand_over(group: &RaftGroup, successors: &[u64]) {
         match group.transfer_leader(*successor).await {
             Ok(()) => return,
             Err(GroupError::Refused { reason }) => {
-                tracing::debug!(group = %group.id(), reason, "another copy does not take over");
+                tracing::debug!(group = %group.id(), reason, "another replica declined the leadership transfer");
             }
             Err(error) => {
-                tracing::debug!(group = %group.id(), %error, "the group was not handed over");
+                tracing::debug!(group = %group.id(), %error, "leadership of the group was not transferred");
                 return;
             }
         }

@@ -140,23 +140,24 @@ impl Process {
         let found = advertised(&config, client_port.address().port(), peer_port.address().port())?;
         tracing::info!("listening on {} for clients, and on {} for other nodes", found.client, found.peer);
         if dir.is_open_to_all() {
-            tracing::warn!("every user of this machine can read {0}: chmod 700 {0}", dir.path().display());
+            tracing::warn!("{0} is readable by every user of this machine; run: chmod 700 {0}", dir.path().display());
         }
         let ports = [&client_port, &peer_port];
         if ports.into_iter().any(|port| !is_loopback(&port.address().to_string())) {
             let lacks = security.lacks(requires_login).join(", ");
             if !lacks.is_empty() {
-                let answers = if answers_near_only { "private networks" } else { "everybody" };
-                tracing::warn!("open to {answers}: {lacks}; to protect it: phoenixmldb-cluster secure");
+                let answers = if answers_near_only { "private networks" } else { "all networks" };
+                tracing::warn!("open to {answers}: {lacks}; to secure the cluster: phoenixmldb-cluster secure");
             }
             if config.callers.allow_plain_passwords {
                 tracing::warn!(
-                    "passwords are taken without encryption, and others in the network can read them: server.allowPlainPasswords"
+                    "passwords are accepted without TLS and can be intercepted on the network: \
+                     server.allowPlainPasswords"
                 );
             }
             if !config.alone && is_loopback(&found.peer) {
                 let peer = &found.peer;
-                tracing::warn!("other nodes cannot reach this one at {peer}, a loopback address: set --advertise");
+                tracing::warn!("other nodes cannot reach this node at the loopback address {peer}: set --advertise");
             }
         }
         // A list that has only this node stays as it is: unlike an empty list it does not form a cluster.
@@ -403,7 +404,7 @@ impl Process {
     #[boxed]
     pub async fn resign(&self, groups: &Groups) {
         self.readiness.set_waiting(STOPPING);
-        tracing::info!("shutting down: transferring leaderships; a second signal ends the process at once");
+        tracing::info!("shutting down: transferring leadership; send a second signal to exit immediately");
         let kept = groups.resign(Duration::from_millis(HAND_OVER_MS_MAX)).await;
         if !kept.is_empty() {
             let kept: Vec<String> = kept.iter().map(ToString::to_string).collect();
@@ -454,7 +455,7 @@ pub(crate) fn apply_intent(config: &mut ProcessConfig, dir: &DataDir) -> Result<
     for (key, recorded, holds) in numbers {
         let Some(recorded) = recorded.filter(|recorded| recorded != holds) else { continue };
         match given(key) {
-            Some(given) => tracing::warn!("{key} {recorded} of init is ignored; {} says {holds}", given.origin),
+            Some(given) => tracing::warn!("{key} {recorded} from init is ignored; {} specifies {holds}", given.origin),
             None => *holds = recorded,
         }
     }

@@ -24,7 +24,7 @@ pub fn print_error(program: &str, why: &str, next: &str) {
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn missing_instructions(sets: &[(&str, bool)]) -> Option<String> {
     let missing: Vec<&str> = sets.iter().filter(|(_, there)| !there).map(|(name, _)| *name).collect();
-    (!missing.is_empty()).then(|| format!("this processor has no {} instructions", missing.join(" and ")))
+    (!missing.is_empty()).then(|| format!("this processor does not support {} instructions", missing.join(" and ")))
 }
 
 /// Refuses to start on a processor that lacks what `deploy/build/rocksdb.sh` compiles RocksDB for. The process would end
@@ -57,7 +57,7 @@ pub fn finish(program: &str, ended: Result<(), StartError>) -> ! {
 #[must_use]
 pub fn end_on_fatal() -> Arc<dyn Fn(String) + Send + Sync> {
     Arc::new(|reason| {
-        tracing::error!(%reason, "a replica cannot continue; the process ends");
+        tracing::error!(%reason, "a replica cannot continue; exiting");
         end(1);
     })
 }
@@ -70,6 +70,6 @@ mod tests {
     fn a_processor_that_is_too_old_is_named_by_what_it_lacks() {
         assert_eq!(missing_instructions(&[("SSE4.2", true), ("PCLMULQDQ", true)]), None);
         let why = missing_instructions(&[("SSE4.2", false), ("PCLMULQDQ", false)]).unwrap();
-        assert_eq!(why, "this processor has no SSE4.2 and PCLMULQDQ instructions");
+        assert_eq!(why, "this processor does not support SSE4.2 and PCLMULQDQ instructions");
     }
 }

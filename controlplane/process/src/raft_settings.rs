@@ -35,7 +35,7 @@ pub(crate) async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiv
             if tune(wanted).is_none() {
                 return;
             }
-            tracing::info!(?wanted, "the Raft groups have new settings");
+            tracing::info!(?wanted, "applied new settings to the Raft groups");
         }
         if map.changed().await.is_err() {
             return;

@@ -77,33 +77,33 @@ impl AccessChange {
 /// Why a change of users, roles or keys is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum AccessRefusal {
-    #[error("there is a user {0:?} already")]
+    #[error("user {0:?} already exists")]
     UserExists(String),
-    #[error("there is no user {0:?}")]
+    #[error("user {0:?} does not exist")]
     UserNotFound(String),
-    #[error("there is no role {0:?}")]
+    #[error("role {0:?} does not exist")]
     RoleNotFound(String),
-    #[error("there is no key {0:?}")]
+    #[error("API key {0:?} does not exist")]
     KeyNotFound(String),
-    #[error("role {0:?} is built in, and stays as it is")]
+    #[error("role {0:?} is built in and cannot be changed")]
     RoleIsFixed(String),
-    #[error("role {role:?} belongs to {}", users.join(", "))]
+    #[error("role {role:?} is assigned to {}", users.join(", "))]
     RoleInUse { role: String, users: Vec<String> },
     /// Users of the backup would get other rights than they had.
-    #[error("role {0:?} allows something else here than in the backup")]
+    #[error("role {0:?} has different permissions in this cluster and in the backup")]
     RoleDiffers(String),
     /// The grant, and what is wrong with it.
     #[error("{0}")]
     BadGrant(String),
     /// Callers without a login have the role `anonymous`, which may not be the one to let others in.
-    #[error("the role anonymous cannot have the permission admin")]
+    #[error("the anonymous role cannot have the admin permission")]
     AnonymousAdmin,
     /// Nobody could change users any more.
-    #[error("then no user would be left who has the permission admin, and can sign in")]
+    #[error("this would leave no user who has the admin permission and can log in")]
     NoAdmin,
-    #[error("there is no user yet")]
+    #[error("the cluster has no users yet")]
     NoUser,
-    #[error("this cluster wants a login, and nobody could sign in any more")]
+    #[error("this cluster requires authentication, and no user would be able to log in")]
     LastUser,
 }
 
@@ -137,11 +137,13 @@ impl AccessRefusal {
             Self::KeyNotFound(_) => "phoenixmldb-cluster key ls".to_owned(),
             Self::RoleInUse { users, .. } => {
                 let user = users.first().map(String::as_str).unwrap_or_default();
-                format!("give them other roles first: phoenixmldb-cluster user set {user} --role ROLE")
+                format!("assign them other roles first: phoenixmldb-cluster user set {user} --role ROLE")
             }
             Self::RoleDiffers(role) => format!("phoenixmldb-cluster role rm {role}"),
             Self::BadGrant(_) => "phoenixmldb-cluster role set --help".to_owned(),
-            Self::AnonymousAdmin => "give it to a user: phoenixmldb-cluster user add NAME --role admin".to_owned(),
+            Self::AnonymousAdmin => {
+                "grant it to a user instead: phoenixmldb-cluster user add NAME --role admin".to_owned()
+            }
             Self::NoAdmin | Self::NoUser => "phoenixmldb-cluster user add NAME --role admin".to_owned(),
             Self::LastUser => "phoenixmldb-cluster secure login --undo".to_owned(),
         }

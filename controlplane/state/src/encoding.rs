@@ -10,7 +10,7 @@ pub enum DecodeError {
     #[error("{what} cannot be decoded: {source}")]
     Malformed { what: &'static str, source: serde_json::Error },
     /// Another release wrote it.
-    #[error("{what} has format {found}, not {FORMAT}: use the release that wrote it")]
+    #[error("{what} has format {found}, expected {FORMAT}: use the version that wrote it")]
     Format { what: &'static str, found: u32 },
     /// Readable, but not a state that [`apply`](crate::apply()) can reach.
     #[error("{what} is inconsistent: {rule}")]

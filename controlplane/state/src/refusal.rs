@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 /// Why a command changed nothing. Every replica comes to the same refusal; only the proposer gets it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    #[error("the cluster is not formed")]
+    #[error("the cluster has not been bootstrapped")]
     NotFormed,
     /// The cluster was formed before, with this id.
-    #[error("the cluster was formed as {0}")]
+    #[error("the cluster was already bootstrapped as {0}")]
     Formed(String),
     /// The rule that a setting breaks.
     #[error("{0}")]
@@ -20,7 +20,8 @@ pub enum Refusal {
     BadNode { name: String, rule: String },
     /// The member of this name has another disk.
     #[error(
-        "node id {name:?} is already a member at {address}, with another disk (identity {known}, this one is {given})"
+        "node id {name:?} is already a member at {address} with a different disk (identity {known}; this disk is \
+         {given})"
     )]
     IdentityMismatch { name: String, address: String, known: RaftId, given: RaftId },
     /// The disk belongs to a node of another name.
@@ -29,9 +30,9 @@ pub enum Refusal {
     /// A member has the name, so that no other node can join with it.
     #[error("node id {name:?} is already a member at {address}")]
     NameTaken { name: String, address: String },
-    #[error("there is no node {name:?}{}", if known.is_empty() { String::new() } else { format!("; there are {}", known.join(", ")) })]
+    #[error("node {name:?} does not exist{}", if known.is_empty() { String::new() } else { format!("; known nodes: {}", known.join(", ")) })]
     NodeNotFound { name: String, known: Vec<String> },
-    #[error("node {name:?} holds {copies} copies")]
+    #[error("node {name:?} holds {copies} {}", if *copies == 1 { "replica" } else { "replicas" })]
     NodeInUse {
         name: String,
         /// Of shards and of the clock group.
@@ -39,12 +40,13 @@ pub enum Refusal {
     },
     /// Too few other nodes could take the copies of the node.
     #[error(
-        "node {name:?} holds copies of shards that are to have {copies}, each on a node of its own, and {others} others could take them"
+        "node {name:?} holds shard replicas, and the replication factor of {copies} requires that many other data \
+         nodes (available: {others})"
     )]
     NowhereToGo { name: String, copies: usize, others: usize },
-    #[error("node {0:?} votes in the control group")]
+    #[error("node {0:?} is a voter in the control group")]
     NodeVotes(String),
-    #[error("node {0:?} is the only one that can vote in the control group")]
+    #[error("node {0:?} is the only possible voter in the control group")]
     LastController(String),
     /// Without these nodes nobody could lead a group.
     #[error("only {nodes} can lead {group}")]
@@ -55,28 +57,28 @@ pub enum Refusal {
         group: String,
     },
     /// A node has the name that a lost disk was to get.
-    #[error("node id {0:?} is taken")]
+    #[error("node id {0:?} is already in use")]
     FormerNameTaken(String),
     /// The disk belongs to a node that was removed.
     #[error("node {0:?} was removed from the cluster with this disk")]
     NodeRemoved(String),
-    #[error("container {0:?} exists")]
+    #[error("container {0:?} already exists")]
     ContainerExists(String),
     #[error("container {0:?} does not exist")]
     ContainerNotFound(String),
     /// With the definition that the index of this name has.
-    #[error("container {container:?} has an index {definition:?}")]
+    #[error("container {container:?} already has an index {definition:?}")]
     IndexExists { container: String, definition: String },
-    #[error("container {container:?} has no index {name:?}{}", if known.is_empty() { String::new() } else { format!("; it has {}", known.join(", ")) })]
+    #[error("container {container:?} has no index {name:?}{}", if known.is_empty() { String::new() } else { format!("; its indexes: {}", known.join(", ")) })]
     IndexNotFound { container: String, name: String, known: Vec<String> },
-    #[error("there are {max} {what} already, the bound")]
+    #[error("the limit of {max} {what} has been reached")]
     TooMany { what: String, max: usize },
-    #[error("shards are placed")]
+    #[error("the shards have already been placed")]
     Placed,
-    #[error("the cluster has no authority for certificates yet")]
+    #[error("the cluster has no certificate authority yet")]
     NoAuthority,
     /// The rule that a plan for copies breaks.
-    #[error("the plan is wrong: {0}")]
+    #[error("invalid placement plan: {0}")]
     BadPlan(String),
     #[error("{0}")]
     Access(AccessRefusal),
@@ -132,15 +134,17 @@ impl Refusal {
             Self::IndexExists { container, .. } | Self::IndexNotFound { container, .. } => {
                 format!("phoenixmldb-cluster index ls {container}")
             }
-            Self::NodeInUse { .. } | Self::NodeVotes(_) => "leave it in; see: phoenixmldb-cluster members".to_owned(),
+            Self::NodeInUse { .. } | Self::NodeVotes(_) => {
+                "keep the node in the cluster; see: phoenixmldb-cluster members".to_owned()
+            }
             Self::NowhereToGo { .. } => "add a data node first: phoenixmldb-cluster join".to_owned(),
             Self::NobodyElseLeads { .. } => {
-                "end the maintenance of another node first, or add a node: phoenixmldb-cluster members".to_owned()
+                "end maintenance on another node first, or add a node: phoenixmldb-cluster members".to_owned()
             }
             Self::LastController(_) => "add a node first: phoenixmldb-cluster join --as-controller".to_owned(),
             Self::NoAuthority => "phoenixmldb-cluster secure tls".to_owned(),
             Self::Access(refusal) => refusal.help(),
-            Self::NodeRemoved(_) => "wipe its folder and let it join again: phoenixmldb-cluster join".to_owned(),
+            Self::NodeRemoved(_) => "empty its data directory and join again: phoenixmldb-cluster join".to_owned(),
             Self::Formed(_)
             | Self::BadSettings(_)
             | Self::BadNode { .. }

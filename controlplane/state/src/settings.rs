@@ -51,7 +51,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "sharding.shardCount",
         flag: "shards",
-        help: "Number of shards, fixed when the cluster forms [default: 16]",
+        help: "Number of shards, fixed when the cluster is bootstrapped [default: 16]",
         read: Read::U32(|settings, count| settings.shard_count = count),
         show: |settings| settings.shard_count.to_string(),
         check: |settings| at_most(settings.shard_count, SHARDS_MAX),
@@ -59,7 +59,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "sharding.replicationFactor",
         flag: "replicas",
-        help: "Copies of each shard [default: 3]",
+        help: "Replication factor: the number of replicas of each shard [default: 3]",
         read: Read::U32(|settings, copies| settings.replication_factor = copies),
         show: |settings| settings.replication_factor.to_string(),
         check: |settings| at_most(settings.replication_factor, REPLICATION_FACTOR_MAX),
@@ -67,7 +67,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "",
         flag: "expect-data-nodes",
-        help: "Data nodes to wait for before shards are placed [default: all first members, or as many as there are copies]",
+        help: "Number of data nodes to wait for before placing shards [default: all initial members, or the \
+             replication factor]",
         read: Read::U32(|settings, nodes| settings.expect_data_nodes = nodes),
         show: |_| String::new(),
         check: |_| Ok(()),
@@ -75,51 +76,52 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "sharding.rebalanceThreshold",
         flag: "rebalance-threshold",
-        help: "Imbalance above which shards move [default: 10%]",
+        help: "Imbalance above which shards are rebalanced [default: 10%]",
         read: Read::Text(|settings, text| share(text).map(|share| settings.rebalance_threshold = share)),
         show: |settings| percentage(settings.rebalance_threshold),
         check: |settings| {
             let share = settings.rebalance_threshold;
-            rule(share > 0.0 && share <= 1.0, || format!("{share} is not above 0 and at most 1"))
+            rule(share > 0.0 && share <= 1.0, || format!("{share} must be greater than 0 and at most 1"))
         },
     },
     Setting {
         key: "sharding.repairAfter",
         flag: "repair-after",
-        help: "How long a data node may be down before its copies are made again on others [default: 5min]",
+        help: "How long a data node can be down before its replicas are rebuilt on other nodes [default: 5min]",
         read: Read::Text(|settings, text| duration_ms(text).map(|ms| settings.repair_after_ms = ms)),
         show: |settings| duration(settings.repair_after_ms),
-        check: |settings| rule(settings.repair_after_ms > 0, || "it has to be longer than 0".to_owned()),
+        check: |settings| rule(settings.repair_after_ms > 0, || "must be greater than 0".to_owned()),
     },
     Setting {
         key: "sharding.copyRate",
         flag: "copy-rate",
-        help: "Most that a node sends to make copies of shards elsewhere, as 50MB/s [default: unlimited]",
+        help: "Maximum rate at which a node sends data to build replicas on other nodes, such as 50MB/s [default: \
+             unlimited]",
         read: Read::Text(|settings, text| byte_rate(text).map(|rate| settings.copy_bytes_per_s = rate)),
         show: |settings| shown_rate(settings.copy_bytes_per_s),
         check: |settings| {
             let rate = settings.copy_bytes_per_s;
             rule(rate == 0 || rate >= COPY_BYTES_PER_S_MIN, || {
-                format!("{} is less than {}", shown_rate(rate), shown_rate(COPY_BYTES_PER_S_MIN))
+                format!("{} is below the minimum of {}", shown_rate(rate), shown_rate(COPY_BYTES_PER_S_MIN))
             })
         },
     },
     Setting {
         key: "raft.profile",
         flag: "raft-profile",
-        help: "Timeouts for the network between the nodes: one site (lan), or several far apart (wan) [default: lan]",
+        help: "Raft timeout preset for a single site (lan) or geographically distant sites (wan) [default: lan]",
         read: Read::Preset {
             of: &["raft.electionTimeout", "raft.heartbeatInterval"],
             choices: &[
                 Choice {
                     name: "lan",
-                    help: "One site: 150-300ms until an election, a heartbeat each 50ms",
+                    help: "Single site: election timeout 150-300ms, heartbeat interval 50ms",
                     set: |settings| set_timing(settings, (150, 300), 50),
                 },
                 // A round trip between continents takes up to 250 ms.
                 Choice {
                     name: "wan",
-                    help: "Sites far apart: 1000-2000ms until an election, a heartbeat each 250ms",
+                    help: "Distant sites: election timeout 1000-2000ms, heartbeat interval 250ms",
                     set: |settings| set_timing(settings, (1_000, 2_000), 250),
                 },
             ],
@@ -130,7 +132,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "raft.electionTimeout",
         flag: "election-timeout",
-        help: "Election timeout, a range or its lower end [default: 150-300ms]",
+        help: "Raft election timeout, as a range or its lower bound [default: 150-300ms]",
         read: Read::Text(|settings, text| {
             (settings.election_timeout_min_ms, settings.election_timeout_max_ms) = duration_range_ms(text)?;
             Ok(())
@@ -142,29 +144,29 @@ pub const SETTINGS: &[Setting] = &[
             rule(min >= heartbeat.saturating_mul(2), || {
                 format!("{min} ms is less than twice the heartbeat interval of {heartbeat} ms")
             })?;
-            rule(max > min, || format!("its upper end, {max} ms, is not above its lower end, {min} ms"))
+            rule(max > min, || format!("the upper bound, {max} ms, must be greater than the lower bound, {min} ms"))
         },
     },
     Setting {
         key: "raft.heartbeatInterval",
         flag: "heartbeat-interval",
-        help: "Heartbeat interval [default: 50ms]",
+        help: "Raft heartbeat interval [default: 50ms]",
         read: Read::Text(|settings, text| duration_ms(text).map(|ms| settings.heartbeat_ms = ms)),
         show: |settings| format!("{}ms", settings.heartbeat_ms),
-        check: |settings| rule(settings.heartbeat_ms > 0, || "it has to be longer than 0".to_owned()),
+        check: |settings| rule(settings.heartbeat_ms > 0, || "must be greater than 0".to_owned()),
     },
     Setting {
         key: "raft.snapshotThreshold",
         flag: "snapshot-threshold",
-        help: "Log entries between two snapshots [default: 10000]",
+        help: "Number of log entries between snapshots [default: 10000]",
         read: Read::U64(|settings, entries| settings.snapshot_threshold = entries),
         show: |settings| settings.snapshot_threshold.to_string(),
-        check: |settings| rule(settings.snapshot_threshold > 0, || "it has to be at least 1".to_owned()),
+        check: |settings| rule(settings.snapshot_threshold > 0, || "must be at least 1".to_owned()),
     },
     Setting {
         key: "raft.maxLogEntries",
         flag: "max-log-entries",
-        help: "Most log entries kept [default: 100000]",
+        help: "Maximum number of log entries to retain [default: 100000]",
         read: Read::U64(|settings, entries| settings.max_log_entries = entries),
         show: |settings| settings.max_log_entries.to_string(),
         check: |settings| {
@@ -179,7 +181,7 @@ fn rule(holds: bool, broken: impl FnOnce() -> String) -> Result<(), String> {
 }
 
 fn at_most(count: u32, max: u32) -> Result<(), String> {
-    rule((1..=max).contains(&count), || format!("{count} is not from 1 to {max}"))
+    rule((1..=max).contains(&count), || format!("{count} is not between 1 and {max}"))
 }
 
 fn set_timing(settings: &mut Settings, election_timeout_ms: (u64, u64), heartbeat_ms: u64) {
@@ -190,7 +192,7 @@ fn set_timing(settings: &mut Settings, election_timeout_ms: (u64, u64), heartbea
 impl Setting {
     /// Sets what the text stands for. Error: the broken rule, with the text.
     pub fn set(&self, settings: &mut Settings, text: &str) -> Result<(), String> {
-        let not_whole = |_| format!("{text:?} is not a whole number");
+        let not_whole = |_| format!("{text:?} is not a non-negative integer");
         match self.read {
             Read::U32(set) => set(settings, text.parse().map_err(not_whole)?),
             Read::U64(set) => set(settings, text.parse().map_err(not_whole)?),

@@ -30,7 +30,7 @@ pub(crate) fn duration_range_ms(text: &str) -> Result<(u64, u64), String> {
         duration_ms(low)?
     };
     if low_ms >= high_ms {
-        return Err(format!("{text:?}: the second value has to be larger than the first"));
+        return Err(format!("{text:?}: the second value must be larger than the first"));
     }
     Ok((low_ms, high_ms))
 }
@@ -67,9 +67,16 @@ pub(crate) fn shown_rate(bytes_per_s: u64) -> String {
 /// Reads a share: `10%` or `0.1`, above 0 and at most 1.
 pub(crate) fn share(text: &str) -> Result<f64, String> {
     let (number, scale) = text.strip_suffix('%').map_or((text, 1.0), |number| (number, 100.0));
-    let value =
-        number.trim().parse::<f64>().map_err(|_| format!("{text:?} is not a share such as 10% or 0.1"))? / scale;
-    if value > 0.0 && value <= 1.0 { Ok(value) } else { Err(format!("{text:?} is not above 0% and at most 100%")) }
+    let value = number
+        .trim()
+        .parse::<f64>()
+        .map_err(|_| format!("{text:?} is not a percentage or fraction such as 10% or 0.1"))?
+        / scale;
+    if value > 0.0 && value <= 1.0 {
+        Ok(value)
+    } else {
+        Err(format!("{text:?} must be greater than 0% and at most 100%"))
+    }
 }
 
 /// Writes a share as a percentage. Ten digits hide what is lost between the two.

@@ -14,25 +14,25 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-const EXAMPLES: &str = "Every flag can be set in the environment: --raft-port as PHOENIXMLDB_RAFT_PORT.
+const EXAMPLES: &str = "Every flag has an environment variable: for --raft-port, PHOENIXMLDB_RAFT_PORT.
 
 Examples:
   phoenixmldb-server --data d --port 5432
-      a database on one node
+      Run a single-node database
   phoenixmldb-server --cluster --node-id node1 --data /data/node1 --port 5432 --raft-port 5433
-      a node of a cluster, after phoenixmldb-cluster init or join
+      Run a cluster node, after phoenixmldb-cluster init or join
   phoenixmldb-server --cluster --node-id node1 --peers node2:5433,node3:5433
-      the same without init: the cluster forms once all three are up
+      Run a cluster node without init; the cluster bootstraps once all three nodes are up
   phoenixmldb-server --node-id d1 --data /data/d1 --controllers c1:5433,c2:5433,c3:5433
-      a data node beside separate controllers
+      Run a data node with dedicated controllers
   phoenixmldb-server --cluster --roles controller --node-id c1 --peers c2:5433,c3:5433
-      one of these controllers; the same as phoenixmldb-controller";
+      Run a dedicated controller; equivalent to phoenixmldb-controller";
 
 const CONFIG_EXAMPLES: &str = "Examples:
   phoenixmldb-server config show --origin --config cluster.json
   phoenixmldb-server config validate cluster.json";
 
-/// A node of PhoenixmlDb: documents, queries, and with --cluster a vote in the control plane.
+/// Run a PhoenixmlDb node, which stores documents, executes queries and, with --cluster, acts as a controller.
 #[derive(Parser, Debug)]
 #[command(
     name = "phoenixmldb-server",
@@ -51,17 +51,17 @@ pub(crate) struct Program {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Verb {
-    /// Show or check the configuration
+    /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
     Config(ConfigVerb<Flags>),
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Flags {
-    /// Take part in a cluster, as controller and data node
+    /// Run as a cluster member, with both the controller and data roles
     #[arg(long, env = "PHOENIXMLDB_CLUSTER", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     cluster: bool,
-    /// Raft ports of separate controllers, as host:port; this node holds data only
+    /// Raft addresses (host:port) of dedicated controllers; this node holds data only
     #[arg(
         long,
         value_delimiter = ',',
@@ -70,16 +70,16 @@ pub(crate) struct Flags {
         conflicts_with_all = ["cluster", "peers"]
     )]
     controllers: Vec<String>,
-    /// What this node does in the cluster [default: controller,data; beside --controllers: data]
+    /// Roles of this node in the cluster [default: controller,data; with --controllers: data]
     #[arg(long, value_delimiter = ',', env = "PHOENIXMLDB_ROLES", hide_env_values = true, value_enum)]
     roles: Vec<NodeRole>,
-    /// Most bytes that one transaction may change through this node [default: 67108864, which is also the most]
+    /// Maximum size of the changes that one transaction can make through this node [default and maximum: 67108864]
     #[arg(long, env = "PHOENIXMLDB_TXN_MAX_BYTES", hide_env_values = true, value_name = "BYTES", value_parser = txn_max_bytes)]
     txn_max_bytes: Option<u64>,
-    /// Log queries that take so long, such as 500ms; off: none [default: 1s]
+    /// Log queries that take at least this long, such as 500ms; off disables the slow query log [default: 1s]
     #[arg(long, env = "PHOENIXMLDB_SLOW_QUERY", hide_env_values = true, value_name = "TIME", value_parser = slow_query_ms)]
     slow_query: Option<u64>,
-    /// Keep no values, parts or paths that queries have found; only declared indexes spare them documents
+    /// Disable automatic indexing: cache no values, projections or paths for queries, and use only declared indexes
     #[arg(long, env = "PHOENIXMLDB_NO_AUTO_INDEX", hide_env_values = true, value_parser = BoolishValueParser::new())]
     no_auto_index: bool,
     #[command(flatten)]
@@ -141,21 +141,24 @@ impl Flags {
         }
         let single = !combined && controllers.is_empty();
         if single && self.node.raft_port.is_some() {
-            return Err(fail("--raft-port", "it needs --cluster or --controllers"));
+            return Err(fail("--raft-port", "requires --cluster or --controllers"));
         }
         let node_id = match self.node.node_id.clone().or_else(|| file.node_id.clone()) {
             Some(name) => name,
             None if single => NodeName::parse("local").expect("a checked name"),
-            None => return Err(fail("--node-id", "it is missing, and cluster.nodeId in the file too")),
+            None => return Err(fail("--node-id", "required unless the configuration file sets cluster.nodeId")),
         };
         let given = if self.roles.is_empty() { &file.roles } else { &self.roles };
         let roles = match (given.as_slice(), combined) {
             ([], true) => vec![NodeRole::Controller, NodeRole::Data],
             ([], false) if single => vec![NodeRole::Controller, NodeRole::Data],
             ([], false) => vec![NodeRole::Data],
-            (_, false) if single => return Err(fail("--roles", "it needs --cluster or --controllers")),
+            (_, false) if single => return Err(fail("--roles", "requires --cluster or --controllers")),
             (given, false) if given.contains(&NodeRole::Controller) => {
-                return Err(fail("--roles", "beside --controllers a node holds data only; a controller has --cluster"));
+                return Err(fail(
+                    "--roles",
+                    "a node started with --controllers holds data only; use --cluster to run a controller",
+                ));
             }
             (given, _) => given.to_vec(),
         };
@@ -163,7 +166,7 @@ impl Flags {
         let ports = if single { (self.node.client_port(&file), 0) } else { self.node.ports(&file)? };
         let peers = self.node.peers(&file, &node_id, ports.1, &mut notes)?;
         if single && !self.node.peers.is_empty() {
-            return Err(fail("--peers", "it needs --cluster"));
+            return Err(fail("--peers", "requires --cluster"));
         }
         let data = self.node.folder(&file, (!single).then_some(&node_id));
         let txn_max_bytes = self.txn_max_bytes.or(file.txn_max_bytes).unwrap_or(TRANSACTION_BYTES_MAX);
@@ -329,19 +332,26 @@ mod tests {
         assert!(node.controller && !node.data_role);
     }
 
+    /// The golden scripts pass `--data`, because `config show` reads the settings recorded in that directory.
+    #[test]
+    fn the_default_data_directory_is_under_data() {
+        assert_eq!(configure("ps").unwrap().data, PathBuf::from("/data"));
+        assert_eq!(configure("ps --cluster --node-id node1").unwrap().data, PathBuf::from("/data/node1"));
+    }
+
     #[test]
     fn contradicting_flags_are_refused_by_name() {
         for (line, what, rule) in [
             ("ps --raft-port 5433", "--raft-port", "--cluster"),
             ("ps --peers node2:5433", "--peers", "--cluster"),
-            ("ps --cluster", "--node-id", "missing"),
+            ("ps --cluster", "--node-id", "required"),
             ("ps --roles data", "--roles", "--cluster"),
             ("ps --node-id d1 --roles controller,data --controllers c1", "--roles", "data only"),
-            ("ps --cluster --node-id node1 --port 5433", "--port", "raft port"),
+            ("ps --cluster --node-id node1 --port 5433", "--port", "Raft port"),
             ("ps --cluster --node-id node1 --peers node1:5433", "--peers", "this node itself"),
             ("ps --cluster --node-id node1 --peers node2,node2:5433", "--peers", "twice"),
             ("ps --cluster --node-id node1 --peers node2:99999", "--peers", "65535"),
-            ("ps --shards 0", "sharding.shardCount", "from 1"),
+            ("ps --shards 0", "sharding.shardCount", "between 1"),
             ("ps --election-timeout 300-150ms", "--election-timeout", "larger"),
             ("ps --config /nowhere/c.json", "--config", "/nowhere/c.json"),
         ] {

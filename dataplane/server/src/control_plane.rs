@@ -49,7 +49,7 @@ impl ControlPlane for Control {
 
     async fn refresh(&self) {
         if let Err(error) = self.0.register().await {
-            tracing::debug!(%error, "the newest map could not be fetched");
+            tracing::debug!(%error, "cannot fetch the latest cluster map");
         }
     }
 }

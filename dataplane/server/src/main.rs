@@ -47,11 +47,11 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     let (Ok(runtime), Ok(raft)) = (runtime, raft) else {
-        tracing::error!("no threads can be started");
+        tracing::error!("cannot start the runtime threads");
         return ExitCode::FAILURE;
     };
     let Ok(signals) = runtime.block_on(async { Signals::listen() }) else {
-        tracing::error!("signals cannot be received");
+        tracing::error!("cannot install signal handlers");
         return ExitCode::FAILURE;
     };
     let config = match program.flags.configure(&matches, raft.handle()) {

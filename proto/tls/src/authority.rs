@@ -152,7 +152,7 @@ impl Authority {
         let mut params = CertificateParams::new(hosts).map_err(fault)?;
         let address = Ia5String::try_from(subject.to_string());
         let address =
-            address.map_err(|_| TlsError::Malformed(format!("{subject}: a name in a certificate is ASCII")))?;
+            address.map_err(|_| TlsError::Malformed(format!("{subject}: names in a certificate must be ASCII")))?;
         params.subject_alt_names.push(SanType::URI(address));
         params.distinguished_name = DistinguishedName::new();
         let (name, uses) = match &subject.identity {

@@ -21,12 +21,12 @@ impl Certificate {
     /// Reads the first certificate of a text in PEM form.
     pub fn from_text(text: &str) -> Result<Self, TlsError> {
         let der = CertificateDer::from_pem_slice(text.as_bytes());
-        Self::read(&der.map_err(|error| TlsError::Malformed(format!("no certificate: {error}")))?)
+        Self::read(&der.map_err(|error| TlsError::Malformed(format!("invalid certificate: {error}")))?)
     }
 
     /// Reads the binary form of a certificate. It says nothing about who signed it.
     pub fn read(der: &[u8]) -> Result<Self, TlsError> {
-        let malformed = |error: &dyn std::fmt::Display| TlsError::Malformed(format!("no certificate: {error}"));
+        let malformed = |error: &dyn std::fmt::Display| TlsError::Malformed(format!("invalid certificate: {error}"));
         let (_, certificate) = x509_parser::parse_x509_certificate(der).map_err(|error| malformed(&error))?;
         let names = certificate.subject_alternative_name().map_err(|error| malformed(&error))?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
@@ -46,6 +46,6 @@ impl Certificate {
 /// The SHA-256 of the first certificate of a text in PEM form, in hexadecimal digits.
 pub fn fingerprint(text: &str) -> Result<String, TlsError> {
     let der = CertificateDer::from_pem_slice(text.as_bytes());
-    let der = der.map_err(|error| TlsError::Malformed(format!("no certificate: {error}")))?;
+    let der = der.map_err(|error| TlsError::Malformed(format!("invalid certificate: {error}")))?;
     Ok(digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -37,12 +37,12 @@ fn wrong(why: impl Into<String>) -> TlsError {
 }
 
 fn binary(text: &str) -> Result<CertificateDer<'static>, TlsError> {
-    CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| wrong(format!("a certificate is damaged: {error}")))
+    CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| wrong(format!("a certificate is corrupt: {error}")))
 }
 
 fn parse<'a>(binary: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, TlsError> {
     let parsed = x509_parser::parse_x509_certificate(binary);
-    parsed.map(|(_, certificate)| certificate).map_err(|error| wrong(format!("a certificate is damaged: {error}")))
+    parsed.map(|(_, certificate)| certificate).map_err(|error| wrong(format!("a certificate is corrupt: {error}")))
 }
 
 fn key_identifier<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
@@ -56,24 +56,24 @@ fn key_identifier<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> 
 fn check(signed: &X509Certificate<'_>, own: &X509Certificate<'_>, now_ms: u64) -> Result<(), TlsError> {
     if signed.subject().as_raw() != own.subject().as_raw() {
         return Err(wrong(format!(
-            "it is for {:?}, and has to be for {:?}",
+            "it was issued for {:?}, but must be issued for {:?}",
             signed.subject().to_string(),
             own.subject().to_string()
         )));
     }
     if signed.issuer().as_raw() == signed.subject().as_raw() {
-        return Err(wrong("it is the cluster's own certificate, which no other authority has signed"));
+        return Err(wrong("it is the cluster's own certificate, and has not been signed by another CA"));
     }
     if !signed.is_ca() {
-        return Err(wrong("it is no certificate of an authority: it lacks CA:TRUE"));
+        return Err(wrong("it is not a CA certificate: it lacks CA:TRUE"));
     }
     if key_identifier(signed).is_some_and(|identifier| Some(identifier) != key_identifier(own)) {
         return Err(wrong(
-            "it has another key identifier than the cluster's authority, which has the SHA-1 of its key if it is new",
+            "its key identifier differs from that of the cluster CA (for a new CA, the SHA-1 hash of its key)",
         ));
     }
     if signed.validity().not_after.timestamp() <= i64::try_from(now_ms / 1_000).unwrap_or(i64::MAX) {
-        return Err(wrong("it has ended"));
+        return Err(wrong("it has expired"));
     }
     Ok(())
 }
@@ -85,15 +85,17 @@ impl Chain {
     pub fn read(text: &str, authority: &str, now_ms: u64) -> Result<Self, TlsError> {
         let mut all = certificates(text);
         if all.is_empty() {
-            return Err(wrong("it holds no certificate in PEM form"));
+            return Err(wrong("it contains no PEM certificate"));
         }
         if all.len() > CERTIFICATES_MAX || all.concat().len() > CHAIN_BYTES_MAX {
-            return Err(wrong(format!("it has more than {CERTIFICATES_MAX} certificates, or {CHAIN_BYTES_MAX} bytes")));
+            return Err(wrong(format!(
+                "it exceeds the limit of {CERTIFICATES_MAX} certificates or {CHAIN_BYTES_MAX} bytes"
+            )));
         }
         let (own, binaries) = (binary(authority)?, all.iter().map(|text| binary(text)).collect::<Result<Vec<_>, _>>()?);
         let (own, parsed) = (parse(&own)?, binaries.iter().map(parse).collect::<Result<Vec<_>, _>>()?);
         let first = parsed.iter().position(|certificate| certificate.public_key().raw == own.public_key().raw);
-        let first = first.ok_or_else(|| wrong("no certificate in it has the key of the cluster's newest authority"))?;
+        let first = first.ok_or_else(|| wrong("none of its certificates matches the key of the newest cluster CA"))?;
         check(&parsed[first], &own, now_ms)?;
         all[..=first].rotate_right(1);
         Ok(Self { text: all.concat(), signed_by: parsed[first].issuer().to_string() })

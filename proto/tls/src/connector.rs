@@ -50,7 +50,7 @@ impl Connector {
         let mut roots = RootCertStore::empty();
         let accepts = match trust {
             Trust::Authorities(authorities) | Trust::Nodes(authorities) if authorities.is_empty() => {
-                return Err(TlsError::Malformed("no authority is trusted".to_owned()));
+                return Err(TlsError::Malformed("no trusted CA is configured".to_owned()));
             }
             Trust::Authorities(ref authorities) | Trust::Nodes(ref authorities) => {
                 for authority in authorities {
@@ -61,7 +61,7 @@ impl Connector {
             Trust::System => {
                 let found = rustls_native_certs::load_native_certs();
                 if roots.add_parsable_certificates(found.certs).0 == 0 {
-                    return Err(TlsError::Malformed("this machine has no list of trusted authorities".to_owned()));
+                    return Err(TlsError::Malformed("this machine has no CA trust store".to_owned()));
                 }
                 Accepts::Hosts
             }
@@ -90,11 +90,11 @@ impl Connector {
     {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned());
-        let name = name.map_err(|_| TlsError::Malformed(format!("{host:?} is no host name")))?;
+        let name = name.map_err(|_| TlsError::Malformed(format!("{host:?} is not a valid host name")))?;
         let connected = TlsConnector::from(self.0.clone()).connect(name, stream).await;
         let stream = connected.map_err(|error| handshake(&error))?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let shown = shown.ok_or_else(|| TlsError::Distrusted("it shows no certificate".to_owned()))?;
+        let shown = shown.ok_or_else(|| TlsError::Distrusted("it presented no certificate".to_owned()))?;
         let certificate = Certificate::read(shown)?;
         Ok((stream, certificate))
     }
@@ -150,7 +150,7 @@ impl ServerCertVerifier for Verifier {
                 Some(of),
             ) => {
                 return Err(other(format!(
-                    "its certificate is one of cluster {}, and not from an authority that is trusted here",
+                    "its certificate belongs to cluster {} and was not issued by a trusted CA",
                     of.cluster
                 )));
             }
@@ -160,7 +160,7 @@ impl ServerCertVerifier for Verifier {
         let is_node = subject.is_some_and(|subject| subject.identity.disk().is_some());
         match self.accepts {
             Accepts::Nodes | Accepts::NodesAndHosts if is_node => {}
-            Accepts::Nodes => return Err(other("its certificate is not that of a node".to_owned())),
+            Accepts::Nodes => return Err(other("its certificate is not a node certificate".to_owned())),
             Accepts::NodesAndHosts | Accepts::Hosts | Accepts::Everybody => verify_server_name(&certificate, host)?,
         }
         Ok(ServerCertVerified::assertion())

@@ -7,14 +7,14 @@ use rustls::{AlertDescription, CertificateError, Error};
 fn distrust(error: &CertificateError) -> String {
     match error {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate was signed by an authority that is not trusted here".to_owned()
+            "its certificate was signed by an untrusted CA".to_owned()
         }
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "its certificate has ended".to_owned(),
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "its certificate has expired".to_owned(),
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid yet: compare the clocks".to_owned()
+            "its certificate is not yet valid: check the clocks on both machines".to_owned()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "its certificate is for another host name".to_owned()
+            "its certificate was issued for a different host name".to_owned()
         }
         CertificateError::Other(other) => other.0.to_string(),
         other => other.to_string(),

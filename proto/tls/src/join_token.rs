@@ -50,7 +50,7 @@ impl JoinToken {
     /// Reads a token as people copy it: with blanks around its lines, or with other line ends.
     pub fn read(text: &str) -> Result<Self, TlsError> {
         let text: String = text.lines().flat_map(|line| [line.trim(), "\n"]).collect();
-        let malformed = || TlsError::Malformed("this is no join token, or only a part of one".to_owned());
+        let malformed = || TlsError::Malformed("the join token is invalid or incomplete".to_owned());
         let pair = Pair::from_text(&text, &text).map_err(|_| malformed())?;
         let Certificate { subject, ends_ms, .. } = pair.certificate().clone();
         let subject = subject.ok_or_else(malformed)?;

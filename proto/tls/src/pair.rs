@@ -42,7 +42,7 @@ fn fault(path: &Path, reason: &dyn std::fmt::Display) -> TlsError {
 fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
     let all = all.map_err(|error| fault(path, &error))?;
-    if all.is_empty() { Err(fault(path, &"it holds no certificate in PEM form")) } else { Ok(all) }
+    if all.is_empty() { Err(fault(path, &"it contains no PEM certificate")) } else { Ok(all) }
 }
 
 /// The certificates of authorities in a file.
@@ -78,7 +78,8 @@ impl Pair {
         (key_path, key): (&Path, &[u8]),
     ) -> Result<Self, TlsError> {
         let key = PrivateKeyDer::from_pem_slice(key);
-        let key = key.map_err(|_| fault(key_path, &"it holds no key in PEM form, or one with a password"))?;
+        let key =
+            key.map_err(|_| fault(key_path, &"it contains no PEM private key, or the key is password-protected"))?;
         let certificate = Certificate::read(&chain[0]).map_err(|error| fault(path, &error))?;
         match CertifiedKey::from_der(chain, key, &crate::cryptography()) {
             Ok(certified) => Ok(Self { certified: Arc::new(certified), certificate }),

@@ -193,10 +193,10 @@ mod tests {
 
     #[test]
     fn every_code_is_explained_in_the_documentation() {
-        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/errors.md");
+        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/errors.md");
         let page = std::fs::read_to_string(page).unwrap();
         let missing: Vec<_> =
             Code::ALL.iter().map(|code| code.name()).filter(|name| !page.contains(&format!("`{name}`"))).collect();
-        assert!(missing.is_empty(), "docs/errors.md does not explain {missing:?}");
+        assert!(missing.is_empty(), "docs/reference/errors.md does not explain {missing:?}");
     }
 }

@@ -98,7 +98,7 @@ impl IndexDefinition {
     pub fn parse(text: &str) -> Result<Self, NameError> {
         let refuse = |rule| Err(NameError::IndexDefinition { text: text.to_owned(), rule });
         if text.len() > INDEX_DEFINITION_BYTES_MAX {
-            return refuse("it has more than 1024 bytes");
+            return refuse("it is longer than 1024 bytes");
         }
         // Names have no blanks, but those of namespaces may, in braces.
         let (text_before, value_type) = match text.rsplit_once(" as ") {
@@ -106,7 +106,8 @@ impl IndexDefinition {
                 Some(value_type) => (before, value_type),
                 None => {
                     return refuse(
-                        "its type is none of string, number, date, dateTime, boolean and text, or text in a language: en, de, fr, …",
+                        "the type must be string, number, date, dateTime, boolean, text, or text in a language \
+                         (en, de, fr, …)",
                     );
                 }
             },
@@ -119,7 +120,8 @@ impl IndexDefinition {
         };
         if name.is_some_and(|name| !is_name(name)) {
             return refuse(
-                "the name before the colon has letters, digits, '-', '_' and '.', and begins with a letter or digit",
+                "the name before the colon must consist of letters, digits, '-', '_' and '.', and start with a \
+                 letter or digit",
             );
         }
         let mut paths = Vec::new();
@@ -134,7 +136,7 @@ impl IndexDefinition {
         }
         let is_metadata = |path: &&IndexPath| matches!(path, IndexPath::Metadata(_));
         if ![0, paths.len()].contains(&paths.iter().filter(is_metadata).count()) {
-            return refuse("it has values of metadata and of documents; make two indexes");
+            return refuse("it mixes metadata and document paths; create two indexes");
         }
         let name = name.map_or_else(|| paths[0].to_string(), str::to_owned);
         Ok(Self { name, paths, value_type })

@@ -56,7 +56,7 @@ pub struct BootstrapIntent {
 pub fn peer_address(given: &str, default_port: u16) -> Result<(String, bool), String> {
     let rule = |rule: &str| Err(format!("{given:?} is not host:port: {rule}"));
     if given.is_empty() || given.contains(char::is_whitespace) || given.contains('/') {
-        return rule("a host name or address, a colon, a port");
+        return rule("expected a host name or address, a colon and a port");
     }
     let (host, port) = match given.rsplit_once(':') {
         Some((host, port)) if !host.contains(':') || (host.starts_with('[') && host.ends_with(']')) => {
@@ -73,7 +73,7 @@ pub fn peer_address(given: &str, default_port: u16) -> Result<(String, bool), St
         None => Ok((format!("{host}:{default_port}"), true)),
         Some(port) => match port.parse::<u16>() {
             Ok(port) if port > 0 => Ok((format!("{host}:{port}"), false)),
-            _ => rule("the port is a number from 1 to 65535"),
+            _ => rule("the port must be a number from 1 to 65535"),
         },
     }
 }

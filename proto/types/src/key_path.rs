@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The help for a path that is not valid.
-const HELP: &str = "give an absolute path of child steps, with an attribute last if you like: /order/customerId, \
-                    /order/@customer; for names in a namespace /Q{urn:shop}order/Q{urn:shop}customerId";
+const HELP: &str = "use an absolute path of child steps, optionally ending in an attribute: /order/customerId, /order/@customer; \
+     for names in a namespace: /Q{urn:shop}order/Q{urn:shop}customerId";
 
 /// Why a text is not a shard key path. The same text is never valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ impl KeyPathError {
     #[must_use]
     pub fn help(&self) -> String {
         let relative = !self.text.is_empty() && ShardKeyPath::parse(&format!("/{}", self.text)).is_ok();
-        if relative { format!("type /{}", self.text) } else { HELP.to_owned() }
+        if relative { format!("use /{}", self.text) } else { HELP.to_owned() }
     }
 }
 
@@ -70,10 +70,10 @@ impl ShardKeyPath {
             Err(KeyPathError { text: text.to_owned(), at, rule })
         };
         if text.len() > SHARD_KEY_PATH_BYTES_MAX {
-            return refuse(0, "it has more than 1024 bytes");
+            return refuse(0, "it is longer than 1024 bytes");
         }
         if !text.starts_with('/') {
-            return refuse(0, "it is relative; a path from the root begins with '/'");
+            return refuse(0, "the path is relative; it must start with '/'");
         }
         let mut path = Self { elements: Vec::new(), attribute: None };
         let mut at = 0;
@@ -81,7 +81,7 @@ impl ShardKeyPath {
             // Every step begins with a slash.
             at += 1;
             if path.attribute.is_some() {
-                return refuse(at - 1, "an attribute has nothing below it, so it is the last step");
+                return refuse(at - 1, "an attribute has no children, so it must be the last step");
             }
             let is_attribute = text[at..].starts_with('@');
             at += usize::from(is_attribute);
@@ -91,7 +91,7 @@ impl ShardKeyPath {
             };
             match is_attribute {
                 true if path.elements.is_empty() => {
-                    return refuse(at - 1, "a document has no attributes, its elements do");
+                    return refuse(at - 1, "a document node has no attributes; name an element first");
                 }
                 true => path.attribute = Some(name),
                 false => path.elements.push(name),
@@ -140,16 +140,18 @@ pub(crate) fn step(text: &str, from: usize) -> Result<(KeyName, usize), (usize, 
         culprit,
         match text[culprit..].chars().next() {
             None => "a step is missing after the last '/'",
-            Some('/') => "'//' reaches more than one level; name every element on the way",
-            Some('[') => "predicates are not allowed; the path names one node",
+            Some('/') => "'//' is not allowed; name every element in the path",
+            Some('[') => "predicates are not allowed; the path must identify a single node",
             Some('*') => "wildcards are not allowed; name the element",
-            Some('.') => "'.' and '..' are not allowed; steps go to children",
+            Some('.') => "'.' and '..' are not allowed; every step must select a child",
             Some('(') => "functions and kind tests are not allowed; name the element",
-            Some(':') if text[culprit..].starts_with("::") => "axes are not written; every step goes to a child",
-            Some(':') => "containers declare no prefixes; write Q{namespace-uri}name instead of prefix:name",
-            Some('@') => "only the last step may be an attribute, and is written /@name",
+            Some(':') if text[culprit..].starts_with("::") => {
+                "explicit axes are not allowed; every step selects a child"
+            }
+            Some(':') => "namespace prefixes are not supported; write Q{namespace-uri}name instead of prefix:name",
+            Some('@') => "only the last step can be an attribute, written as /@name",
             Some(_) => {
-                "a name of an element or attribute is expected: letters, digits, '_', '-', '.', not a digit first"
+                "expected an element or attribute name: letters, digits, '_', '-' and '.', not starting with a digit"
             }
         },
     ))

@@ -18,13 +18,13 @@ pub struct Metadata(BTreeMap<String, String>);
 pub(crate) fn check(key: &str) -> Result<(), NameError> {
     let refuse = |rule| Err(NameError::MetadataKey { text: key.to_owned(), rule });
     if key.is_empty() || key.len() > METADATA_KEY_BYTES_MAX {
-        return refuse("1 to 1024 bytes");
+        return refuse("it must be 1 to 1024 bytes long");
     }
     if key.chars().any(char::is_control) {
-        return refuse("no control characters");
+        return refuse("control characters are not allowed");
     }
     if key.starts_with("dbxml:") {
-        return refuse("what begins with dbxml: is the database's own, and cannot be set");
+        return refuse("keys that start with dbxml: are reserved and cannot be set");
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name of a node or a cluster.
-    #[error("{what} {text:?} is not valid: 1 to 63 characters of [a-z0-9][a-z0-9._-]{{0,62}}")]
+    #[error("{what} {text:?} is not valid: use 1 to 63 characters matching [a-z0-9][a-z0-9._-]{{0,62}}")]
     Identifier {
         /// `node id` or `cluster id`.
         what: &'static str,
@@ -21,7 +21,8 @@ pub enum NameError {
     },
     /// A container name.
     #[error(
-        "container name {text:?} is not valid: a letter or digit, then letters, digits, '-', '_' and '.', 1 to 128 bytes"
+        "container name {text:?} is not valid: use 1 to 128 bytes of letters, digits, '-', '_' and '.', starting \
+         with a letter or digit"
     )]
     Container {
         /// The text that was given.
@@ -37,7 +38,8 @@ pub enum NameError {
     },
     /// An index.
     #[error(
-        "index {text:?} is not valid: it is the name of an element, total, or of an attribute, @status; in a namespace Q{{urn:shop}}total; with the elements around it line/price or /order/@id; or metadata(status)"
+        "index {text:?} is not valid: expected an element name (total), an attribute name (@status), a name in a \
+         namespace (Q{{urn:shop}}total), a path (line/price or /order/@id), or metadata(status)"
     )]
     Index {
         /// The text that was given.
@@ -60,7 +62,7 @@ pub enum NameError {
         rule: &'static str,
     },
     /// A value of a document's metadata.
-    #[error("the value of metadata key {key:?} is not valid: U+{:04X} is no character that XML has", u32::from(*found))]
+    #[error("the value of metadata key {key:?} is not valid: U+{:04X} is not a valid XML character", u32::from(*found))]
     MetadataValue {
         /// The key of the value.
         key: String,
@@ -68,7 +70,7 @@ pub enum NameError {
         found: char,
     },
     /// A transaction id.
-    #[error("transaction id {text:?} is not valid: it is what begin printed, hexadecimal digits")]
+    #[error("transaction id {text:?} is not valid: expected the hexadecimal digits printed by begin")]
     TransactionId {
         /// The text that was given.
         text: String,
@@ -190,25 +192,27 @@ impl DocumentName {
         let is_plain = text.chars().all(is_plain_char);
         let name = if is_plain { Cow::Borrowed(text) } else { composed(text) };
         if name.is_empty() || name.len() > DOCUMENT_NAME_BYTES_MAX {
-            return refuse("1 to 1024 bytes");
+            return refuse("it must be 1 to 1024 bytes long");
         }
         if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
-            return refuse("no empty, '.' or '..' segment, so no leading, trailing or double '/'");
+            return refuse(
+                "empty, '.' and '..' segments are not allowed, which rules out a leading, trailing or double '/'",
+            );
         }
         if is_plain {
             return Ok(Self(name.into_owned()));
         }
         if let Some((_, c)) = invalid_chars(&name).next() {
             return refuse(match RESERVED.contains(&c) {
-                true => r"none of # % ? * : < > | \, which mean something else in addresses and file systems",
-                false => "only characters that can be seen, and plain blanks",
+                true => r"# % ? * : < > | and \ are not allowed: they are special in URIs and file systems",
+                false => "only visible characters and plain spaces are allowed",
             });
         }
         if name.split('/').any(|part| part.starts_with(' ') || part.ends_with(' ')) {
-            return refuse("no blank at the beginning or end of a segment");
+            return refuse("a segment must not start or end with a space");
         }
         if name.starts_with(FORMULA_SIGNS) {
-            return refuse("no '=', '+', '-' or '@' at the beginning, which a spreadsheet takes for a formula");
+            return refuse("it must not start with '=', '+', '-' or '@', which spreadsheets interpret as a formula");
         }
         Ok(Self(name.into_owned()))
     }

@@ -49,7 +49,9 @@ impl FromStr for SecurityLevel {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let known = Self::ALL.into_iter().find(|level| level.name().eq_ignore_ascii_case(text.trim()));
-        known.ok_or_else(|| format!("{text:?} is no security level: one of {}", Self::ALL.map(Self::name).join(", ")))
+        known.ok_or_else(|| {
+            format!("{text:?} is not a security level; expected one of {}", Self::ALL.map(Self::name).join(", "))
+        })
     }
 }
 

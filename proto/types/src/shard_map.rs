@@ -196,7 +196,7 @@ impl ShardMap {
             nodes.sort();
             nodes.dedup();
             if nodes.len() != shard.replicas.len() {
-                return Err(format!("shard {} has two copies on one node", shard.id));
+                return Err(format!("shard {} has two replicas on one node", shard.id));
             }
             if shard.epoch > self.epoch {
                 return Err(format!("shard {} is newer than the map", shard.id));

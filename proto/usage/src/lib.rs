@@ -165,20 +165,21 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
     let value = first(ContextKind::InvalidValue);
     let mut next = format!("{path} --help");
     let why = match error.kind() {
-        ErrorKind::InvalidValue if value.is_empty() => format!("{arg} needs a value"),
+        ErrorKind::InvalidValue if value.is_empty() => format!("{arg} requires a value"),
         ErrorKind::InvalidValue => {
             let valid = context(error, ContextKind::ValidValue);
-            let valid = if valid.is_empty() { String::new() } else { format!("; there are {}", valid.join(", ")) };
+            let valid =
+                if valid.is_empty() { String::new() } else { format!("; possible values: {}", valid.join(", ")) };
             let near = first(ContextKind::SuggestedValue);
             if !near.is_empty() {
                 next = with_word_replaced(&line, &value, &near).unwrap_or(next);
             }
-            format!("{arg}: {value:?} is not known{valid}")
+            format!("{arg}: invalid value {value:?}{valid}")
         }
         ErrorKind::ValueValidation => {
             let rule = std::error::Error::source(error).map(ToString::to_string).unwrap_or_default();
             // The standard library's text for a number with wrong characters.
-            let rule = rule.replace("invalid digit found in string", "it is not a whole number");
+            let rule = rule.replace("invalid digit found in string", "expected an integer");
             if rule.contains(&value) { format!("{arg}: {rule}") } else { format!("{arg}: {value:?}: {rule}") }
         }
         ErrorKind::UnknownArgument => {
@@ -186,7 +187,7 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             if !near.is_empty() {
                 next = with_word_replaced(&line, &arg, &arg_name(&near)).unwrap_or(next);
             }
-            format!("{arg} is not known")
+            format!("unknown argument {arg}")
         }
         ErrorKind::InvalidSubcommand => {
             let verb = first(ContextKind::InvalidSubcommand);
@@ -195,7 +196,7 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             if let Some(near) = near.filter(|near| !DESTRUCTIVE.contains(&near.as_str())) {
                 next = with_word_replaced(&line, &verb, &near).unwrap_or(next);
             }
-            format!("there is no command {verb:?}")
+            format!("unknown command {verb:?}")
         }
         ErrorKind::MissingRequiredArgument => {
             let missing: Vec<String> =
@@ -208,13 +209,13 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             if others.is_empty() || others == [arg.clone()] {
                 format!("{arg} is given more than once")
             } else {
-                format!("{arg} and {} do not go together", others.join(", "))
+                format!("{arg} cannot be used with {}", others.join(", "))
             }
         }
-        ErrorKind::NoEquals => format!("{arg} takes its value after an equals sign: {arg}=value"),
-        ErrorKind::TooManyValues => format!("{arg}: {value:?} is one value too many"),
-        ErrorKind::TooFewValues | ErrorKind::WrongNumberOfValues => format!("{arg} needs more or fewer values"),
-        ErrorKind::InvalidUtf8 => "a word is not UTF-8".to_owned(),
+        ErrorKind::NoEquals => format!("{arg} requires an equals sign before its value: {arg}=value"),
+        ErrorKind::TooManyValues => format!("{arg}: unexpected extra value {value:?}"),
+        ErrorKind::TooFewValues | ErrorKind::WrongNumberOfValues => format!("wrong number of values for {arg}"),
+        ErrorKind::InvalidUtf8 => "an argument is not valid UTF-8".to_owned(),
         // A kind of error from a later release of `clap`: take the first line of its text.
         _ => {
             let text = error.to_string();

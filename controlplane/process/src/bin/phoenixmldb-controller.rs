@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 const PROGRAM: &str = "phoenixmldb-controller";
 
-const EXAMPLES: &str = "Every flag can be set in the environment: --raft-port as PHOENIXMLDB_RAFT_PORT.
+const EXAMPLES: &str = "Every flag has an environment variable: for --raft-port, PHOENIXMLDB_RAFT_PORT.
 
 Examples:
   phoenixmldb-controller --node-id c1 --data /data/c1 --peers c2:5433,c3:5433
@@ -25,7 +25,7 @@ const CONFIG_EXAMPLES: &str = "Examples:
   phoenixmldb-controller config show --origin --config cluster.json
   phoenixmldb-controller config validate cluster.json";
 
-/// Control plane of a PhoenixmlDb cluster: membership, shard map, placement. Run 1, 3 or 5 of them.
+/// Run a dedicated PhoenixmlDb controller, which manages membership and shard placement. Deploy 1, 3 or 5 per cluster.
 #[derive(Parser)]
 #[command(
     name = "phoenixmldb-controller",
@@ -44,7 +44,7 @@ struct Program {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Show or check the configuration
+    /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
     Config(ConfigVerb<Flags>),
 }
@@ -77,7 +77,7 @@ impl Flags {
         let node_id = node.node_id.clone().or_else(|| file.node_id.clone());
         let missing = || ConfigError {
             what: "--node-id".to_owned(),
-            rule: "it is missing, and cluster.nodeId in the file too".to_owned(),
+            rule: "required unless the configuration file sets cluster.nodeId".to_owned(),
         };
         let node_id = node_id.ok_or_else(missing)?;
         let ports = node.ports(&file)?;
@@ -179,11 +179,11 @@ fn main() -> ExitCode {
         .build();
     let runtimes = (tokio::runtime::Runtime::new(), raft);
     let (Ok(runtime), Ok(raft)) = runtimes else {
-        tracing::error!("no threads can be started");
+        tracing::error!("cannot start the runtime threads");
         return ExitCode::FAILURE;
     };
     let Ok(signals) = runtime.block_on(async { Signals::listen() }) else {
-        tracing::error!("signals cannot be received");
+        tracing::error!("cannot install signal handlers");
         return ExitCode::FAILURE;
     };
     let config = match program.flags.configure(&matches, raft.handle()) {
@@ -196,6 +196,13 @@ fn main() -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The golden script passes `--data`, because `config show` reads the settings recorded in that directory.
+    #[test]
+    fn the_default_data_directory_is_under_data() {
+        let program = Program::try_parse_from([PROGRAM, "--node-id", "c1"]).unwrap();
+        assert_eq!(program.flags.resolve().unwrap().data, PathBuf::from("/data/c1"));
+    }
 
     #[test]
     fn documented_command_lines_parse() {

@@ -35,7 +35,7 @@ pub(super) fn read_peers(
     value: &Value,
     own: Option<&NodeName>,
 ) -> Result<(Vec<String>, BTreeMap<String, NodeName>), ConfigError> {
-    let list = value.as_array().ok_or_else(|| wrong(path, "it has to be a list"))?;
+    let list = value.as_array().ok_or_else(|| wrong(path, "must be a list"))?;
     let (mut addresses, mut ids, mut by_address) = (Vec::new(), Vec::new(), BTreeMap::new());
     for (index, entry) in list.iter().enumerate() {
         let path = format!("{path}[{index}]");
@@ -54,7 +54,7 @@ pub(super) fn read_peers(
                 }
                 (id, address.ok_or_else(|| wrong(&path, "address is missing"))?)
             }
-            _ => return Err(wrong(path, "a peer is host:port, or an object with id and address")),
+            _ => return Err(wrong(path, "a peer must be host:port, or an object with id and address")),
         };
         if let Some(id) = id {
             let whole = peer_address(&address, PEER_PORT_DEFAULT).map_err(|rule| wrong(&path, rule))?.0;

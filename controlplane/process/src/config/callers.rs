@@ -8,25 +8,25 @@ use serde_json::Value;
 /// The rules of one node. Flags and the file have the same ones; what either switches on is on.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
 pub struct CallerRules {
-    /// Refuse callers without a login, whatever the cluster says; until there is a user, all but those on this machine
+    /// Require authentication regardless of the cluster setting; until a user exists, accept only local clients
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_AUTH", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub require_auth: bool,
-    /// Refuse callers on other machines who show no certificate of a user
+    /// Require a client certificate from clients on other machines
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_CLIENT_CERT", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub require_client_cert: bool,
-    /// Take passwords and keys from private networks without encryption
+    /// Accept passwords and API keys without TLS from private networks
     #[arg(long, env = "PHOENIXMLDB_ALLOW_PLAIN_PASSWORDS", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub allow_plain_passwords: bool,
-    /// Show /metrics and /cluster/metrics without a login
+    /// Serve /metrics and /cluster/metrics without authentication
     #[arg(long, env = "PHOENIXMLDB_OPEN_METRICS", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub open_metrics: bool,
-    /// Write reads and queries into the audit log too
+    /// Also record reads and queries in the audit log
     #[arg(long, env = "PHOENIXMLDB_AUDIT_READS", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub audit_reads: bool,
-    /// Write puts, commits and queries into the audit log too
+    /// Also record puts, commits and queries in the audit log
     #[arg(long, env = "PHOENIXMLDB_AUDIT_WRITES", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub audit_writes: bool,
-    /// Most connections of clients at a time [default and most: a third of the file descriptors]
+    /// Maximum number of concurrent client connections [default and maximum: a third of the file descriptor limit]
     #[arg(long, env = "PHOENIXMLDB_MAX_CONNECTIONS", hide_env_values = true, value_parser = clap::value_parser!(u64).range(1..))]
     pub max_connections: Option<u64>,
 }
@@ -43,7 +43,7 @@ impl CallerRules {
         self.open_metrics = switch(server, "openMetrics")?;
         self.max_connections = server.number("maxConnections")?;
         match self.max_connections {
-            Some(0) => Err(wrong("server.maxConnections", "no client could connect: it has to be 1 or more")),
+            Some(0) => Err(wrong("server.maxConnections", "must be at least 1, or no client could connect")),
             _ => Ok(()),
         }
     }

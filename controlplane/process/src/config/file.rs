@@ -56,9 +56,9 @@ pub struct FileConfig {
 /// What a node of a cluster does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum NodeRole {
-    /// May vote in the control group.
+    /// Can be a voter in the control group.
     Controller,
-    /// Holds shards.
+    /// Stores shard replicas.
     Data,
 }
 
@@ -123,7 +123,7 @@ impl FileConfig {
             config.bind = section.text("bind", |text| Ok(text.to_owned()))?;
             if let Some(host) = section.text("host", |text| Ok(text.to_owned()))? {
                 if config.bind.as_ref().is_some_and(|bind| *bind != host) {
-                    return Err(wrong("server.host", "server.bind has another value; keep one of them"));
+                    return Err(wrong("server.host", "conflicts with server.bind; set only one of them"));
                 }
                 config.bind = Some(host);
                 config.given.insert("server.bind".to_owned());
@@ -170,7 +170,10 @@ impl FileConfig {
             None if is_open => config.ignore(&mut root, &["authorization"]),
             None => {
                 if let Some((path, _)) = config.asked(&mut root, "authorization") {
-                    return Err(wrong(path, "it needs authentication with users; or set its enabled to false"));
+                    return Err(wrong(
+                        path,
+                        "requires an authentication section with users; add one, or set enabled to false",
+                    ));
                 }
             }
         }
@@ -216,10 +219,10 @@ impl FileConfig {
         };
         self.callers.require_client_cert |= switch(&mut tls, "clientCertificates")?;
         if read.certificate.is_none() || read.key.is_none() {
-            return Err(wrong(path, "it needs certificate and key, the paths of two files"));
+            return Err(wrong(path, "requires certificate and key, each the path of a file"));
         }
         if self.tls != TlsConfig::default() && self.tls != read {
-            return Err(wrong(path, "server.tls has other values; keep one of them"));
+            return Err(wrong(path, "conflicts with server.tls; set only one of them"));
         }
         self.tls = read;
         self.given
@@ -263,7 +266,8 @@ impl FileConfig {
         self.read_settings("sharding", &mut section)?;
         if enabled == Some(false) {
             if section.object.contains_key("shardCount") && self.settings.shard_count != 1 {
-                self.warnings.push("sharding.enabled is false: shardCount is ignored, there is one shard".to_owned());
+                self.warnings
+                    .push("sharding.enabled is false: shardCount is ignored and the cluster has one shard".to_owned());
             }
             self.settings.shard_count = 1;
             self.given.insert("sharding.shardCount".to_owned());
@@ -275,7 +279,7 @@ impl FileConfig {
 /// Reads how many bytes one transaction may change.
 pub fn txn_max_bytes(text: &str) -> Result<u64, String> {
     let bytes = text.trim().parse().ok().filter(|bytes| (1..=TRANSACTION_BYTES_MAX).contains(bytes));
-    bytes.ok_or_else(|| format!("{text:?} is not a number of bytes from 1 to {TRANSACTION_BYTES_MAX}"))
+    bytes.ok_or_else(|| format!("{text:?} is not a size between 1 and {TRANSACTION_BYTES_MAX} bytes"))
 }
 
 /// Reads the time from which a query is logged as slow, in milliseconds; `off` is 0.
@@ -293,7 +297,7 @@ fn read_roles(path: &str, value: &Value) -> Result<Vec<NodeRole>, ConfigError> {
     let roles: Result<Vec<NodeRole>, String> = words.into_iter().map(|word| NodeRole::from_str(word, false)).collect();
     match roles {
         Ok(roles) if !roles.is_empty() => Ok(roles),
-        _ => Err(wrong(path, format!("{value} is not a list of controller and data"))),
+        _ => Err(wrong(path, format!("{value} is not a list of roles (controller, data)"))),
     }
 }
 
@@ -301,7 +305,7 @@ fn read_roles(path: &str, value: &Value) -> Result<Vec<NodeRole>, ConfigError> {
 mod tests {
     use super::*;
 
-    /// The file of docs/configuration.md.
+    /// The file of docs/reference/configuration.md.
     const PAGE: &str = r#"{
     "cluster": {
         "enabled": true,

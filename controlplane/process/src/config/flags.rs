@@ -15,65 +15,65 @@ use std::path::{Path, PathBuf};
 /// Flags of a node, whatever its role. Flags win over the environment, that over the file, that over defaults.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct NodeFlags {
-    /// Name of this node: [a-z0-9][a-z0-9._-]{0,62}
+    /// Name of this node, matching [a-z0-9][a-z0-9._-]{0,62}
     #[arg(long, env = "PHOENIXMLDB_NODE_ID", hide_env_values = true)]
     pub node_id: Option<NodeName>,
-    /// Name of the cluster; learned from the others when it is not given
+    /// Name of the cluster; if omitted, it is obtained from the peers
     #[arg(long, env = "PHOENIXMLDB_CLUSTER_ID", hide_env_values = true)]
     pub cluster_id: Option<ClusterId>,
-    /// Folder of this node [default: /data/<node-id>; /data without a cluster]
+    /// Data directory [default: /data/<node-id>, or /data for a standalone node]
     #[arg(long, env = "PHOENIXMLDB_DATA", hide_env_values = true)]
     pub data: Option<PathBuf>,
-    /// Client port: gRPC, /health, /metrics [default: 5432]
+    /// Client port, which serves gRPC, /health and /metrics [default: 5432]
     #[arg(long, env = "PHOENIXMLDB_PORT", hide_env_values = true, value_parser = port_number)]
     pub port: Option<u16>,
-    /// Port for other nodes [default: 5433]
+    /// Raft port, for traffic between nodes [default: 5433]
     #[arg(long, env = "PHOENIXMLDB_RAFT_PORT", hide_env_values = true, value_parser = port_number)]
     pub raft_port: Option<u16>,
-    /// Raft ports of the other first members, as host:port
+    /// Raft addresses (host:port) of the other initial members
     #[arg(long, value_delimiter = ',', env = "PHOENIXMLDB_PEERS", hide_env_values = true)]
     pub peers: Vec<String>,
     /// JSON configuration file
     #[arg(long, env = "PHOENIXMLDB_CONFIG", hide_env_values = true)]
     pub config: Option<PathBuf>,
-    /// Address both ports listen on [default: ::, all of IPv6 and IPv4]
+    /// Listen address for both ports [default: ::, all IPv6 and IPv4 interfaces]
     #[arg(long, alias = "host", env = "PHOENIXMLDB_BIND", hide_env_values = true)]
     pub bind: Option<String>,
-    /// The variable that the original product has for --bind
+    /// Environment variable that PhoenixmlDb for .NET uses for --bind
     #[arg(long = "host-variable", hide = true, env = "PHOENIXMLDB_HOST", hide_env_values = true)]
     pub host: Option<String>,
-    /// Host, or host:port, that others reach this node by
+    /// Address (host or host:port) at which clients and other nodes reach this node
     #[arg(long, env = "PHOENIXMLDB_ADVERTISE", hide_env_values = true, value_parser = address)]
     pub advertise: Option<String>,
-    /// As --advertise, for the raft port alone
+    /// Like --advertise, but for the Raft port only
     #[arg(long, env = "PHOENIXMLDB_ADVERTISE_RAFT", hide_env_values = true, value_parser = address)]
     pub advertise_raft: Option<String>,
-    /// Certificate of the client port, in PEM form; callers may use TLS then
+    /// PEM certificate for the client port; enables TLS for clients
     #[arg(long, env = "PHOENIXMLDB_TLS_CERT", hide_env_values = true, value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
-    /// Key of that certificate; others must not be able to read it
+    /// Private key for --tls-cert; must not be readable by other users
     #[arg(long, env = "PHOENIXMLDB_TLS_KEY", hide_env_values = true, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
-    /// Refuse clients without TLS, except for the health of the node
+    /// Reject clients that do not use TLS, except for health checks
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_TLS", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub require_tls: bool,
-    /// Who may call while the cluster is open: private networks, or anybody [default: near; any for folders of older releases]
+    /// Networks allowed to connect while the cluster is unsecured [default: near; any for data directories from 0.1.0]
     #[arg(long, env = "PHOENIXMLDB_OPEN_TO", hide_env_values = true, value_enum)]
     pub open_to: Option<OpenTo>,
     #[command(flatten)]
     pub callers: CallerRules,
-    /// File with a join token, for a cluster that takes nodes with a certificate only
+    /// File containing a join token, required by clusters that use mutual TLS between nodes
     #[arg(long, env = "PHOENIXMLDB_JOIN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub join_token_file: Option<PathBuf>,
-    /// Where this node stands, for spreading copies
+    /// Failure domain of this node, such as a rack or availability zone; replicas are spread across zones
     #[arg(long, env = "PHOENIXMLDB_ZONE", hide_env_values = true)]
     pub zone: Option<String>,
     #[command(flatten)]
     pub settings: SettingFlags,
-    /// What is logged: error, warn, info, debug or trace, also for parts, as in info,phoenixmldb_raft=debug [default: info]
+    /// Log level (error, warn, info, debug, trace), optionally per module: info,phoenixmldb_raft=debug [default: info]
     #[arg(long, env = "PHOENIXMLDB_LOG", hide_env_values = true, value_name = "LEVEL", value_parser = log_filter)]
     pub log: Option<String>,
-    /// The variable that the original product has for --log
+    /// Environment variable that PhoenixmlDb for .NET uses for --log
     #[arg(long, hide = true, env = "PHOENIXMLDB_LOG_LEVEL", hide_env_values = true, value_parser = log_level)]
     pub log_level: Option<String>,
 }
@@ -81,12 +81,12 @@ pub struct NodeFlags {
 /// Reads a port. Kubernetes sets variables of the same names for its services, with addresses in them.
 fn port_number(text: &str) -> Result<u16, String> {
     if text.starts_with("tcp://") {
-        let rule =
-            "Kubernetes makes this variable for a service of that name; add enableServiceLinks: false to the pod";
+        let rule = "Kubernetes sets this variable for a service of the same name; add enableServiceLinks: false to the \
+             pod spec";
         return Err(rule.to_owned());
     }
-    let number: i64 = text.parse().map_err(|_| "it is not a whole number".to_owned())?;
-    u16::try_from(number).map_err(|_| format!("{number} is not in 0..=65535"))
+    let number: i64 = text.parse().map_err(|_| "expected an integer".to_owned())?;
+    u16::try_from(number).map_err(|_| format!("{number} is not between 0 and 65535"))
 }
 
 /// Reads a level by its name in the original product, or else a filter as that of `--log`.
@@ -108,7 +108,7 @@ fn log_filter(text: &str) -> Result<String, String> {
     let wrong = text.split(',').map(str::trim).find(|part| !is_level(part.rsplit('=').next().unwrap_or_default()));
     match wrong {
         Some(part) => Err(format!(
-            "{part:?} is not a level ({}), nor a part with one, as in phoenixmldb_raft=debug",
+            "{part:?} is not a level ({}) or a module=level pair such as phoenixmldb_raft=debug",
             levels.join(", ")
         )),
         None => Ok(text.to_owned()),
@@ -143,7 +143,7 @@ impl NodeFlags {
         notes.extend(more);
         let own = format!("{own}:{raft_port}");
         if given.contains(&own) {
-            return Err(wrong("--peers", format!("{own} is this node itself; list the others")));
+            return Err(wrong("--peers", format!("{own} is this node itself; list only the other nodes")));
         }
         Ok(if given.is_empty() { file.peers.clone() } else { given })
     }
@@ -170,9 +170,9 @@ impl NodeFlags {
         let key = self.tls_key.clone().or_else(|| file.tls.key.clone());
         let is_required = self.require_tls || file.tls.is_required;
         match (&certificate, &key) {
-            (Some(_), None) => Err(wrong("--tls-key", "it is missing; --tls-cert needs the key of the certificate")),
-            (None, Some(_)) => Err(wrong("--tls-cert", "it is missing; --tls-key belongs to a certificate")),
-            (None, None) if is_required => Err(wrong("--require-tls", "it needs --tls-cert and --tls-key")),
+            (Some(_), None) => Err(wrong("--tls-key", "required with --tls-cert")),
+            (None, Some(_)) => Err(wrong("--tls-cert", "required with --tls-key")),
+            (None, None) if is_required => Err(wrong("--require-tls", "requires --tls-cert and --tls-key")),
             _ => Ok(TlsConfig {
                 certificate,
                 key,
@@ -199,7 +199,7 @@ impl NodeFlags {
         let port = self.client_port(file);
         let raft_port = self.raft_port.or(file.raft_port).unwrap_or(PEER_PORT_DEFAULT);
         if port == raft_port && port != 0 {
-            return Err(wrong("--port", format!("{port} is the raft port too")));
+            return Err(wrong("--port", format!("{port} is also the Raft port")));
         }
         Ok((port, raft_port))
     }

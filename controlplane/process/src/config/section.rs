@@ -12,8 +12,8 @@ pub(super) struct Section<'a> {
 
 impl<'a> Section<'a> {
     pub(super) fn new(path: &str, value: &'a Value) -> Result<Self, ConfigError> {
-        let name = if path.is_empty() { "the whole" } else { path };
-        let object = value.as_object().ok_or_else(|| wrong(name, "it has to be an object"))?;
+        let name = if path.is_empty() { "top level" } else { path };
+        let object = value.as_object().ok_or_else(|| wrong(name, "must be an object"))?;
         Ok(Self { path: path.to_owned(), object, known: Vec::new() })
     }
 
@@ -44,13 +44,13 @@ impl<'a> Section<'a> {
         let text = match value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
-            _ => return Err(wrong(path, format!("{value} is not a text"))),
+            _ => return Err(wrong(path, format!("{value} is not a string"))),
         };
         read(&text).map(Some).map_err(|rule| wrong(path, rule))
     }
 
     pub(super) fn number(&mut self, key: &'static str) -> Result<Option<u64>, ConfigError> {
-        self.get(key, "a whole number from 0", Value::as_u64)
+        self.get(key, "a non-negative integer", Value::as_u64)
     }
 
     /// Checks that every key was asked for. Error: an unknown key, with the known one that is most like it.
@@ -84,7 +84,7 @@ pub(super) fn small(path: &str, value: Option<u64>) -> Result<Option<u32>, Confi
 
 pub(super) fn port(path: &str, value: Option<u64>) -> Result<Option<u16>, ConfigError> {
     let read = |value| u16::try_from(value).ok().filter(|port| *port > 0);
-    value.map(|value| read(value).ok_or_else(|| wrong(path, format!("{value} is not from 1 to 65535")))).transpose()
+    value.map(|value| read(value).ok_or_else(|| wrong(path, format!("{value} is not between 1 and 65535")))).transpose()
 }
 
 /// Merges a section with the one of the same name inside `cluster`. Error: they have different values for one key.
@@ -100,10 +100,10 @@ pub(super) fn both(
         (None, Some(inner)) => return Ok(Some((path, inner.clone()))),
         (Some(outer), Some(inner)) => (outer, inner),
     };
-    let mut whole = outer.as_object().ok_or_else(|| wrong(key, "it has to be an object"))?.clone();
-    for (name, value) in inner.as_object().ok_or_else(|| wrong(&path, "it has to be an object"))? {
+    let mut whole = outer.as_object().ok_or_else(|| wrong(key, "must be an object"))?.clone();
+    for (name, value) in inner.as_object().ok_or_else(|| wrong(&path, "must be an object"))? {
         if whole.get(name).is_some_and(|known| known != value) {
-            return Err(wrong(format!("{path}.{name}"), format!("{key}.{name} has another value; keep one of them")));
+            return Err(wrong(format!("{path}.{name}"), format!("conflicts with {key}.{name}; set only one of them")));
         }
         whole.insert(name.clone(), value.clone());
     }

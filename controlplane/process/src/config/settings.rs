@@ -73,7 +73,7 @@ pub(super) fn notes(settings: &Settings) -> impl Iterator<Item = String> {
     let copies = settings.replication_factor;
     let even = copies
         .is_multiple_of(2)
-        .then(|| format!("replicationFactor {copies} is even: it bears no more losses than {}", copies - 1));
+        .then(|| format!("replicationFactor {copies} is even: it tolerates no more failures than {}", copies - 1));
     short_log(settings).into_iter().chain(even)
 }
 
@@ -83,7 +83,10 @@ fn short_log(settings: &Settings) -> Option<String> {
     let (given, least) = (settings.max_log_entries, settings.snapshot_threshold.saturating_add(PURGE_MARGIN_ENTRIES));
     let margin = PURGE_MARGIN_ENTRIES;
     (given < least).then(|| {
-        format!("maxLogEntries {given} counts as {least}: a log has {margin} entries more than snapshotThreshold")
+        format!(
+            "maxLogEntries {given} is raised to {least}: the log keeps at least {margin} entries more than \
+             snapshotThreshold"
+        )
     })
 }
 
@@ -103,14 +106,14 @@ mod tests {
 
     #[test]
     fn every_setting_is_documented() {
-        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+        let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
         let page = std::fs::read_to_string(page).unwrap();
         for setting in SETTINGS {
             let row = match setting.key {
                 "" => format!("| | `--{}` |", setting.flag),
                 key => format!("| `{key}` | `--{}` |", setting.flag),
             };
-            assert!(page.contains(&row), "docs/configuration.md has no row {row}");
+            assert!(page.contains(&row), "docs/reference/configuration.md has no row {row}");
         }
     }
 }

@@ -13,21 +13,21 @@ use std::path::{Path, PathBuf};
 /// What can be asked of the configuration. `F` are the program's flags.
 #[derive(clap::Subcommand, Debug)]
 pub enum ConfigVerb<F: clap::Args> {
-    /// Print every value that holds with these flags, environment and file
+    /// Print the effective configuration for the given flags, environment and configuration file
     Show {
-        /// Also print where each value comes from: flag, environment, file, init or join, the cluster, or default
+        /// Also print the origin of each value: flag, environment, file, init or join, the cluster, or default
         #[arg(long)]
         origin: bool,
-        /// Print JSON
+        /// Print the configuration as JSON
         #[arg(long)]
         json: bool,
-        /// The flags the program would be started with
+        /// The flags that the server would be started with
         #[command(flatten)]
         flags: F,
     },
-    /// Check a configuration file
+    /// Validate a configuration file
     Validate {
-        /// The file
+        /// Path of the configuration file
         file: PathBuf,
     },
 }
@@ -42,7 +42,8 @@ pub fn run<F: clap::Args>(
         ConfigVerb::Validate { file } => {
             let config = FileConfig::read(file)?;
             let warnings: String = config.warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
-            format!("{}: valid, {} keys\n{warnings}", file.display(), config.given.len())
+            let keys = if config.given.len() == 1 { "key" } else { "keys" };
+            format!("{}: valid, {} {keys}\n{warnings}", file.display(), config.given.len())
         }
         ConfigVerb::Show { origin, json, flags } => {
             let (rows, notes) = rows(flags)?;
@@ -65,7 +66,7 @@ fn read<T: DeserializeOwned>(folder: &Path, name: &str, notes: &mut Vec<String>)
     match read.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string())) {
         Ok(value) => Some(value),
         Err(why) => {
-            notes.push(format!("{} is left out: {why}", path.display()));
+            notes.push(format!("ignoring {}: {why}", path.display()));
             None
         }
     }

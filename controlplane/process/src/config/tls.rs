@@ -5,9 +5,9 @@ use std::path::PathBuf;
 /// Whom ports answer that nothing else protects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum OpenTo {
-    /// Private networks, and this machine.
+    /// Private networks and this machine.
     Near,
-    /// The whole world.
+    /// Any address.
     Any,
 }
 

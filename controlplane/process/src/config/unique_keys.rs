@@ -64,7 +64,7 @@ impl<'de> Visitor<'de> for Reader {
         while let Some(key) = entries.next_key::<String>()? {
             let Unique(value) = entries.next_value()?;
             if object.get(&key).is_some_and(|known| *known != value) {
-                return Err(A::Error::custom(format!("key {key:?} stands twice, with different values")));
+                return Err(A::Error::custom(format!("duplicate key {key:?} with different values")));
             }
             object.insert(key, value);
         }

@@ -30,7 +30,7 @@ type Object<'a> = Option<&'a Map<String, Value>>;
 fn object<'a>(section: &mut Section<'a>, key: &'static str) -> Result<(String, Object<'a>), ConfigError> {
     let (path, value) = section.key(key);
     match value.map(Value::as_object) {
-        Some(None) => Err(wrong(path, "it has to be an object")),
+        Some(None) => Err(wrong(path, "must be an object")),
         Some(found) => Ok((path, found)),
         None => Ok((path, None)),
     }
@@ -43,7 +43,7 @@ fn texts(path: &str, value: &Value) -> Result<Vec<String>, ConfigError> {
         Value::Array(list) => list.iter().map(|one| one.as_str().map(str::to_owned)).collect(),
         _ => None,
     };
-    found.ok_or_else(|| wrong(path, format!("{value} is not a text, nor a list of texts")))
+    found.ok_or_else(|| wrong(path, format!("{value} is not a string or a list of strings")))
 }
 
 fn name(path: &str, text: &str) -> Result<String, ConfigError> {
@@ -68,7 +68,8 @@ impl GivenAccess {
         for (typed, hash) in users.into_iter().flatten() {
             let path = format!("{users_path}.{typed}");
             let hash = hash.as_str().filter(|hash| is_hash(hash));
-            let hash = hash.ok_or_else(|| wrong(&path, "it is no hash of a password, as $2a$10$… of bcrypt"))?;
+            let hash =
+                hash.ok_or_else(|| wrong(&path, "expected a password hash, such as a bcrypt hash ($2a$10$…)"))?;
             let user = User { password: Some(Hidden(hash.to_owned())), ..User::default() };
             given.users.insert(name(&path, typed)?, user);
         }
@@ -76,7 +77,8 @@ impl GivenAccess {
         for typed in keys.into_iter().flat_map(Map::keys) {
             let name = name(&format!("{keys_path}.{typed}"), typed)?;
             warnings.push(format!(
-                "{keys_path}.{typed}: keys of the original product do not count here; make a new one: phoenixmldb-cluster key create {name}"
+                "{keys_path}.{typed}: API keys from PhoenixmlDb for .NET are not supported; create a new key: \
+                 phoenixmldb-cluster key create {name}"
             ));
             given.users.entry(name).or_default();
         }
@@ -87,8 +89,8 @@ impl GivenAccess {
             None => given.users.values_mut().for_each(|user| user.roles = [roles::ADMIN.to_owned()].into()),
         }
         if !given.users.values().any(|user| user.password.is_some() && given.is_admin(user)) {
-            let rule = "it has no user with a password who may do everything, so nobody could change users; \
-                        give one the role admin in authorization.userRoles";
+            let rule = "no administrator with a password is defined, so nobody could manage users; give a user the admin \
+                 role in authorization.userRoles";
             return Err(wrong(path, rule));
         }
         Ok(given)
@@ -98,7 +100,9 @@ impl GivenAccess {
         let mut section = Section::new(path, authorization)?;
         section.text("defaultPolicy", |text| match text {
             "deny" => Ok(()),
-            _ => Err(format!("{text:?} is not deny: nothing is allowed that no role names")),
+            _ => Err(format!(
+                "{text:?} is not supported: the only policy is deny, which rejects whatever no role grants"
+            )),
         })?;
         let (roles_path, known) = object(&mut section, "roles")?;
         for (typed, grants) in known.into_iter().flatten() {
@@ -111,7 +115,7 @@ impl GivenAccess {
                 Some(built_in) => {
                     return Err(wrong(
                         path,
-                        format!("this role is built in, and allows {built_in}; choose another name"),
+                        format!("this role is built in and grants {built_in}; choose another name"),
                     ));
                 }
                 None => drop(self.roles.insert(role, grants)),
@@ -125,11 +129,11 @@ impl GivenAccess {
             if let Some(unknown) =
                 held.iter().find(|role| !self.roles.contains_key(*role) && roles::built_in(role).is_none())
             {
-                return Err(wrong(path, format!("there is no role {unknown:?}")));
+                return Err(wrong(path, format!("role {unknown:?} does not exist")));
             }
             match self.users.get_mut(&name(&path, typed)?) {
                 Some(user) => user.roles = held,
-                None => return Err(wrong(path, "authentication has no such user")),
+                None => return Err(wrong(path, "this user is not defined in the authentication section")),
             }
         }
         section.finish()

@@ -88,7 +88,7 @@ pub async fn hello(address: &str, greeting: Greeting) -> Result<Greeting, Unansw
             Err(Unanswered { is_reachable: !never_sent(&status), error })
         }
         Err(_) => {
-            let error = unavailable(format!("no answer within {} ms", limit.as_millis()));
+            let error = unavailable(format!("no response within {} ms", limit.as_millis()));
             Err(Unanswered { is_reachable: true, error })
         }
     }
@@ -98,7 +98,7 @@ pub async fn hello(address: &str, greeting: Greeting) -> Result<Greeting, Unansw
 fn distrusted(address: &str, status: &tonic::Status) -> Option<PublicError> {
     let mut causes = std::iter::successors(std::error::Error::source(status), |error| (*error).source());
     let TlsError::Distrusted(why) = causes.find_map(|cause| cause.downcast_ref::<TlsError>())? else { return None };
-    let help = "check the address, and that a join token comes from that cluster";
+    let help = "check the address, and that any join token was issued by that cluster";
     Some(PublicError::new(Code::TlsRequired, format!("{address}: {why}")).help(help))
 }
 
@@ -218,7 +218,7 @@ impl ControlClient {
                         }
                         error
                     }
-                    Err(_) => unavailable(format!("no answer within {} ms", attempt.as_millis())),
+                    Err(_) => unavailable(format!("no response within {} ms", attempt.as_millis())),
                 };
                 if let Some(leader) = error.get("leader_address")
                     && tried.len() < 16
@@ -230,7 +230,7 @@ impl ControlClient {
             }
             *self.leader.lock() = None;
             if Instant::now() + Duration::from_millis(50) >= deadline {
-                return Err(unavailable(format!("no controller leads: {}", tried.join("; "))));
+                return Err(unavailable(format!("the control group has no leader: {}", tried.join("; "))));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -305,7 +305,7 @@ impl ControlClient {
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), PublicError> {
         let change = serde_json::to_vec(change)
-            .map_err(|error| PublicError::new(Code::Internal, format!("writing a change of indexes: {error}")))?;
+            .map_err(|error| PublicError::new(Code::Internal, format!("encoding an index change: {error}")))?;
         let request = ControlChangeIndexesRequest {
             cluster_id: self.cluster_id.clone(),
             incarnation: self.incarnation.clone(),
@@ -454,7 +454,7 @@ impl ControlClient {
             async move { client.secure(request).await }
         });
         SecurityView::decode(answer.await?.security)
-            .map_err(|error| PublicError::new(Code::Internal, format!("reading how closed the cluster is: {error}")))
+            .map_err(|error| PublicError::new(Code::Internal, format!("reading the security status: {error}")))
     }
 
     /// Evens out the nodes, or says what would move.
@@ -470,7 +470,7 @@ impl ControlClient {
             })
             .await?;
         BalanceView::decode(answer.balance)
-            .map_err(|error| PublicError::new(Code::Internal, format!("reading how even the nodes are: {error}")))
+            .map_err(|error| PublicError::new(Code::Internal, format!("reading the balance report: {error}")))
     }
 
     /// Changes settings of the cluster, and returns all of them.
@@ -529,7 +529,7 @@ impl ControlClient {
             async move { client.accept_data_loss(request).await }
         });
         AcceptDataLossResponse::decode(answer.await?.response)
-            .map_err(|error| PublicError::new(Code::Internal, format!("reading an answer: {error}")))
+            .map_err(|error| PublicError::new(Code::Internal, format!("reading a response: {error}")))
     }
 
     /// Records a backup of all containers.
@@ -621,7 +621,7 @@ impl ControlClient {
         let limit = Duration::from_millis(CALL_TIMEOUT_MS);
         match tokio::time::timeout(limit, client.watch_map(request)).await {
             Ok(answer) => Ok(answer.map_err(|status| PublicError::from(&status))?.into_inner()),
-            Err(_) => Err(unavailable(format!("{address}: no answer within {} ms", limit.as_millis()))),
+            Err(_) => Err(unavailable(format!("{address}: no response within {} ms", limit.as_millis()))),
         }
     }
 }

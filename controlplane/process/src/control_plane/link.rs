@@ -135,7 +135,7 @@ impl Link {
         if let Err(error) = self.dir.write("map.json", &map) {
             // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
             // since. The next heartbeat fetches the map again.
-            tracing::warn!(%error, "the cluster map cannot be stored; this node goes on with the one it has");
+            tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
             return;
         }
         self.client.update(&map);
@@ -208,7 +208,7 @@ impl Link {
                 while let Ok(Some(message)) = stream.message().await {
                     match decode_map(&message.map) {
                         Ok(map) => self.accept_map(map),
-                        Err(error) => tracing::warn!(%error, %address, "a map cannot be read"),
+                        Err(error) => tracing::warn!(%error, %address, "cannot decode a cluster map"),
                     }
                 }
             }
@@ -230,9 +230,9 @@ impl Link {
                 let free = load.disk_free_bytes >> 20;
                 match is_full {
                     true => {
-                        tracing::warn!("the disk is full, {free} MiB left: this node only reads until there is room")
+                        tracing::warn!("the disk is full, {free} MiB left: this node is read-only until space is freed")
                     }
-                    false => tracing::info!("the disk has room again, {free} MiB: this node writes"),
+                    false => tracing::info!("disk space is available again, {free} MiB free: this node accepts writes"),
                 }
                 was_full = is_full;
             }
@@ -287,7 +287,7 @@ impl Link {
                 Err(error) if matches!(error.code, Code::IdentityMismatch | Code::TlsRequired) => {
                     registered = self.try_to_register(&groups, &readiness).await
                 }
-                Err(error) => tracing::debug!(%error, "a heartbeat found no control leader"),
+                Err(error) => tracing::debug!(%error, "a heartbeat did not reach a control leader"),
             }
         }
     }

@@ -56,7 +56,7 @@ impl OwnController {
         self.config.groups.remove(GroupId::CONTROL).await?;
         match fs_err::remove_file(self.config.data.join(STATE_FILE)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(StateFault::new("deleting the copy of the control group", error))
+                Err(StateFault::new("deleting the control group replica", error))
             }
             _ => Ok(()),
         }
@@ -70,11 +70,11 @@ impl OwnController {
             let is_to_vote = map.borrow_and_update().as_ref().and_then(|map| votes(map, self.config.disk));
             let changed = match (is_to_vote, self.get()) {
                 (Some(true), None) => {
-                    tracing::info!("the node gets a vote in the control group");
+                    tracing::info!("this node is becoming a voter in the control group");
                     self.start().await
                 }
                 (Some(false), Some(_)) => {
-                    tracing::info!("the node has no vote in the control group any more");
+                    tracing::info!("this node is no longer a voter in the control group");
                     work.take().iter().for_each(JoinHandle::abort);
                     self.remove().await
                 }

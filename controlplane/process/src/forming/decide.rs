@@ -109,7 +109,8 @@ impl Peers {
     pub fn nobody_else(&self) -> Option<Step> {
         (self.addresses.is_empty() && !self.only_self.is_empty()).then(|| {
             Step::Wait(format!(
-                "forming: --peers {} leads to this node alone; name the others, or begin a cluster of one: phoenixmldb-cluster init",
+                "forming: --peers {} resolves only to this node; list the other nodes, or create a single-node \
+                 cluster: phoenixmldb-cluster init",
                 self.only_self.join(",")
             ))
         })
@@ -126,7 +127,7 @@ pub fn decide(own: &Hello, bootstrap: &[String], heard: &BTreeMap<String, Hello>
         {
             let name = &other.member.name;
             return Step::WrongCluster(format!(
-                "cluster id mismatch: peer {name} ({address}) says {:?}, you said {:?}",
+                "cluster id mismatch: peer {name} ({address}) has {:?}, this node has {:?}",
                 theirs.as_str(),
                 mine.as_str()
             ));
@@ -147,7 +148,7 @@ pub fn decide(own: &Hello, bootstrap: &[String], heard: &BTreeMap<String, Hello>
     let whole = own.peers.len() + 1;
     if own.peers.is_empty() && !bootstrap.is_empty() {
         let who: Vec<&str> = bootstrap.iter().map(String::as_str).collect();
-        return Step::Wait(format!("waiting for {} to form the cluster", who.join(", ")));
+        return Step::Wait(format!("waiting for {} to bootstrap the cluster", who.join(", ")));
     }
     let names = |addresses: &[&String]| addresses.iter().map(|a| host(a).to_owned()).collect::<Vec<_>>().join(", ");
     if !missing.is_empty() {
@@ -165,7 +166,7 @@ pub fn decide(own: &Hello, bootstrap: &[String], heard: &BTreeMap<String, Hello>
         peers.iter().copied().filter(|other| other.controller && !other.peers.is_empty()).collect();
     if let Some(other) = lists.iter().find(|other| other.peers.len() != own.peers.len()) {
         return Step::Wait(format!(
-            "forming: {} was started with {} peers, this node with {}; give all the same list",
+            "forming: {} was started with {} peers, this node with {}; use the same peer list on all nodes",
             other.member.name,
             other.peers.len(),
             own.peers.len()
@@ -175,7 +176,9 @@ pub fn decide(own: &Hello, bootstrap: &[String], heard: &BTreeMap<String, Hello>
         lists.push(own);
     }
     let Some(founder) = lists.iter().map(|hello| &hello.member.name).min() else {
-        return Step::Wait("forming: none of these nodes has the controller role; start one with it".to_owned());
+        return Step::Wait(
+            "forming: none of these nodes has the controller role; start at least one controller".to_owned(),
+        );
     };
     if *founder != own.member.name {
         return Step::Wait(format!("forming, {whole}/{whole}, waiting for {founder} to begin"));
@@ -208,14 +211,15 @@ fn host(address: &str) -> &str {
 /// The step of a node whose peer `other` belongs to a cluster.
 fn enter(own: &Hello, other: &Hello) -> Step {
     let (Some(cluster_id), Some(incarnation)) = (other.cluster_id.clone(), other.incarnation.clone()) else {
-        return Step::Wait(format!("waiting for {} to know its cluster", other.member.name));
+        return Step::Wait(format!("waiting for {} to join a cluster", other.member.name));
     };
     let (voters, settings) = (other.voters.clone(), other.settings.clone());
     let membership = Membership { cluster_id, incarnation, voters, founder: false, wants_vote: false, settings };
     match other.voters.iter().find(|voter| voter.name == own.member.name) {
         Some(voter) if voter.raft_id == own.member.raft_id => Step::Vote(membership),
         Some(_) => Step::IdentityLost(format!(
-            "identity lost: {name} is a member of cluster {cluster} with another disk; if that disk is lost: phoenixmldb-cluster rebuild-node {name}; otherwise bring it back, or give this node another --node-id",
+            "identity lost: {name} is a member of cluster {cluster} with a different disk; if that disk is lost: \
+             phoenixmldb-cluster rebuild-node {name}; otherwise reattach it, or give this node another --node-id",
             name = own.member.name,
             cluster = membership.cluster_id
         )),

@@ -123,23 +123,23 @@ impl Gate {
     /// The metrics of the gate. `silent_ms`: for how long the node has not heard from the control leader.
     pub(crate) fn families(&self, silent_ms: u64) -> Vec<Family> {
         let (logins, refused) = (self.sign_in.logins(), &self.refused);
-        let mut checked = Family::counter("phoenixmldb_logins_total", "Passwords that were hashed, by result.");
+        let mut checked = Family::counter("phoenixmldb_logins_total", "Password hash computations, by result.");
         checked.add(&[("result", "right")], logins.0);
         checked.add(&[("result", "wrong")], logins.1);
-        let mut denied = Family::counter("phoenixmldb_denied_total", "Requests that the gate or a service refused.");
+        let mut denied = Family::counter("phoenixmldb_denied_total", "Requests rejected by access control.");
         denied.add(&[("code", Code::Unauthenticated.name())], refused.unauthenticated.load(Ordering::Relaxed));
         denied.add(&[("code", Code::PermissionDenied.name())], refused.denied.load(Ordering::Relaxed));
-        let lost = Family::counter("phoenixmldb_audit_lost_total", "Lines that the audit log lacks.");
+        let lost = Family::counter("phoenixmldb_audit_lost_total", "Audit log entries that could not be written.");
         let mut callers = Family::gauge(
             "phoenixmldb_callers",
-            "Addresses that have called within the last hour in a way that a closed cluster refuses.",
+            "Client addresses seen in the last hour whose requests a secured cluster would reject.",
         );
         let (known, now_ms) = (&self.security.callers, self.clock.wall_ms());
         callers.add(&[("way", "plain")], known.plain.count(now_ms));
         callers.add(&[("way", "anonymous")], known.anonymous.count(now_ms));
         let age = Family::gauge(
             "phoenixmldb_access_age_seconds",
-            "For how long changes of users, roles and keys cannot have reached this node.",
+            "Time for which this node has been unable to receive changes to users, roles and API keys.",
         );
         vec![checked, denied, lost.with(&[], self.log.lost_total()), callers, age.with(&[], silent_ms / 1_000)]
     }
@@ -227,7 +227,7 @@ fn elsewhere_if_removed(gate: &Gate, answer: Response) -> Response {
     let map = gate.map.borrow();
     let member = map.iter().flat_map(|map| &map.nodes).find(|node| node.name != gate.node && node.data);
     let Some(member) = member else { return answer };
-    let help = format!("ask a member: --endpoint {}", member.client_address);
+    let help = format!("connect to a cluster member: --endpoint {}", member.client_address);
     refuse(
         PublicError::new(Code::NotLeader, error.message).help(help).with("leader_address", &member.client_address),
         true,
@@ -244,7 +244,7 @@ async fn serve_anybody(gate: &Gate, request: Request, next: Next) -> Response {
     let answer = next.run(request).await;
     match answer.status() == StatusCode::OK || gate.may_know_why(login.as_ref(), by.as_ref()).await {
         true => answer,
-        false => (answer.status(), "not ready; who has the permission monitor is told why\n").into_response(),
+        false => (answer.status(), "not ready; the monitor permission is required to see the reason\n").into_response(),
     }
 }
 
@@ -257,9 +257,9 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     gate.note(request.extensions().get());
     if gate.access().is_open() {
         if gate.awaits_users {
-            let message = "the cluster does not know the users of the configuration file yet";
-            let error =
-                PublicError::new(Code::ControlUnavailable, message).help("wait a moment; phoenixmldb-cluster ready");
+            let message = "the users in the configuration file have not been loaded into the cluster yet";
+            let error = PublicError::new(Code::ControlUnavailable, message)
+                .help("retry shortly; check with: phoenixmldb-cluster ready");
             return refuse(error, is_grpc(&request));
         }
         if let Err(error) = rules::check_connection(&gate.rules, false, request.extensions().get()) {
@@ -275,7 +275,7 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     let audited = rules::audited(&gate.rules, uri.path(), needed);
     let admitted = match audited == Audited::First && gate.log.is_broken() {
         true => Err(PublicError::new(Code::ReadOnly, "the audit log of this node cannot be written")
-            .help("free space on its disk, or ask another node")),
+            .help("free up disk space on this node, or connect to another node")),
         false => gate.admit(needed, login.as_ref(), connection.as_ref()).await,
     };
     let mut entry = Entry {

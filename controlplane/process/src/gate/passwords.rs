@@ -76,7 +76,8 @@ impl Hashing {
         known: impl Fn() -> Option<T>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, PublicError> {
-        let busy = || PublicError::new(Code::Overloaded, "too many passwords are being checked").help("try again");
+        let busy =
+            || PublicError::new(Code::Overloaded, "too many password checks are in progress").help("retry shortly");
         let _admitted = self.admitted.try_acquire().map_err(|_| busy())?;
         let turn = tokio::time::timeout(Duration::from_millis(HASH_WAIT_MS_MAX), self.at_work.clone().acquire_owned());
         let turn = turn.await.map_err(|_| busy())?.map_err(|_| busy())?;
@@ -111,7 +112,7 @@ impl Hashing {
         let hashed = self.run(|| None, move || password::hash(&password)).await?;
         hashed.map(Hidden).map_err(|error| {
             PublicError::new(Code::InvalidArgument, error.to_string())
-                .help("three or four words that do not belong together")
+                .help("use a passphrase of three or four unrelated words")
         })
     }
 }

@@ -49,13 +49,14 @@ pub(super) fn check_connection(
     if rules.require_auth && !has_users {
         return Err(PublicError::new(
             Code::Unauthenticated,
-            "this node wants a login, and the cluster has no user yet",
+            "this node requires authentication, but the cluster has no users yet",
         )
-        .help("on the node's own machine: phoenixmldb-cluster user add NAME --role admin"));
+        .help("on the node's host, run: phoenixmldb-cluster user add NAME --role admin"));
     }
     if rules.require_client_cert && !by.is_some_and(|by| matches!(by.identity, Some(Identity::User(_)))) {
-        return Err(PublicError::new(Code::Unauthenticated, "this node wants the certificate of a user").help(
-            "--tls-cert and --tls-key; an admin makes them: phoenixmldb-cluster key certificate NAME --to NAME.pem",
+        return Err(PublicError::new(Code::Unauthenticated, "this node requires a client certificate").help(
+            "pass --tls-cert and --tls-key; an administrator issues them with: phoenixmldb-cluster key certificate \
+             NAME --to NAME.pem",
         ));
     }
     Ok(())

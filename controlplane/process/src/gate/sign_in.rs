@@ -76,7 +76,8 @@ fn refuse(message: impl Into<String>, help: impl Into<String>) -> PublicError {
 fn wrong_login() -> PublicError {
     refuse(
         "wrong user or password",
-        "phoenixmldb-cluster login; forgotten: an admin types phoenixmldb-cluster user reset",
+        "phoenixmldb-cluster login; an administrator can reset a forgotten password with phoenixmldb-cluster user \
+         reset",
     )
 }
 
@@ -139,7 +140,7 @@ impl SignIn {
             None => user_of_certificate(access, connection)?,
         };
         let caller = self.present(access, user.as_deref());
-        caller.ok_or_else(|| refuse("this cluster wants a login", "phoenixmldb-cluster login"))
+        caller.ok_or_else(|| refuse("this cluster requires authentication", "phoenixmldb-cluster login"))
     }
 
     async fn user_of_header(
@@ -151,14 +152,13 @@ impl SignIn {
         let (method, value) = login.trim().split_once(' ').unwrap_or((login, ""));
         let is_key = method.eq_ignore_ascii_case("bearer");
         if !is_key && !method.eq_ignore_ascii_case("basic") {
-            let how = "it is Basic with name:password in base64, or Bearer with a key";
-            return Err(refuse("the header authorization cannot be read", how));
+            let how = "use Basic with base64-encoded name:password, or Bearer with an API key";
+            return Err(refuse("the authorization header is malformed", how));
         }
         let is_allowed = |by: &Connection| self.rules.allow_plain_passwords && is_near(by.remote.ip());
         if !connection.is_some_and(|by| by.is_private() || is_allowed(by)) {
-            let what = if is_key { "key" } else { "password" };
-            let message =
-                format!("this {what} came over a connection that is not encrypted, and others may have read it");
+            let what = if is_key { "API key" } else { "password" };
+            let message = format!("this {what} was sent over an unencrypted connection and may have been intercepted");
             let help = format!("change the {what}, and connect with TLS");
             return Err(refuse(message, help).with("needs", "tls"));
         }
@@ -175,8 +175,12 @@ impl SignIn {
             let has_ended = known.ends_ms.is_some_and(|ends_ms| ends_ms <= self.clock.wall_ms());
             keys::is_equal(&keys::hash(secret), &known.hash.0) && !has_ended
         });
-        let refused =
-            || refuse("this key is not valid, or has ended", "ask an admin for: phoenixmldb-cluster key create");
+        let refused = || {
+            refuse(
+                "this API key is invalid or has expired",
+                "ask an administrator to run: phoenixmldb-cluster key create",
+            )
+        };
         valid.map(|(known, _)| known.user.clone()).ok_or_else(refused)
     }
 
@@ -203,16 +207,16 @@ impl SignIn {
             return Ok(user);
         }
         let Some((name, password)) = name_and_password(value) else {
-            let how = "it is Basic with name:password in base64, in UTF-8";
-            return Err(refuse("the header authorization cannot be read", how));
+            let how = "use Basic with name:password in UTF-8, base64-encoded";
+            return Err(refuse("the authorization header is malformed", how));
         };
         // A name that nobody can have gets the answer of one that nobody has.
         let name = names::name(&name).unwrap_or_default();
         let from = connection.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |connection| connection.remote.ip());
         let left = self.delays.lock().left(from, &name, self.clock.monotonic());
         if !left.is_zero() {
-            let message = "several wrong passwords came from this address";
-            return Err(refuse(message, format!("the next one is looked at in {} s", left.as_secs() + 1)));
+            let message = "too many failed login attempts from this address";
+            return Err(refuse(message, format!("retry in {} s", left.as_secs() + 1)));
         }
         let stored = access.users.get(&name).and_then(|user| user.password.as_ref());
         let is_right = self.hashing.verify(password, stored, || remembered().map(|_| true)).await?;
@@ -239,7 +243,8 @@ fn user_of_certificate(access: &Access, connection: Option<&Connection>) -> Resu
         return Ok(None);
     };
     let name = names::name(name).ok().filter(|name| access.users.contains_key(name));
-    name.map(Some).ok_or_else(|| refuse("the user of this certificate does not exist", "phoenixmldb-cluster login"))
+    name.map(Some)
+        .ok_or_else(|| refuse("the user named in this certificate does not exist", "phoenixmldb-cluster login"))
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ impl hyper::body::Body for Watched {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         if self.lost.as_mut().poll(cx).is_ready() {
-            let error = PublicError::new(Code::Unauthenticated, "the rights of the caller have changed");
+            let error = PublicError::new(Code::Unauthenticated, "the caller's permissions have changed");
             return Poll::Ready(Some(Err(axum::Error::new(tonic::Status::from(error)))));
         }
         Pin::new(&mut self.body).poll_frame(cx)

@@ -1,4 +1,4 @@
-//! Metrics of the cluster, the same on every node. Pure; `docs/metrics.md` documents each name.
+//! Metrics of the cluster, the same on every node. Pure; `docs/reference/metrics.md` documents each name.
 
 use phoenixmldb_controller::problems::KINDS;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
@@ -8,22 +8,31 @@ use std::collections::BTreeMap;
 #[must_use]
 pub fn families(snapshot: &ClusterSnapshot) -> Vec<Family> {
     let mut families = vec![
-        Family::gauge("phoenixmldb_cluster_info", "The cluster; always 1.")
+        Family::gauge("phoenixmldb_cluster_info", "Cluster information; always 1.")
             .with(&[("cluster", &snapshot.cluster_id), ("incarnation", &snapshot.incarnation)], 1),
-        Family::gauge("phoenixmldb_cluster_formed", "1 once shards are placed.").with(&[], u8::from(snapshot.formed)),
+        Family::gauge("phoenixmldb_cluster_formed", "1 once the shards have been placed.")
+            .with(&[], u8::from(snapshot.formed)),
         Family::gauge("phoenixmldb_cluster_has_leader", "1 while the control group has a leader.")
             .with(&[], u8::from(!snapshot.leader.is_empty())),
-        Family::gauge("phoenixmldb_cluster_view_age_seconds", "Age of what is shown here; 0 from the control leader.")
-            .with(&[], snapshot.view_age_ms as f64 / 1e3),
-        Family::gauge("phoenixmldb_control_term", "Term of the control group.").with(&[], snapshot.control_term),
-        Family::gauge("phoenixmldb_control_applied_index", "What the control leader has applied.")
-            .with(&[], snapshot.control_applied),
+        Family::gauge(
+            "phoenixmldb_cluster_view_age_seconds",
+            "Age of this view of the cluster; 0 when it comes from the control leader.",
+        )
+        .with(&[], snapshot.view_age_ms as f64 / 1e3),
+        Family::gauge("phoenixmldb_control_term", "Raft term of the control group.").with(&[], snapshot.control_term),
+        Family::gauge(
+            "phoenixmldb_control_applied_index",
+            "Index of the last log entry applied by the control leader.",
+        )
+        .with(&[], snapshot.control_applied),
         Family::gauge("phoenixmldb_shard_map_epoch", "Version of the shard map.").with(&[], snapshot.epoch),
     ];
     families.extend(nodes(snapshot));
     families.extend(shards(snapshot));
-    let mut problems =
-        Family::gauge("phoenixmldb_problems", "What needs an operator, by kind; `status` has the words.");
+    let mut problems = Family::gauge(
+        "phoenixmldb_problems",
+        "Problems that need operator attention, by kind; `status` describes them.",
+    );
     for kind in KINDS {
         problems.add(&[("kind", kind)], snapshot.problems.iter().filter(|problem| problem.kind == kind).count());
     }
@@ -45,14 +54,14 @@ fn nodes(snapshot: &ClusterSnapshot) -> Vec<Family> {
         family
     };
     let load = |node: &NodeView| node.load.unwrap_or_default();
-    let mut state = Family::gauge("phoenixmldb_node_state", "1 for the state the node is in.");
+    let mut state = Family::gauge("phoenixmldb_node_state", "1 for the current state of the node.");
     for node in &snapshot.nodes {
         state.add(&[("node", &node.name), ("state", &node.state)], 1);
     }
     let leaders = || snapshot.nodes.iter().filter(|node| node.data).map(|node| node.shard_leaders);
     let imbalance = leaders().max().unwrap_or(0) - leaders().min().unwrap_or(0);
     vec![
-        each("phoenixmldb_node_up", "1 while the node sends heartbeats.", &|node| {
+        each("phoenixmldb_node_up", "1 while the node is sending heartbeats.", &|node| {
             let is_there = match node.state.as_str() {
                 "healthy" | "lagging" | "draining" | "maintenance" | "read-only" => true,
                 // Without a control leader a suspect node is one that does not answer this node.
@@ -63,38 +72,52 @@ fn nodes(snapshot: &ClusterSnapshot) -> Vec<Family> {
         }),
         state,
         each("phoenixmldb_node_last_seen_seconds", "Time since the last heartbeat.", &|n| n.last_seen_ms as f64 / 1e3),
-        each("phoenixmldb_node_shard_leaders", "Shards the node leads.", &|node| f64::from(node.shard_leaders)),
-        each("phoenixmldb_node_shard_copies", "Copies the node holds.", &|node| f64::from(node.shard_copies)),
-        each("phoenixmldb_node_lag_entries", "Most entries a copy of the node is behind.", &|n| n.lag_entries as f64),
-        each("phoenixmldb_node_reads_per_second", "Reads that clients asked the node for.", &|n| load(n).reads_per_s),
-        each("phoenixmldb_node_writes_per_second", "Writes that clients asked the node for.", &|n| {
+        each("phoenixmldb_node_shard_leaders", "Number of shards that the node leads.", &|node| {
+            f64::from(node.shard_leaders)
+        }),
+        each("phoenixmldb_node_shard_copies", "Number of replicas on the node.", &|node| f64::from(node.shard_copies)),
+        each(
+            "phoenixmldb_node_lag_entries",
+            "Largest replication lag among the node's replicas, in log entries.",
+            &|n| n.lag_entries as f64,
+        ),
+        each("phoenixmldb_node_reads_per_second", "Client read requests received by the node.", &|n| {
+            load(n).reads_per_s
+        }),
+        each("phoenixmldb_node_writes_per_second", "Client write requests received by the node.", &|n| {
             load(n).writes_per_s
         }),
-        each("phoenixmldb_node_queries_per_second", "Queries that clients asked the node for.", &|node| {
+        each("phoenixmldb_node_queries_per_second", "Client queries received by the node.", &|node| {
             load(node).queries_per_s
         }),
-        each("phoenixmldb_node_cpu_percent", "Processor time, in percent of one core.", &|n| load(n).cpu_percent),
+        each("phoenixmldb_node_cpu_percent", "CPU usage, in percent of one core.", &|n| load(n).cpu_percent),
         each("phoenixmldb_node_memory_bytes", "Resident memory.", &|node| load(node).memory_bytes as f64),
-        each("phoenixmldb_node_disk_used_bytes", "Used space of the disk with the node's folder.", &|node| {
-            load(node).disk_used_bytes as f64
-        }),
-        each("phoenixmldb_node_disk_total_bytes", "Size of the disk with the node's folder.", &|node| {
+        each(
+            "phoenixmldb_node_disk_used_bytes",
+            "Used space on the disk that holds the node's data directory.",
+            &|node| load(node).disk_used_bytes as f64,
+        ),
+        each("phoenixmldb_node_disk_total_bytes", "Size of the disk that holds the node's data directory.", &|node| {
             load(node).disk_total_bytes as f64
         }),
-        each("phoenixmldb_node_disk_free_bytes", "What the node can still write to that disk.", &|node| {
-            load(node).disk_free_bytes as f64
-        }),
+        each(
+            "phoenixmldb_node_disk_free_bytes",
+            "Space available to the node on the disk that holds its data directory.",
+            &|node| load(node).disk_free_bytes as f64,
+        ),
         each(
             "phoenixmldb_node_behind_seconds",
-            "Longest time for which a copy of the node has not followed.",
+            "Longest time for which a replica on the node has failed to catch up.",
             &|node| node.behind_ms as f64 / 1e3,
         ),
-        each("phoenixmldb_node_clock_offset_seconds", "How far the node's clock is ahead of most others.", &|node| {
-            node.clock_offset_ms as f64 / 1e3
-        }),
+        each(
+            "phoenixmldb_node_clock_offset_seconds",
+            "Offset of the node's clock from the majority of nodes; positive when it is ahead.",
+            &|node| node.clock_offset_ms as f64 / 1e3,
+        ),
         Family::gauge(
             "phoenixmldb_shard_leader_imbalance",
-            "Shards led by the busiest data node more than by the idlest.",
+            "Difference between the highest and the lowest number of shards led by a data node.",
         )
         .with(&[], imbalance),
     ]
@@ -109,7 +132,7 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
         family
     };
     let mut leader = Family::gauge("phoenixmldb_shard_leader", "1 for the node that leads the shard.");
-    let mut copies = Family::gauge("phoenixmldb_shard_copies", "Copies of the shard by state.");
+    let mut copies = Family::gauge("phoenixmldb_shard_copies", "Replicas of the shard, by state.");
     let mut by_state: BTreeMap<&str, u32> =
         ["ok", "under-replicated", "inconsistent", "unavailable"].into_iter().map(|state| (state, 0)).collect();
     for shard in &snapshot.shards {
@@ -129,14 +152,18 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
         states,
         leader,
         copies,
-        Family::gauge("phoenixmldb_copies_moving", "Copies of shards on their way to other nodes.")
+        Family::gauge("phoenixmldb_copies_moving", "Shard replicas being moved to other nodes.")
             .with(&[], snapshot.moves.len()),
-        each("phoenixmldb_shard_lag_entries", "Most entries a copy is behind.", &|shard| {
-            shard.replicas.iter().map(|replica| replica.lag_entries).max().unwrap_or(0) as f64
+        each(
+            "phoenixmldb_shard_lag_entries",
+            "Largest replication lag among the shard's replicas, in log entries.",
+            &|shard| shard.replicas.iter().map(|replica| replica.lag_entries).max().unwrap_or(0) as f64,
+        ),
+        each("phoenixmldb_shard_documents", "Number of documents in the shard at the last count.", &|s| {
+            s.documents as f64
         }),
-        each("phoenixmldb_shard_documents", "Documents of the shard, counted lately.", &|s| s.documents as f64),
-        each("phoenixmldb_shard_bytes", "Bytes of their texts.", &|shard| shard.bytes as f64),
-        each("phoenixmldb_shard_requests_per_second", "Requests on the shard's leader.", &|s| s.requests_per_s),
+        each("phoenixmldb_shard_bytes", "Total size of the shard's documents, in bytes.", &|shard| shard.bytes as f64),
+        each("phoenixmldb_shard_requests_per_second", "Requests served by the shard's leader.", &|s| s.requests_per_s),
     ]
 }
 

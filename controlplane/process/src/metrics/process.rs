@@ -1,4 +1,4 @@
-//! Metrics of this process. Pure; `docs/metrics.md` documents each name.
+//! Metrics of this process. Pure; `docs/reference/metrics.md` documents each name.
 
 use phoenixmldb_raft::{GroupMetrics, GroupStatus, LATENCY_BOUNDS_US, Latencies, LogMetrics, PeerTraffic, Role};
 use phoenixmldb_types::GroupId;
@@ -36,23 +36,29 @@ fn timed(name: &'static str, help: &'static str, read: &Latencies) -> Family {
 #[must_use]
 pub fn families(view: &ProcessView<'_>) -> Vec<Family> {
     let mut families = vec![
-        Family::gauge("phoenixmldb_build_info", "Release of this process; always 1.")
+        Family::gauge("phoenixmldb_build_info", "Version of this process; always 1.")
             .with(&[("version", env!("CARGO_PKG_VERSION")), ("node", view.node)], 1),
         Family::gauge("phoenixmldb_uptime_seconds", "Time since the process started.").with(&[], view.uptime_s),
-        Family::gauge("phoenixmldb_file_descriptors_max", "Files and connections that the process may open.")
-            .with(&[], view.descriptors_max),
+        Family::gauge(
+            "phoenixmldb_file_descriptors_max",
+            "Maximum number of file descriptors that the process can open.",
+        )
+        .with(&[], view.descriptors_max),
         Family::counter(
             "phoenixmldb_rejected_cluster_id_total",
-            "Raft messages of other clusters or for another identity, refused.",
+            "Raft messages rejected because they were addressed to another cluster or node identity.",
         )
         .with(&[], view.rejected_total),
     ];
     families.extend(per_group(view));
     families.extend(over_groups(view));
-    let mut messages = Family::counter("phoenixmldb_raft_messages_sent_total", "Messages to another node, by lane.");
-    let mut frames =
-        Family::counter("phoenixmldb_raft_frames_sent_total", "Requests in those messages, of all groups.");
-    let mut bytes = Family::counter("phoenixmldb_raft_sent_bytes_total", "Bytes of those requests.");
+    let mut messages =
+        Family::counter("phoenixmldb_raft_messages_sent_total", "Messages sent to another node, by lane.");
+    let mut frames = Family::counter(
+        "phoenixmldb_raft_frames_sent_total",
+        "Requests carried in messages to another node, across all groups.",
+    );
+    let mut bytes = Family::counter("phoenixmldb_raft_sent_bytes_total", "Bytes of requests sent to another node.");
     let mut snapshots = Family::counter("phoenixmldb_snapshot_transfer_bytes_total", "Bytes of snapshots sent.");
     for sent in &view.traffic {
         let labels = [("peer", sent.peer.as_str()), ("lane", sent.lane)];
@@ -78,10 +84,10 @@ fn per_group(view: &ProcessView<'_>) -> Vec<Family> {
     let gauge = |name, help, value: &dyn Fn(&GroupStatus, &GroupMetrics) -> u64| each(Family::gauge(name, help), value);
     let counter =
         |name, help, value: &dyn Fn(&GroupStatus, &GroupMetrics) -> u64| each(Family::counter(name, help), value);
-    let mut heartbeats = Family::counter("phoenixmldb_raft_heartbeats_sent_total", "Heartbeats to each follower.");
+    let mut heartbeats = Family::counter("phoenixmldb_raft_heartbeats_sent_total", "Heartbeats sent to each follower.");
     let mut contact = Family::gauge(
         "phoenixmldb_raft_contact_age_seconds",
-        "Time since a leader heard its quorum, or a follower its leader.",
+        "Time since a leader last heard from a quorum, or a follower from its leader.",
     );
     for (id, status, metrics) in &view.groups {
         let group = id.to_string();
@@ -93,52 +99,68 @@ fn per_group(view: &ProcessView<'_>) -> Vec<Family> {
         }
     }
     vec![
-        gauge("phoenixmldb_raft_term", "Term of the group.", &|status, _| status.term),
+        gauge("phoenixmldb_raft_term", "Raft term of the group.", &|status, _| status.term),
         gauge("phoenixmldb_raft_leader", "1 on the group's leader.", &|status, _| {
             u64::from(status.role == Role::Leader)
         }),
-        gauge("phoenixmldb_raft_last_index", "Newest entry of the log here.", &|status, _| status.last_index),
-        gauge("phoenixmldb_raft_commit_index", "Newest entry known to be committed.", &|status, _| status.committed),
-        gauge("phoenixmldb_raft_applied_index", "Newest entry applied here.", &|status, _| status.applied),
-        gauge("phoenixmldb_raft_commit_lag_entries", "Committed entries not applied yet.", &|status, _| {
+        gauge("phoenixmldb_raft_last_index", "Index of the last entry in the local log.", &|status, _| {
+            status.last_index
+        }),
+        gauge("phoenixmldb_raft_commit_index", "Index of the last entry known to be committed.", &|status, _| {
+            status.committed
+        }),
+        gauge("phoenixmldb_raft_applied_index", "Index of the last entry applied locally.", &|status, _| {
+            status.applied
+        }),
+        gauge("phoenixmldb_raft_commit_lag_entries", "Committed entries not yet applied.", &|status, _| {
             status.committed.saturating_sub(status.applied)
         }),
-        gauge("phoenixmldb_raft_snapshot_index", "Entry of the newest snapshot.", &|status, _| status.snapshot),
-        gauge("phoenixmldb_raft_log_entries", "Entries kept in the log.", &|status, _| {
+        gauge("phoenixmldb_raft_snapshot_index", "Log index of the latest snapshot.", &|status, _| status.snapshot),
+        gauge("phoenixmldb_raft_log_entries", "Entries retained in the log.", &|status, _| {
             status.last_index.saturating_sub(status.purged)
         }),
         contact,
         heartbeats,
-        counter("phoenixmldb_raft_leader_changes_total", "Times another leader, or none, was seen.", &|_, metrics| {
-            metrics.leader_changes_total
-        }),
-        counter("phoenixmldb_raft_elections_total", "Times this replica stood for election.", &|_, metrics| {
+        counter(
+            "phoenixmldb_raft_leader_changes_total",
+            "Leader changes observed, including loss of the leader.",
+            &|_, metrics| metrics.leader_changes_total,
+        ),
+        counter("phoenixmldb_raft_elections_total", "Elections started by this replica.", &|_, metrics| {
             metrics.elections_total
         }),
-        counter("phoenixmldb_raft_elections_won_total", "Elections this replica has won.", &|_, metrics| {
+        counter("phoenixmldb_raft_elections_won_total", "Elections won by this replica.", &|_, metrics| {
             metrics.elections_won_total
         }),
-        counter("phoenixmldb_snapshots_total", "Snapshots taken: states flushed so that the log can go.", &|_, m| {
-            m.snapshots_built_total
-        }),
+        counter(
+            "phoenixmldb_snapshots_total",
+            "Snapshots taken, each a flush of the state that allows the log to be truncated.",
+            &|_, m| m.snapshots_built_total,
+        ),
         counter("phoenixmldb_snapshots_sent_total", "Snapshots sent to followers.", &|_, m| m.snapshots_sent_total),
-        counter("phoenixmldb_snapshot_sent_bytes_total", "Bytes of the snapshots sent to followers.", &|_, metrics| {
+        counter("phoenixmldb_snapshot_sent_bytes_total", "Bytes of snapshots sent to followers.", &|_, metrics| {
             metrics.snapshot_sent_bytes_total
         }),
-        counter("phoenixmldb_snapshots_installed_total", "Snapshots of leaders installed here.", &|_, metrics| {
-            metrics.snapshots_installed_total
-        }),
+        counter(
+            "phoenixmldb_snapshots_installed_total",
+            "Snapshots received from a leader and installed.",
+            &|_, metrics| metrics.snapshots_installed_total,
+        ),
         counter("phoenixmldb_raft_applied_total", "Commands applied.", &|_, metrics| metrics.applied_total),
-        counter("phoenixmldb_raft_proposals_total", "Commands proposed here.", &|_, metrics| metrics.proposals_total),
+        counter("phoenixmldb_raft_proposals_total", "Commands proposed on this node.", &|_, metrics| {
+            metrics.proposals_total
+        }),
         counter(
             "phoenixmldb_raft_proposals_failed_total",
-            "Commands proposed here that were refused or have an unknown outcome.",
+            "Commands proposed on this node that were rejected or whose outcome is unknown.",
             &|_, metrics| metrics.proposals_failed_total,
         ),
-        gauge("phoenixmldb_raft_proposals_in_flight", "Commands proposed here that wait.", &|_, metrics| {
-            metrics.proposals_in_flight
-        }),
-        counter("phoenixmldb_raft_log_bytes_total", "Bytes of entries handed to the log.", &|_, metrics| {
+        gauge(
+            "phoenixmldb_raft_proposals_in_flight",
+            "Commands proposed on this node that are still pending.",
+            &|_, metrics| metrics.proposals_in_flight,
+        ),
+        counter("phoenixmldb_raft_log_bytes_total", "Bytes of entries appended to the log.", &|_, metrics| {
             metrics.log_append_bytes_total
         }),
     ]
@@ -153,27 +175,39 @@ fn over_groups(view: &ProcessView<'_>) -> Vec<Family> {
     let bounds = LATENCY_BOUNDS_US.map(|us| us as f64 / 1e3);
     let timeout = Family::histogram(
         "phoenixmldb_election_timeout_ms",
-        "How long a leader had been silent when a replica here stood for election.",
+        "Time since the last contact with a leader when a local replica started an election.",
     )
     .with_buckets(&[], Buckets { bounds: &bounds, counts: &silence.counts, sum: silence.sum_us as f64 / 1e3 });
     vec![
         timeout,
-        timed("phoenixmldb_raft_propose_seconds", "From proposing a command to its reply.", &all(&|m| m.propose)),
+        timed(
+            "phoenixmldb_raft_propose_seconds",
+            "Latency from proposing a command to its reply.",
+            &all(&|m| m.propose),
+        ),
         timed(
             "phoenixmldb_raft_append_seconds",
-            "From handing entries to the log to their being durable.",
+            "Latency from appending log entries until they are durable.",
             &all(&|m| m.log_append),
         ),
-        timed("phoenixmldb_raft_apply_seconds", "Applying one batch of committed entries.", &all(&|m| m.apply)),
+        timed(
+            "phoenixmldb_raft_apply_seconds",
+            "Time taken to apply one batch of committed entries.",
+            &all(&|m| m.apply),
+        ),
         timed(
             "phoenixmldb_wal_fsync_seconds",
-            "Synced writes of the log, each for all groups that wait.",
+            "Synchronous log writes, each shared by all waiting groups.",
             &view.log.sync,
         ),
-        Family::counter("phoenixmldb_wal_ops_total", "Operations of the log.").with(&[], view.log.ops_total),
+        Family::counter("phoenixmldb_wal_ops_total", "Log operations.").with(&[], view.log.ops_total),
         Family::counter("phoenixmldb_wal_bytes_total", "Bytes written to the log.").with(&[], view.log.bytes_total),
-        Family::gauge("phoenixmldb_wal_queued", "Operations that wait for the log.").with(&[], view.log.queued),
-        timed("phoenixmldb_raft_timer_late_seconds", "How late timers of the Raft runtime fire.", &view.lateness),
+        Family::gauge("phoenixmldb_wal_queued", "Log operations waiting in the queue.").with(&[], view.log.queued),
+        timed(
+            "phoenixmldb_raft_timer_late_seconds",
+            "Delay with which timers of the Raft runtime fire.",
+            &view.lateness,
+        ),
     ]
 }
 

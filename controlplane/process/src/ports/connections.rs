@@ -177,7 +177,7 @@ async fn encrypt(
     let opened = async {
         let accepted = acceptor.accept(stream).await;
         let (stream, identity) =
-            accepted.inspect_err(|error| tracing::debug!(%error, %peer, "a connection was not encrypted")).ok()?;
+            accepted.inspect_err(|error| tracing::debug!(%error, %peer, "TLS handshake failed")).ok()?;
         // As without encryption, the timeouts of the protocols begin only after the first bytes.
         let mut stream = BufReader::with_capacity(HTTP2.len(), stream);
         stream.fill_buf().await.ok()?;
@@ -235,7 +235,7 @@ impl Server {
     /// Serves a connection until the client closes it, or until the port stops and the calls have ended.
     async fn connection(self: Arc<Self>, stream: TcpStream, peer: SocketAddr) {
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "a connection keeps Nagle's algorithm");
+            tracing::debug!(%error, "cannot disable Nagle's algorithm on a connection");
         }
         let Some(begins) = begins(&stream).await else { return };
         // A drill can cut a node off from others, and not from clients.
@@ -264,7 +264,7 @@ impl Server {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!(%error, "a connection has failed");
+            tracing::debug!(%error, "a connection failed");
         }
     }
 }
@@ -287,11 +287,13 @@ pub(crate) async fn serve(listener: TcpListener, users: Users, connections_max: 
                 open.spawn(server.clone().connection(stream, peer));
                 continue;
             }
-            Ok(_) => format!("{connections_max} connections are open, and more are refused"),
+            Ok(_) => {
+                format!("the limit of {connections_max} connections has been reached; new connections are rejected")
+            }
             Err(error) => {
                 // Either the client is gone again, or file descriptors are missing, and then a pause helps.
                 tokio::time::sleep(ms(ACCEPT_PAUSE_MS)).await;
-                format!("a connection cannot be accepted: {error}")
+                format!("cannot accept a connection: {error}")
             }
         };
         if logged.is_none_or(|logged| logged.elapsed() >= ms(LOGGED_AGAIN_AFTER_MS)) {

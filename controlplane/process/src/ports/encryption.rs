@@ -23,7 +23,8 @@ use std::sync::Arc;
 const PLAIN: &[&str] = &["/health", "/live", "/ready", "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"];
 
 /// How a node without a certificate gets one.
-const GET_TOKEN: &str = "on a member: phoenixmldb-cluster token --for NODE; then start that node with the token";
+const GET_TOKEN: &str =
+    "on a member, run: phoenixmldb-cluster token --for NODE; then start the new node with the token";
 
 /// What a caller without a certificate may ask a raft port that wants one. `Certify` refuses those without a join token.
 const STRANGERS: &[&str] =
@@ -57,23 +58,26 @@ impl Encryption {
     /// Why a caller gets no answer to anything. `None`: it depends on the request.
     fn refuses(&self, users: Users, by: &Connection) -> Option<PublicError> {
         if self.is_near_only && !is_near(by.remote.ip()) {
-            let message = format!("this cluster is open, and answers private networks only, not {}", by.remote.ip());
-            let help = "protect it: phoenixmldb-cluster secure; or start the node with --open-to any";
+            let message = format!(
+                "this cluster is unsecured and accepts connections from private networks only, not from {}",
+                by.remote.ip()
+            );
+            let help = "secure the cluster: phoenixmldb-cluster secure; or start the node with --open-to any";
             return Some(PublicError::new(Code::PermissionDenied, message).help(help));
         }
         match &by.identity {
             Some(Identity::Node { name, raft_id }) if self.removed.contains(raft_id) => {
                 let message = format!("{name} was removed from the cluster with this disk");
-                Some(PublicError::new(Code::IdentityMismatch, message).help("empty its folder, and join again"))
+                Some(PublicError::new(Code::IdentityMismatch, message).help("empty its data directory and join again"))
             }
             _ if by.is_tls || !self.is_required => None,
             _ if users == Users::Nodes => {
-                let message = "this cluster takes nodes with a certificate only";
+                let message = "this cluster requires nodes to present a certificate";
                 Some(PublicError::new(Code::TlsRequired, message).help(GET_TOKEN))
             }
             _ => {
-                let message = "this port wants encrypted connections";
-                let help = "--tls-ca ca.crt, or UseTls=true in a connection string";
+                let message = "this port requires TLS";
+                let help = "pass --tls-ca ca.crt, or set UseTls=true in the connection string";
                 Some(PublicError::new(Code::TlsRequired, message).help(help))
             }
         }
@@ -101,7 +105,7 @@ impl Encryption {
             (Some(_), Users::Clients) if !by.is_tls && PLAIN.contains(&path) => return None,
             (Some(error), _) => error,
             (None, Users::Nodes) if self.is_required && !is_node(by) && !STRANGERS.contains(&path) => {
-                let message = "this call needs the certificate of a node";
+                let message = "this call requires a node certificate";
                 PublicError::new(Code::TlsRequired, message).help(GET_TOKEN)
             }
             (None, _) => return None,

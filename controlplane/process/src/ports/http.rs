@@ -35,9 +35,9 @@ pub fn no_more_metrics() -> MoreMetrics {
 
 /// The pages of the client port, with their purpose.
 const PAGES: &[(&str, &str)] = &[
-    ("/health", "whether the process runs"),
-    ("/live", "the same"),
-    ("/ready", "whether the node serves, and why not"),
+    ("/health", "liveness: whether the process is running"),
+    ("/live", "same as /health"),
+    ("/ready", "readiness: whether the node is serving requests, and if not, why"),
     ("/metrics", "metrics of this process"),
     ("/cluster/metrics", "metrics of the whole cluster"),
 ];
@@ -120,7 +120,7 @@ pub(crate) fn is_grpc(request: &Request) -> bool {
 
 /// The answer of the peer port to clients, which have to use the client port.
 pub async fn wrong_port(request: Request) -> Response {
-    let what = "that is the raft port, for other nodes; clients use the client port (5432)";
+    let what = "this is the Raft port, which is for other nodes; clients use the client port (5432)";
     if is_grpc(&request) {
         let error = PublicError::new(Code::Unsupported, what).help("--endpoint host:5432");
         return tonic::Status::from(error).into_http();
@@ -142,7 +142,7 @@ pub async fn listing(request: Request, next: Next) -> Response {
     if is_grpc(&request) || PAGES.iter().any(|(path, _)| request.uri().path() == *path) {
         return next.run(request).await;
     }
-    let mut body = format!("no page {}; there are:\n", request.uri().path());
+    let mut body = format!("page {} not found; available pages:\n", request.uri().path());
     for (path, what) in PAGES {
         writeln!(body, "  {path:<18}{what}").expect("a string takes everything");
     }

@@ -66,7 +66,7 @@ impl Port {
     ) -> Result<Self, StartError> {
         let fault = |error: Error| {
             let reason = match error.kind() {
-                ErrorKind::AddrInUse => "in use".to_owned(),
+                ErrorKind::AddrInUse => "is already in use".to_owned(),
                 _ => format!("on {host}: {error}"),
             };
             StartError::Port { port, reason }
@@ -80,7 +80,7 @@ impl Port {
         let task = runtime.spawn(async move {
             match TcpListener::from_std(listener) {
                 Ok(listener) => connections::serve(listener, users, connections_max, follows).await,
-                Err(error) => tracing::error!(%error, "a port cannot be served"),
+                Err(error) => tracing::error!(%error, "cannot serve a port"),
             }
         });
         Ok(Self { address, router, encryption, stop, task })

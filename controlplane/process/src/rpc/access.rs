@@ -87,7 +87,8 @@ impl AccessService for AccessRpc {
     async fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Result<Response<WhoAmIResponse>, Status> {
         let access = self.access()?;
         let caller = request.extensions().get::<Call>().map(|call| call.caller.clone());
-        let caller = caller.ok_or_else(|| PublicError::new(Code::Internal, "nobody has checked who sends this"))?;
+        let caller =
+            caller.ok_or_else(|| PublicError::new(Code::Internal, "the request has not been authenticated"))?;
         let user = caller.user.clone().unwrap_or_default();
         let roles = match access.users.get(&user) {
             Some(user) => user.roles.iter().cloned().collect(),
@@ -108,7 +109,7 @@ impl AccessService for AccessRpc {
         let user = request.extensions().get::<Call>().and_then(|call| call.caller.user.clone());
         let known = user.and_then(|user| access.users.get_key_value(&user).map(|(name, user)| (name.clone(), user)));
         let Some((name, known)) = known else {
-            let message = "only a user who has signed in has a password";
+            let message = "log in as a user before changing a password";
             return Err(PublicError::new(Code::Unauthenticated, message).help("phoenixmldb-cluster login").into());
         };
         let ChangePasswordRequest { old_password, new_password } = request.get_ref();
@@ -253,7 +254,7 @@ impl AccessService for AccessRpc {
         let call = request.extensions().get::<Call>();
         if required && call.is_none_or(|call| call.caller.user.is_none()) {
             // Otherwise a wrong password would only be noticed when nobody can undo the step.
-            let message = "sign in first, so that it is certain that an admin can";
+            let message = "log in first, to confirm that an administrator can authenticate";
             return Err(PublicError::new(Code::Refused, message).help("phoenixmldb-cluster login").into());
         }
         let missing_nodes = self.change(&request, AccessChange::RequireLogin { required }).await?;

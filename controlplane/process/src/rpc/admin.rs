@@ -44,8 +44,10 @@ pub struct AdminRpc {
 /// Admits one more stream, which keeps the permit until it ends. Error: `max` streams are open.
 fn admit(permits: &Arc<Semaphore>, max: usize) -> Result<OwnedSemaphorePermit, Status> {
     permits.clone().try_acquire_owned().map_err(|_| {
-        let message = format!("{max} others watch the cluster through this node already");
-        PublicError::new(Code::Overloaded, message).help("ask another node, or end some of them").into()
+        let message = format!("the limit of {max} clients watching the cluster through this node has been reached");
+        PublicError::new(Code::Overloaded, message)
+            .help("connect to another node, or close some of the watching clients")
+            .into()
     })
 }
 
@@ -169,13 +171,14 @@ impl ClusterService for AdminRpc {
         let wanted = request.into_inner().shards;
         let map = self.view.known_map()?;
         if let Some(unknown) = wanted.iter().find(|id| map.shards.shard(ShardId(**id)).is_none()) {
-            let message = format!("shard {unknown} does not exist; there are {}", map.shards.shards.len());
+            let message = format!("shard {unknown} does not exist; the shard count is {}", map.shards.shards.len());
             return Err(PublicError::new(Code::InvalidArgument, message).into());
         }
         let permit = tokio::time::timeout_at(deadline, self.checks.acquire()).await;
         let _permit = permit.map_err(|_| {
-            let message = "this node compares copies for somebody else";
-            PublicError::new(Code::Overloaded, message).help("try again when that has ended, or ask another node")
+            let message = "this node is already comparing replicas for another client";
+            PublicError::new(Code::Overloaded, message)
+                .help("retry when that check has finished, or connect to another node")
         })?;
         let mut shards = Vec::new();
         for shard in map.shards.shards.iter().filter(|shard| wanted.is_empty() || wanted.contains(&shard.id.0)) {
@@ -243,7 +246,7 @@ impl ClusterService for AdminRpc {
     ) -> Result<Response<SetSecurityLevelResponse>, Status> {
         let (asked, client) = (request.get_ref(), &self.view.client);
         if asked.level.is_empty() && !asked.new_authority && asked.chain.is_none() {
-            let message = "level is missing: one of open, tls, peers, clients";
+            let message = "level is required: one of open, tls, peers, clients";
             return Err(PublicError::new(Code::InvalidArgument, message).into());
         }
         let text = match asked.chain {

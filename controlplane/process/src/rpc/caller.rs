@@ -14,7 +14,7 @@ pub(super) fn check_sender(by: Option<&Connection>, raft_id: u64) -> Result<(), 
     match proven(by) {
         Some(caller) if caller.0 != raft_id => {
             let message =
-                format!("the certificate of the caller belongs to {caller}, and the message to {}", RaftId(raft_id));
+                format!("the caller's certificate belongs to {caller}, but the message is from {}", RaftId(raft_id));
             Err(PublicError::new(Code::IdentityMismatch, message))
         }
         _ => Ok(()),
@@ -26,9 +26,8 @@ pub(super) fn check_encrypted<T>(request: &Request<T>) -> Result<(), PublicError
     if request.extensions().get::<Connection>().is_some_and(Connection::is_private) {
         return Ok(());
     }
-    let message = "passwords, keys and tokens need an encrypted connection";
-    Err(PublicError::new(Code::Refused, message)
-        .help("connect with TLS, or type the command on the node's own machine"))
+    let message = "passwords, API keys and tokens require an encrypted connection";
+    Err(PublicError::new(Code::Refused, message).help("connect with TLS, or run the command on the node's host"))
 }
 
 #[cfg(test)]

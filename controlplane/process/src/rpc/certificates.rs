@@ -18,7 +18,7 @@ fn refused(message: String) -> PublicError {
 }
 
 fn forming() -> PublicError {
-    PublicError::new(Code::Forming, "the cluster is forming")
+    PublicError::new(Code::Forming, "the cluster is bootstrapping")
 }
 
 /// Checks what a node with a join token asks for: a certificate for the name in the token, and for a disk that no other member
@@ -30,13 +30,17 @@ fn check_newcomer(state: &ClusterState, name: &NodeName, request: &CertifyReques
         || raft_id == NEWCOMER
         || state.by_raft_id(raft_id).is_some_and(|node| !has_name(node))
     {
-        return Err(refused(format!("this token lets {name} join, and nobody else")));
+        return Err(refused(format!("this join token is valid only for {name}")));
     }
     if state.removed.contains_key(&raft_id) {
-        return Err(refused(format!("{name} was removed with this disk")).help("empty its folder, and join again"));
+        return Err(
+            refused(format!("{name} was removed with this disk")).help("empty its data directory and join again")
+        );
     }
     if state.is_member(name, raft_id).is_err() {
-        let message = format!("{name} is a member with another disk: this token was used, or the disk is a new one");
+        let message = format!(
+            "{name} is already a member with a different disk: the token has been used, or the disk was replaced"
+        );
         return Err(refused(message).help(format!("if its disk is lost: phoenixmldb-cluster rebuild-node {name}")));
     }
     Ok(())
@@ -60,13 +64,14 @@ impl ControlRpc {
         }
         let member = state.by_raft_id(raft_id).filter(|node| node.name.as_str() == request.node).cloned();
         let Some(member) = member else {
-            return Err(refused(format!("{} is no member with this disk", request.node)));
+            return Err(refused(format!("{} is not a member with this disk", request.node)));
         };
         if proven(by) != Some(raft_id) {
             if state.security.level >= SecurityLevel::Peers {
-                return Err(refused(format!("{} has lost its certificate, or it has ended", member.name)).help(
+                return Err(refused(format!("the certificate of {} is missing or has expired", member.name)).help(
                     format!(
-                        "on another member: phoenixmldb-cluster token --for {}; then start it with the token",
+                        "on another member, run: phoenixmldb-cluster token --for {}; then start this node with the \
+                         token",
                         member.name
                     ),
                 ));
@@ -83,13 +88,13 @@ impl ControlRpc {
         let answer = hello(&member.peer_address, greeting).await;
         let answer = answer.map_err(|unanswered| {
             let why = unanswered.error.message;
-            PublicError::new(Code::ControlUnavailable, format!("{} does not answer: {why}", member.name))
+            PublicError::new(Code::ControlUnavailable, format!("{} is not responding: {why}", member.name))
         })?;
         let is_member = answer.sender.is_some_and(|sender| sender.raft_id == member.raft_id.0);
         if is_member && !key.is_empty() && answer.wanted_key == key {
             return Ok(());
         }
-        Err(refused(format!("{} at {} has not asked for this certificate", member.name, member.peer_address)))
+        Err(refused(format!("{} at {} did not request this certificate", member.name, member.peer_address)))
     }
 
     /// Signs a certificate for a user, for a node that proves to be a member.
@@ -102,11 +107,11 @@ impl ControlRpc {
     ) -> Result<String, PublicError> {
         let state = controller.state().borrow().clone();
         if proven(by).is_none_or(|disk| state.by_raft_id(disk).is_none()) {
-            let message = "certificates of users need encrypted connections between nodes";
+            let message = "client certificates require TLS between nodes";
             return Err(PublicError::new(Code::Refused, message).help("phoenixmldb-cluster secure tls"));
         }
         if !state.access.users.contains_key(user) {
-            let message = format!("there is no user {user:?}");
+            let message = format!("user {user:?} does not exist");
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster user ls"));
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
@@ -123,12 +128,12 @@ impl ControlRpc {
         let name = NodeName::parse(node).map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))?;
         let state = controller.state().borrow().clone();
         if state.security.node_authorities.is_empty() {
-            let message = "nodes need no token to join this cluster: it is open";
+            let message = "this cluster is unsecured, so nodes do not need a token to join";
             return Err(PublicError::new(Code::Refused, message)
                 .help(format!("phoenixmldb-cluster join --node-id {name} --bootstrap-peer HOST:5433")));
         }
         if !by.is_some_and(Connection::is_private) {
-            return Err(refused("a join token travels over encrypted connections only".to_owned()));
+            return Err(refused("a join token is sent only over an encrypted connection".to_owned()));
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
         self.signer()?.invite((cluster, &state.security), &name, controller.now_ms())
@@ -139,7 +144,9 @@ impl ControlRpc {
         let state = controller.state().borrow().clone();
         let caller = proven(by).and_then(|caller| state.by_raft_id(caller).cloned());
         if !caller.is_some_and(|caller| caller.controller) {
-            return Err(refused("only controllers get the authorities, over encrypted connections".to_owned()));
+            return Err(refused(
+                "the certificate authorities are shared only with controllers, over encrypted connections".to_owned(),
+            ));
         }
         self.signer()?.share(&state.security)
     }
@@ -175,7 +182,7 @@ impl ControlRpc {
         controller.confirm_leader().await?;
         let (newest, now_ms) =
             (controller.state().borrow().security.node_authorities.first().cloned(), controller.now_ms());
-        let no_authority = || refused("the cluster has no authority for certificates yet".to_owned());
+        let no_authority = || refused("the cluster has no certificate authority yet".to_owned());
         let newest = newest.ok_or_else(|| no_authority().help("phoenixmldb-cluster secure tls"))?;
         let chain = if text.is_empty() {
             Ok(String::new())
@@ -183,8 +190,10 @@ impl ControlRpc {
             Chain::read(text, &newest, now_ms).map(|chain| chain.text)
         };
         let chain = chain.map_err(|error| {
-            PublicError::new(Code::InvalidArgument, format!("the chain: {error}"))
-                .help("have an authority sign this, as one that may sign others: phoenixmldb-cluster secure --request cluster.csr")
+            PublicError::new(Code::InvalidArgument, format!("certificate chain: {error}")).help(
+                "have your CA sign this request as an intermediate CA: phoenixmldb-cluster secure --request \
+                     cluster.csr",
+            )
         })?;
         controller.propose(&Command::SetChain { chain, now_ms }).await?;
         self.change_security(controller, "", false).await
@@ -197,7 +206,7 @@ impl ControlRpc {
         let state = controller.state().borrow().clone();
         if !self.signer()?.is_ready(&state.security) {
             let message =
-                "the cluster has no authority that could be replaced, or this controller does not know it yet";
+                "the cluster has no certificate authority to rotate, or this controller has not received it yet";
             return Err(refused(message.to_owned()));
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };

@@ -37,7 +37,7 @@ impl View {
         let decided = checked.iter().filter(|check| check.equal || !check.difference.is_empty());
         let finding = |check: &ShardCheck| ShardFinding { shard: check.shard, difference: check.difference.clone() };
         if let Err(error) = self.client.record_check(&decided.map(finding).collect::<Vec<_>>()).await {
-            tracing::warn!(%error, "the results of comparing copies could not be recorded");
+            tracing::warn!(%error, "cannot record the results of the replica comparison");
         }
     }
 
@@ -51,7 +51,7 @@ impl View {
     ) -> ReplicaCheck {
         let mut check = ReplicaCheck { node: node.to_string(), ..ReplicaCheck::default() };
         let ask = async {
-            let node = map.node(node).ok_or_else(|| "it is not in the map".to_owned())?;
+            let node = map.node(node).ok_or_else(|| "it is not in the cluster map".to_owned())?;
             let mut replicas = shard_service(&node.peer_address).await?;
             let context = RequestContext {
                 cluster_id: map.cluster_id.to_string(),
@@ -70,7 +70,7 @@ impl View {
                 check.keys = answer.keys;
             }
             Ok(Err(problem)) => check.problem = problem,
-            Err(_) => check.problem = format!("no answer within {} ms", limit.as_millis()),
+            Err(_) => check.problem = format!("no response within {} ms", limit.as_millis()),
         }
         check
     }

@@ -107,7 +107,9 @@ impl ControlRpc {
 
     /// The authorities for certificates, of which a controller has the keys.
     pub(super) fn signer(&self) -> Result<&Signer, PublicError> {
-        self.signer.as_ref().ok_or_else(|| PublicError::new(Code::NotLeader, "this node belongs to no cluster yet"))
+        self.signer
+            .as_ref()
+            .ok_or_else(|| PublicError::new(Code::NotLeader, "this node does not belong to a cluster yet"))
     }
 
     /// The greeting of this node, with the settings and the addresses of voters that the cluster map has now.
@@ -133,7 +135,10 @@ impl ControlRpc {
         let mut own = self.own_greeting();
         if Claim::from(other).is_duplicate_of(&Claim::from(&own)) {
             let (name, address) = (&own.member.name, &other.member.peer_address);
-            tracing::warn!("another process at {address} has the identity of {name}: a copy of its folder was started");
+            tracing::warn!(
+                "another process at {address} has the identity of {name}: it was started from a copy of the data \
+                 directory"
+            );
         }
         let map = self.map.borrow();
         let known = map.iter().flat_map(|map| &map.nodes).find(|node| node.raft_id == other.member.raft_id);
@@ -150,10 +155,10 @@ impl ControlRpc {
             (own.cluster_id.as_ref().map(ToString::to_string).unwrap_or_default(), own.incarnation.clone())
         };
         let Some(life) = life else {
-            return Err(PublicError::new(Code::NotLeader, "this node belongs to no cluster yet").into());
+            return Err(PublicError::new(Code::NotLeader, "this node does not belong to a cluster yet").into());
         };
         if known != cluster_id {
-            let message = format!("cluster id mismatch: peer says {known:?}, you said {cluster_id:?}");
+            let message = format!("cluster id mismatch: the peer has {known:?}, the request has {cluster_id:?}");
             return Err(self.rejections.refuse(message));
         }
         if !incarnation.is_empty() && incarnation != life {
@@ -161,7 +166,7 @@ impl ControlRpc {
             return Err(self.rejections.refuse(message));
         }
         self.controller.as_ref().and_then(OwnController::get).ok_or_else(|| {
-            let error = PublicError::new(Code::NotLeader, "this node is no controller");
+            let error = PublicError::new(Code::NotLeader, "this node is not a controller");
             let controllers = self.client.iter().flat_map(|client| client.addresses());
             controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
         })
@@ -173,12 +178,12 @@ fn invalid(error: impl std::fmt::Display) -> Status {
 }
 
 fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
-    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id: it has to be 16 bytes"));
+    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id: must be 16 bytes"));
     wire.map(read).transpose()
 }
 
 fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
-    let map = state.map().ok_or_else(|| PublicError::new(Code::Forming, "the cluster is forming"))?;
+    let map = state.map().ok_or_else(|| PublicError::new(Code::Forming, "the cluster is bootstrapping"))?;
     let bytes = serde_json::to_vec(&map)
         .map_err(|error| PublicError::new(Code::Internal, format!("writing the cluster map: {error}")))?;
     Ok(bytes.into())
@@ -198,7 +203,8 @@ impl ControlService for ControlRpc {
         if let (Some(mine), Some(theirs)) = (&own.cluster_id, &other.cluster_id)
             && mine != theirs
         {
-            let message = format!("cluster id mismatch: peer says {:?}, you said {:?}", mine.as_str(), theirs.as_str());
+            let message =
+                format!("cluster id mismatch: the peer has {:?}, the request has {:?}", mine.as_str(), theirs.as_str());
             return Err(self.rejections.refuse(message));
         }
         if let (Some(mine), Some(theirs)) = (&own.incarnation, &other.incarnation)
@@ -219,7 +225,7 @@ impl ControlService for ControlRpc {
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         if request.incarnation.is_empty() {
             // The control leader calls the address of the node, and does so only for members of this cluster.
-            return Err(invalid("a registration names the incarnation of its cluster"));
+            return Err(invalid("a registration must include the cluster incarnation"));
         }
         let node = request.node.unwrap_or_default();
         let name = NodeName::parse(&node.name).map_err(invalid)?;

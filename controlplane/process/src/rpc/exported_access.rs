@@ -15,10 +15,12 @@ pub(super) fn write(access: &Access) -> Result<Vec<u8>, PublicError> {
     let text = serde_json::to_vec(&Access { transaction_key: Hidden::default(), ..access.clone() });
     let text = text.map_err(|error| PublicError::new(Code::Internal, format!("writing the users: {error}")))?;
     if text.len() > EXPORTED_ACCESS_BYTES_MAX {
-        let message =
-            format!("users, roles and keys have {} bytes; a backup takes {EXPORTED_ACCESS_BYTES_MAX}", text.len());
+        let message = format!(
+            "users, roles and API keys take up {} bytes; the limit for a backup is {EXPORTED_ACCESS_BYTES_MAX}",
+            text.len()
+        );
         return Err(
-            PublicError::new(Code::Refused, message).help("remove keys that have ended: phoenixmldb-cluster key ls")
+            PublicError::new(Code::Refused, message).help("remove expired API keys: phoenixmldb-cluster key ls")
         );
     }
     Ok(text)
@@ -27,25 +29,26 @@ pub(super) fn write(access: &Access) -> Result<Vec<u8>, PublicError> {
 /// Error: it has something that no call of `AccessService` makes.
 pub(super) fn read(text: &[u8]) -> Result<Access, PublicError> {
     let wrong = |why: String| {
-        PublicError::new(Code::InvalidArgument, format!("the users of the backup: {why}")).help("take another backup")
+        PublicError::new(Code::InvalidArgument, format!("invalid users in the backup: {why}"))
+            .help("use another backup")
     };
     // The message of the library could repeat a hash.
     let access: Access =
-        serde_json::from_slice(text).map_err(|error| wrong(format!("column {} cannot be read", error.column())))?;
+        serde_json::from_slice(text).map_err(|error| wrong(format!("parse error at column {}", error.column())))?;
     let mut all = access.users.keys().chain(access.roles.keys());
     if let Some(name) = all.find(|name| names::name(name).ok().as_ref() != Some(name)) {
-        return Err(wrong(format!("{name:?} is no name of a user or a role")));
+        return Err(wrong(format!("{name:?} is not a valid user or role name")));
     }
     if let Some((name, _)) =
         access.users.iter().find(|(_, user)| user.password.as_ref().is_some_and(|hash| !is_hash(&hash.0)))
     {
-        return Err(wrong(format!("the password of {name} is no hash")));
+        return Err(wrong(format!("the password of {name} is not a hash")));
     }
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_key =
         |id: &str, hash: &str| id.len() <= KEY_ID_BYTES_MAX && hash.len() == 64 && is_digits(id) && is_digits(hash);
     match access.keys.iter().find(|(id, key)| !is_key(id, &key.hash.0)) {
-        Some((_, key)) => Err(wrong(format!("a key of {:?} is damaged", key.user))),
+        Some((_, key)) => Err(wrong(format!("an API key of {:?} is corrupt", key.user))),
         None => Ok(access),
     }
 }

@@ -72,7 +72,7 @@ fn check(
     }
     match here {
         Occupant::Process { raft_id, .. } if *raft_id == node.raft_id => Ok(()),
-        Occupant::Process { name, .. } => Err(Obstacle::Unreachable(format!("{name} answers there"))),
+        Occupant::Process { name, .. } => Err(Obstacle::Unreachable(format!("that address belongs to {name}"))),
         Occupant::Nobody(reason) | Occupant::NoAnswer(reason) => Err(Obstacle::Unreachable(reason.clone())),
     }
 }
@@ -86,7 +86,7 @@ async fn who_is_at(address: &str, greeting: Greeting) -> Occupant {
         }
         Ok(Err(Unanswered { is_reachable: false, error })) => Occupant::Nobody(error.message),
         Ok(Err(Unanswered { is_reachable: true, error })) => Occupant::NoAnswer(error.message),
-        Err(_) => Occupant::NoAnswer(format!("no answer within {} ms", limit.as_millis())),
+        Err(_) => Occupant::NoAnswer(format!("no response within {} ms", limit.as_millis())),
     }
 }
 
@@ -126,18 +126,19 @@ impl ControlRpc {
             // The node was reached at this address before, and will be again.
             Err(Obstacle::Unreachable(_)) if has_known_address => Ok(()),
             Err(Obstacle::MayStillRun) => {
-                let message = format!("{} was heard of at its former address a moment ago", node.name);
+                let message = format!("{} was recently seen at its previous address", node.name);
                 Err(PublicError::new(Code::ControlUnavailable, message).into())
             }
             Err(Obstacle::Unreachable(why)) => {
-                let why = format!("cannot reach {} at {}, where it registers: {why}", node.name, node.peer_address);
+                let why = format!("cannot reach {} at its advertised address {}: {why}", node.name, node.peer_address);
                 if *self.unreachable.lock() != why {
                     tracing::warn!("{why}");
                     *self.unreachable.lock() = why;
                 }
                 tokio::time::sleep_until(begun + Duration::from_millis(REACH_BACK_MS_MAX)).await;
                 let message = format!("{} cannot reach {} at {}", own.member.name, node.name, node.peer_address);
-                let help = "give an address that other nodes can use: --advertise HOST, or --advertise-raft HOST:PORT";
+                let help =
+                    "specify an address that other nodes can reach: --advertise HOST, or --advertise-raft HOST:PORT";
                 Err(PublicError::new(Code::Refused, message).help(help).into())
             }
         }
@@ -148,12 +149,14 @@ impl ControlRpc {
 /// copy.
 async fn duplicate(controller: &Controller, node: &NodeDescription, address: &str) -> Status {
     let refused_at = &node.peer_address;
-    let text =
-        format!("another process with its identity was refused at {refused_at}: a copy of its folder was started");
-    tracing::warn!("{} runs at {address}; {text}", node.name);
+    let text = format!(
+        "another process with this node's identity was rejected at {refused_at}: it was started from a copy of \
+             the data directory"
+    );
+    tracing::warn!("{} is running at {address}; {text}", node.name);
     let (level, subject, by, now_ms) = (Level::Warn, node.name.clone(), "control".to_owned(), controller.now_ms());
     if let Err(error) = controller.propose(&Command::Record { level, subject, text, by, now_ms }).await {
-        tracing::debug!(%error, "a refused registration could not be recorded as an event");
+        tracing::debug!(%error, "cannot record a rejected registration as an event");
     }
     let refusal = StartError::Duplicate { name: node.name.clone(), address: address.to_owned() };
     PublicError::new(Code::IdentityMismatch, refusal.to_string()).help(refusal.help()).with(RUNS_AT, address).into()

@@ -45,7 +45,7 @@ impl Verb {
             Err(error) => &error.message,
         };
         if let Err(error) = client.record_verb(&self.subject, &self.text, (&self.who, self.verified), refusal).await {
-            tracing::warn!(%error, "{} is not among the events", self.text);
+            tracing::warn!(%error, "cannot record {} as an event", self.text);
         }
         done
     }

@@ -46,11 +46,14 @@ impl CertificateFiles {
         loop {
             let problem = match self.renew(&security) {
                 Ok(true) => {
-                    tracing::info!("{}: the client port shows this new certificate", self.certificate.display());
+                    tracing::info!(
+                        "{}: the client port is now serving this new certificate",
+                        self.certificate.display()
+                    );
                     None
                 }
                 Ok(false) => None,
-                Err(error) => Some(format!("{error}; the client port keeps its old certificate")),
+                Err(error) => Some(format!("{error}; the client port keeps its previous certificate")),
             };
             let problem = problem.or_else(|| self.ending(clock.wall_ms())).unwrap_or_default();
             if problem != last && !problem.is_empty() {
@@ -75,10 +78,11 @@ impl CertificateFiles {
         let name = self.certificate.display();
         let left_ms = self.shown.certificate().ends_ms.saturating_sub(now_ms);
         match left_ms {
-            0 => Some(format!("{name}: this certificate has ended, and clients refuse it; put a new one in its place")),
+            0 => Some(format!("{name}: this certificate has expired and clients will reject it; replace it")),
             _ if left_ms < CERTIFICATE_WARN_MS => {
                 let days = left_ms / (24 * 60 * 60 * 1_000);
-                Some(format!("{name}: this certificate ends in {days} days; put a new one in its place"))
+                let unit = if days == 1 { "day" } else { "days" };
+                Some(format!("{name}: this certificate expires in {days} {unit}; replace it"))
             }
             _ => None,
         }

@@ -56,7 +56,7 @@ impl Follower {
                 Ok(false) => CERTIFICATE_RETRY_MS,
                 Err(error) => {
                     if error.message != logged {
-                        tracing::warn!("the certificates of this node are not complete: {}", error.message);
+                        tracing::warn!("the certificates of this node are incomplete: {}", error.message);
                         logged = error.message;
                     }
                     CERTIFICATE_RETRY_MS
@@ -90,7 +90,7 @@ impl Follower {
                 Ok(shared) => self.signer.take(&shared, &map.security)?,
                 // The other controllers get their certificates at this moment.
                 Err(error) if !is_encrypted => {
-                    tracing::debug!(%error, "no controller shares the authorities yet");
+                    tracing::debug!(%error, "no controller has shared the certificate authorities yet");
                     return Ok(false);
                 }
                 Err(error) => return Err(error),

@@ -35,7 +35,11 @@ async fn take_over(given: &GivenAccess, client: &ControlClient) {
     for change in changes(given) {
         while let Err(error) = client.change_access(&change, BY).await {
             if error.message != logged {
-                tracing::warn!("{:?} of the configuration file is not known yet: {}", change.about(), error.message);
+                tracing::warn!(
+                    "{:?} from the configuration file has not been loaded yet: {}",
+                    change.about(),
+                    error.message
+                );
                 logged.clone_from(&error.message);
             }
             // Somebody has changed the same meanwhile.
@@ -57,7 +61,7 @@ pub(crate) async fn follow(
         let is_open = maps.borrow_and_update().as_ref().is_some_and(|map| map.access.is_open());
         if is_open {
             take_over(&given, &client).await;
-            tracing::info!("the cluster has the users of the configuration file, and wants logins");
+            tracing::info!("loaded the users from the configuration file; the cluster requires authentication");
         }
         if maps.changed().await.is_err() {
             return;

@@ -76,10 +76,10 @@ impl NodeSecurity {
         let text = fs_err::read_to_string(&path).map_err(|error| wrong(error.to_string()))?;
         let token = JoinToken::read(&text).map_err(|error| wrong(error.to_string()))?;
         if token.node != *own {
-            return Err(wrong(format!("this token is for {}, and not for {own}", token.node)));
+            return Err(wrong(format!("this token was issued for {}, not for {own}", token.node)));
         }
         if token.ends_ms <= now_ms {
-            return Err(wrong("this token has ended".to_owned()));
+            return Err(wrong("this token has expired".to_owned()));
         }
         self.change(|known| {
             known.own = Some(token.pair);
@@ -134,7 +134,7 @@ impl NodeSecurity {
         let encryption = match known.security.level {
             SecurityLevel::Open if known.given.is_some() => Some("no encryption between nodes"),
             SecurityLevel::Open => Some("no encryption"),
-            SecurityLevel::Tls => Some("nodes need no certificate"),
+            SecurityLevel::Tls => Some("no mutual TLS between nodes"),
             SecurityLevel::Peers | SecurityLevel::Login | SecurityLevel::Clients => None,
         };
         (!requires_login).then_some("no authentication").into_iter().chain(encryption).collect()
@@ -145,7 +145,7 @@ impl NodeSecurity {
         let known = self.known.lock();
         let mut ends = Family::gauge(
             "phoenixmldb_certificate_end_timestamp_seconds",
-            "When a certificate of this node ends, in seconds since 1970; 0: there is none.",
+            "Expiry time of a certificate of this node, in seconds since the Unix epoch; 0 if there is none.",
         );
         for (name, pair) in [("cluster", &known.own), ("given", &known.given)] {
             ends.add(&[("certificate", name)], pair.as_ref().map_or(0, |pair| pair.certificate().ends_ms / 1_000));

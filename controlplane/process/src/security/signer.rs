@@ -18,7 +18,7 @@ pub struct Signer {
 }
 
 fn fault(error: &dyn std::fmt::Display) -> PublicError {
-    PublicError::new(Code::Internal, format!("the authorities for certificates: {error}"))
+    PublicError::new(Code::Internal, format!("certificate authorities: {error}"))
 }
 
 /// The names and addresses by which others reach a node. Its own machine may also use the loopback address.
@@ -82,8 +82,7 @@ impl Signer {
 
     /// The authorities that the cluster trusts. Error: another controller has the keys.
     fn known(&self, security: &Security) -> Result<Arc<Authorities>, PublicError> {
-        let missing =
-            || PublicError::new(Code::ControlUnavailable, "this controller has no authority for certificates");
+        let missing = || PublicError::new(Code::ControlUnavailable, "this controller has no certificate authority");
         self.authorities(security)?.ok_or_else(missing)
     }
 
@@ -154,7 +153,7 @@ impl Signer {
         let written: Written = serde_json::from_slice(shared).map_err(|error| fault(&error))?;
         let new = Authorities::try_from(written).map_err(|error| fault(&error))?;
         if security.node_authorities.first().is_none_or(|newest| newest != new.nodes.certificate()) {
-            return Err(fault(&"another controller has shared other ones than the cluster trusts"));
+            return Err(fault(&"another controller shared certificate authorities that the cluster does not trust"));
         }
         self.folder.write_authorities(&new, None).map_err(|error| fault(&error))
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 fn asked(file: &Path) -> Option<UserReset> {
     let text = std::fs::read(file).ok()?;
     if let Err(error) = check_private(file) {
-        tracing::warn!("a new password is not taken: {error}");
+        tracing::warn!("the new password was rejected: {error}");
         return None;
     }
     serde_json::from_slice::<UserReset>(&text).ok().filter(|asked| asked.refused.is_none())

@@ -147,7 +147,7 @@ impl View {
         snapshot.leader.clear();
         self.own.as_str().clone_into(&mut snapshot.view_from);
         snapshot.taken_ms = self.clock.wall_ms();
-        snapshot.warnings.push(format!("no control leader within reach: {}", error.message));
+        snapshot.warnings.push(format!("no control leader is reachable: {}", error.message));
         snapshot
     }
 
@@ -181,7 +181,9 @@ impl View {
 
     pub(crate) fn known_map(&self) -> Result<Arc<ClusterMap>, PublicError> {
         let map = self.map.borrow().clone();
-        map.ok_or_else(|| PublicError::new(Code::Forming, "the cluster is forming").help("phoenixmldb-cluster status"))
+        map.ok_or_else(|| {
+            PublicError::new(Code::Forming, "the cluster is bootstrapping").help("phoenixmldb-cluster status")
+        })
     }
 
     pub(crate) fn topology(&self, map: &ClusterMap) -> Topology {

@@ -19,7 +19,7 @@ pub(crate) fn mark_silent_nodes(cluster: &mut ClusterSnapshot, own: &str, silent
         }
         node.shard_leaders = 0;
         if node.state != "down" {
-            (node.state, node.reason) = ("suspect".to_owned(), format!("does not answer {own}"));
+            (node.state, node.reason) = ("suspect".to_owned(), format!("not responding to {own}"));
             node.since_ms = if was_well { lost_ms } else { node.since_ms };
         }
     }
