@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The documented metrics of a page, by name, with type and labels.
 fn documented(page: &str) -> BTreeMap<String, (String, BTreeSet<String>)> {
-    let text = include_str!("../../../docs/metrics.md");
+    let text = include_str!("../../../docs/reference/metrics.md");
     let chapter = text.split("\n## ").find(|chapter| chapter.lines().next().unwrap().contains(page)).unwrap();
     let rows = chapter.lines().filter_map(|line| line.strip_prefix("| `")).map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();

@@ -72,7 +72,7 @@ pub fn dashboard() -> Vec<(String, String)> {
 
 /// The documented metrics by name, with type and labels. `metrics.rs` compares them with what a cluster exports.
 pub fn metrics() -> BTreeMap<String, (String, BTreeSet<String>)> {
-    let page = text("docs/metrics.md");
+    let page = text("docs/reference/metrics.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `phoenixmldb_")).map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let labels = cells[2].split(", ").filter(|label| !label.is_empty()).map(str::to_owned).collect();
