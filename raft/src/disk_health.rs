@@ -28,7 +28,8 @@ impl DiskHealth {
             if before.is_none_or(|before| before.elapsed() > Duration::from_millis(SLOW_DISK_MS)) {
                 let ms = writing_for.as_millis();
                 tracing::warn!(
-                    "the disk of this node has not answered for {ms} ms: other nodes are to lead its groups"
+                    "this node's disk has not responded for {ms} ms: transferring leadership of its groups to \
+                     other nodes"
                 );
             }
         }

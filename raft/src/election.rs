@@ -26,7 +26,7 @@ use std::time::Duration;
 const UNFIT_DISK_TURNS: u32 = 5;
 
 /// Why a replica refuses its vote.
-pub(crate) const HAS_LEADER: &str = "the replica here has a leader";
+pub(crate) const HAS_LEADER: &str = "this replica already has a leader";
 
 impl RaftGroup {
     /// The voters, if this replica is one of them and does not lead. It counts as a voter by the newest members and
@@ -116,7 +116,7 @@ impl Groups {
                 async move {
                     let answer = transport.call(&peer, Lane::Heartbeat, id, Kind::PreVote, body);
                     let answer = tokio::time::timeout(limit, answer).await.ok().and_then(Result::ok);
-                    let answer = answer.and_then(|body| decode::<VoteResponse<C>>("answer to a pre-vote", &body).ok());
+                    let answer = answer.and_then(|body| decode::<VoteResponse<C>>("pre-vote response", &body).ok());
                     (peer.raft_id, answer.is_some_and(|answer| answer.vote_granted))
                 }
             })

@@ -22,7 +22,7 @@ impl StateFault {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum GroupError {
     /// This replica does not lead. Ask the leader, or wait until there is one.
-    #[error("not the leader{}", leader.as_ref().map_or(String::new(), |peer| format!("; {} leads", peer.name)))]
+    #[error("not the leader{}", leader.as_ref().map_or(String::new(), |peer| format!("; the leader is {}", peer.name)))]
     NotLeader { leader: Option<Peer> },
     /// Leadership changed after the entry was appended. The new leader may or may not commit it.
     #[error("leadership changed while the proposal was in flight")]
@@ -31,12 +31,12 @@ pub enum GroupError {
     #[error("leadership changed since the command was evaluated")]
     LeadershipChanged,
     /// No quorum answered within the election timeout.
-    #[error("no quorum within reach")]
+    #[error("no quorum is reachable")]
     NoQuorum,
     /// Too many proposals wait already.
-    #[error("{in_flight} proposals are waiting already")]
+    #[error("{in_flight} proposals are already pending")]
     Overloaded { in_flight: usize },
-    #[error("{what} did not happen within {ms} ms")]
+    #[error("{what} did not complete within {ms} ms")]
     Timeout { what: &'static str, ms: u64 },
     /// A request that breaks a rule; nothing was appended.
     #[error("refused: {reason}")]

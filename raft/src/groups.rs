@@ -155,7 +155,7 @@ impl Groups {
             let reason = supervised.supervise(bounds).await;
             supervised.set_ended();
             if let Some(reason) = reason {
-                tracing::error!(group = %id, reason, "the group has stopped by itself");
+                tracing::error!(group = %id, reason, "the group stopped unexpectedly");
                 on_fatal(id, reason);
             }
         });
@@ -261,7 +261,7 @@ impl Groups {
     #[boxed]
     pub async fn remove(&self, id: GroupId) -> Result<(), StateFault> {
         let _one_at_a_time = self.opening.lock().await;
-        let fault = |error| StateFault::new(format!("giving up the log of group {id}"), error);
+        let fault = |error| StateFault::new(format!("discarding the log of group {id}"), error);
         let log = match self.close(id).await {
             Some(group) => group.log().clone(),
             None => LogStore::open(self.engine.clone(), id, Arc::default()).map_err(fault)?,
@@ -315,7 +315,7 @@ impl Groups {
                 self.config.cluster_id
             )
         } else if to != self.config.own.raft_id {
-            format!("this is {}, not the identity {to:016x} the message is for", self.config.own.name)
+            format!("this node is {}, but the message is addressed to identity {to:016x}", self.config.own.name)
         } else {
             return Ok(());
         };

@@ -41,7 +41,7 @@ pub(crate) struct Heartbeat {
 
 /// Reads the answer to a heartbeat.
 pub(crate) fn groups_not_following(answer: &[u8]) -> std::io::Result<Vec<u32>> {
-    decode("answer to a heartbeat", answer)
+    decode("heartbeat response", answer)
 }
 
 /// Whether a leader sends heartbeats although no majority has answered for `quorum_age_ms`. Heartbeats keep followers

@@ -26,7 +26,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeader
 use phoenixmldb_types::{GroupId, boxed};
 
 /// Why a replica takes no entries.
-const DISK_FULL: &str = "the disk of this node is full";
+const DISK_FULL: &str = "this node's disk is full";
 
 impl Groups {
     /// Answers a request frame, that is what the sender gave to [`Transport::call`](crate::transport::Transport::call).
@@ -47,7 +47,7 @@ impl Groups {
             return self.receive_heartbeat(body);
         }
         if kind == Kind::TransferLeader && self.disk().is_unfit() {
-            return Err("its disk is full, or was slow a moment ago".to_owned());
+            return Err("the node's disk is full or was recently slow".to_owned());
         }
         self.open_group(group)?.receive(kind, body).await
     }
@@ -133,7 +133,7 @@ impl RaftGroup {
                 }
                 Ok(encode(&reply))
             }
-            Kind::Heartbeat => Err("heartbeats are for a node, not for a group".to_owned()),
+            Kind::Heartbeat => Err("heartbeats must be addressed to a node, not to a group".to_owned()),
             Kind::TransferLeader => {
                 let request: TransferLeaderRequest<C> =
                     decode("transfer request", body).map_err(|error| text(&error))?;
@@ -141,7 +141,7 @@ impl RaftGroup {
                     return Err(RESIGNED.to_owned());
                 }
                 if is_question(&request) && !self.reaches_majority().await {
-                    return Err("no majority of the voters answers it".to_owned());
+                    return Err("the node cannot reach a majority of the voters".to_owned());
                 }
                 raft.handle_transfer_leader(request).await.map(|reply| encode(&reply)).map_err(|error| text(&error))
             }

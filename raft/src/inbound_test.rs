@@ -240,7 +240,7 @@ async fn a_message_for_another_group_cluster_or_identity_is_refused() {
     let receive = async |cluster: &str, to, group| groups.receive(cluster, to, group, Kind::Append, &body).await;
     assert!(is_success(&receive("test", 1, GROUP).await));
     assert!(receive("other", 1, GROUP).await.unwrap_err().contains("cluster id mismatch"));
-    assert!(receive("test", 2, GROUP).await.unwrap_err().contains("not the identity"));
+    assert!(receive("test", 2, GROUP).await.unwrap_err().contains("is addressed to identity"));
     assert!(receive("test", 1, GroupId(99)).await.unwrap_err().contains("not open"));
     assert_eq!(groups.rejected_total(), 2);
     assert_eq!(groups.incoming_snapshots.available_permits(), SNAPSHOTS_ARRIVING_MAX);

@@ -82,7 +82,7 @@ impl RaftGroup {
             }
             self.changed(Duration::from_millis(50)).await;
         }
-        Err(GroupError::Timeout { what: "the transfer of leadership", ms: TRANSFER_TIMEOUT_MS })
+        Err(GroupError::Timeout { what: "the leadership transfer", ms: TRANSFER_TIMEOUT_MS })
     }
 
     /// Waits until a member has the log up to `last`, for one election timeout at most.
@@ -104,13 +104,13 @@ impl RaftGroup {
     /// Asks a voter whether it would take over now. The error says why not.
     async fn accepts_leadership(&self, id: u64) -> Result<(), GroupError> {
         let refused = |reason: String| GroupError::Refused { reason };
-        let peer = &self.member(id).ok_or_else(|| refused("it is no member of this group".to_owned()))?;
+        let peer = &self.member(id).ok_or_else(|| refused("the target is not a member of this group".to_owned()))?;
         let request = TransferLeaderRequest::<C>::new(Vote::new(0, 0), id, None);
         let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, encode(&request));
         match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS), asked).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(refused(format!("the target does not take over: {error}"))),
-            Err(_) => Err(refused(format!("the target, {peer}, does not answer"))),
+            Ok(Err(error)) => Err(refused(format!("the target did not take over: {error}"))),
+            Err(_) => Err(refused(format!("the target, {peer}, is not responding"))),
         }
     }
 
@@ -131,7 +131,7 @@ impl RaftGroup {
                 self.changed(Duration::from_millis(TRANSFER_REPEAT_MS / 10)).await;
             }
         }
-        Err(GroupError::Timeout { what: "the transfer of leadership", ms: TRANSFER_TIMEOUT_MS })
+        Err(GroupError::Timeout { what: "the leadership transfer", ms: TRANSFER_TIMEOUT_MS })
     }
 }
 
@@ -144,7 +144,7 @@ pub(crate) async fn end_failed_transfer(group: RaftGroup) {
     let Some(other) = other.filter(|_| status.role == Role::Leader && group.is_transferring(status.term)) else {
         return;
     };
-    tracing::warn!(group = %group.id(), "nobody has taken over the leadership: the former leader stands for election again");
+    tracing::warn!(group = %group.id(), "no node took over leadership: the former leader is campaigning again");
     let next = Vote::new(vote.leader_id.term + 1, *other);
     let mut request = VoteRequest::<C>::new(next, group.log().last());
     request.leadership_transfer = true;
@@ -174,7 +174,9 @@ impl RaftGroup {
                 Role::Leader => match self.transfer_target(&status, |_| true).await {
                     TransferTarget::Ready(peer) => match self.transfer_to(peer).await {
                         Ok(()) => return,
-                        Err(error) => tracing::debug!(group = %self.id(), %error, "leadership stays for now"),
+                        Err(error) => {
+                            tracing::debug!(group = %self.id(), %error, "leadership transfer failed")
+                        }
                     },
                     TransferTarget::Lagging => {}
                     TransferTarget::Unavailable => looks += 1,

@@ -109,12 +109,12 @@ impl LogStore {
         let head = engine.head(group)?;
         let read = |what: &str, bytes: Option<Bytes>| bytes.map(|bytes| decode::<LogId>(what, &bytes)).transpose();
         let purged = read("purge marker", head.purged)?;
-        let catch_up_to = read("position to catch up to", head.catch_up_to)?;
+        let catch_up_to = read("catch-up position", head.catch_up_to)?;
         let last = match head.last {
             Some((index, bytes)) => {
                 let entry: Entry = decode("last log entry", &bytes)?;
                 if entry.log_id.index != index {
-                    return Err(invalid("last log entry is at another index".to_owned()));
+                    return Err(invalid("last log entry has an unexpected index".to_owned()));
                 }
                 Some(entry.log_id)
             }
@@ -126,7 +126,9 @@ impl LogStore {
         // of the log, and perhaps a vote as well.
         if committed > last {
             let [committed, last] = [committed, last].map(|log_id| log_id.map_or(0, |log_id| log_id.index));
-            return Err(invalid(format!("the log ends at {last}, but {committed} was committed: its tail is lost")));
+            return Err(invalid(format!(
+                "the log ends at {last}, but {committed} was committed: the tail of the log is lost"
+            )));
         }
         let shared = Shared {
             vote: head.vote.map(|bytes| decode("vote", &bytes)).transpose()?,

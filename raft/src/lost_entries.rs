@@ -37,8 +37,8 @@ impl RaftGroup {
             let index = acked.index;
             tracing::warn!(
                 group = %self.id(),
-                "the disk of this node went back in time: it had entry {index}, and now ends at {last}; it catches up, and has no \
-                 vote until then"
+                "this node's disk was rolled back: the log contained entry {index}, but now ends at {last}; the \
+                 replica will not vote until it has caught up"
             );
         }
         Ok(())
@@ -75,19 +75,22 @@ impl Groups {
         let Some(first) = log.first_after_gap(applied) else { return Ok(()) };
         let found = match applied {
             Some(applied) => {
-                format!("the state on this disk ends at entry {}, and the log begins at {first}", applied.index)
+                format!("the state on this disk ends at entry {}, but the log begins at {first}", applied.index)
             }
-            None => format!("there is no state on this disk, and the log begins at entry {first}"),
+            None => format!("this disk has no state, but the log begins at entry {first}"),
         };
         if !has_others {
             let text = format!(
-                "{found}: what lies between was in the memory of a process that was killed, and no other copy is known. \
-                 Nothing was changed. Put an older copy of this folder in its place, or begin with an empty one and import what \
-                 was exported"
+                "{found}: the missing entries were in the memory of a process that was killed, and no other \
+                 replica is known. Nothing was changed. Restore an earlier copy of this data directory, or start \
+                 with an empty one and import an export"
             );
             return Err(fault(&text));
         }
-        tracing::warn!(group = %id, "{found}: this copy is filled again from the others, and has no vote until then");
+        tracing::warn!(
+            group = %id,
+            "{found}: this replica will be rebuilt from the others and will not vote until it has caught up"
+        );
         log.discard().await.map_err(|error| fault(&error))
     }
 }

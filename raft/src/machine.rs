@@ -137,7 +137,7 @@ impl Machine {
             false => inner.flush().map(drop),
         });
         if let Err(error) = flushed {
-            tracing::info!(%error, "the next start applies the log again");
+            tracing::info!(%error, "failed to flush the state; the log will be replayed at the next start");
         }
     }
 
@@ -160,7 +160,7 @@ impl Machine {
 /// error nothing uses the state any more: the work may be half done, and must not reach the disk.
 fn catch_panic<R>(what: &str, inner: &mut Inner, work: impl FnOnce(&mut Inner) -> io::Result<R>) -> io::Result<R> {
     if inner.closed {
-        return Err(io::Error::other(format!("{what}: the state here is closed")));
+        return Err(io::Error::other(format!("{what}: the local state machine is closed")));
     }
     let done = catch_unwind(AssertUnwindSafe(|| work(inner))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

@@ -115,7 +115,7 @@ impl RaftGroup {
     pub(crate) async fn finish_abandoned_change(self) {
         while self.has_abandoned_change() {
             if self.finish_change().await.is_ok() {
-                tracing::info!(group = %self.id(), "a change of its members that was left half way has ended");
+                tracing::info!(group = %self.id(), "completed an interrupted membership change");
                 return;
             }
             tokio::time::sleep(Duration::from_millis(CHANGE_PAUSE_MS)).await;
@@ -146,7 +146,7 @@ impl RaftGroup {
         let group = self.clone();
         let changing = async move {
             if group.changing().swap(true, Ordering::AcqRel) {
-                return Err(GroupError::Refused { reason: "a change of its members is under way".to_owned() });
+                return Err(GroupError::Refused { reason: "a membership change is in progress".to_owned() });
             }
             let _changing = Changing(group.changing());
             // If it takes longer, `supervisor.rs` finishes the change on whichever replica leads then.
@@ -167,9 +167,9 @@ impl RaftGroup {
         let refused = |reason: &str| Err(GroupError::Refused { reason: reason.to_owned() });
         match self.transfer_target(status, |id| voters.contains(&id)).await {
             TransferTarget::Ready(target) => self.transfer_to(target).await,
-            TransferTarget::Lagging => refused("who could lead the group has to catch up first"),
+            TransferTarget::Lagging => refused("the eligible successors must catch up first"),
             TransferTarget::Unavailable if voters.iter().any(|id| status.voters.contains_key(id)) => {
-                refused("nobody who could lead the group answers")
+                refused("no eligible successor is responding")
             }
             // None of the present voters stays except this one, so the new members get their votes beside it first.
             TransferTarget::Unavailable => {

@@ -143,7 +143,8 @@ impl RaftNetworkFactory<C> for Network {
 }
 
 /// Why a replica takes no part in elections until it has caught up.
-pub(crate) const MUST_CATCH_UP: &str = "the copy here has come back, and its log was once longer than the candidate's";
+pub(crate) const MUST_CATCH_UP: &str =
+    "this replica is catching up, and its log was previously longer than the candidate's";
 
 fn unreachable(error: &TransportError) -> Unreachable<C> {
     Unreachable::new(error)
@@ -164,7 +165,7 @@ impl Link {
         let call = self.network.transport.call(&self.peer, lane, self.network.group, kind, request);
         match tokio::time::timeout(ttl, call).await {
             Ok(Ok(body)) => {
-                decode("reply of a peer", &body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+                decode("peer response", &body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
             }
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(&error))),
             Err(_) => {
@@ -331,7 +332,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
             closed = cancel => Err(StreamingError::Closed(closed)),
             result = tokio::time::timeout(ttl, send) => match result {
                 Ok(Ok(body)) => {
-                    let vote = decode("vote of a snapshot's receiver", &body);
+                    let vote = decode("snapshot receiver's vote", &body);
                     let vote = vote.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
                     count(&network.meter.snapshots_sent);
                     Ok(SnapshotResponse::new(vote))

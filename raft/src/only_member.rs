@@ -22,11 +22,15 @@ impl Groups {
     /// An error means that the log or the state cannot be read or written. The process should stop.
     #[boxed]
     pub async fn make_only_member(&self, id: GroupId, state: &mut dyn ReplicatedState) -> Result<(), StateFault> {
-        let fault = |error: &dyn std::fmt::Display| StateFault::new(format!("leaving group {id} with one copy"), error);
+        let fault =
+            |error: &dyn std::fmt::Display| StateFault::new(format!("reducing group {id} to one replica"), error);
         let applied = position_log_id(state.position()?.as_deref()).map_err(|error| fault(&error))?;
         let log = LogStore::open(self.shared_engine(), id, Arc::default()).map_err(|error| fault(&error))?;
         log.append_only_member(self.config().own.clone(), applied).await.map_err(|error| fault(&error))?;
-        tracing::warn!(group = %id, "goes on with the copy of this node alone: what only the others had is lost");
+        tracing::warn!(
+            group = %id,
+            "continuing with this node's replica only: writes that reached only the other replicas are lost"
+        );
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ pub(crate) fn write_error(error: ClientWriteError<C>) -> GroupError {
         ClientWriteError::ForwardToLeader(forward) => GroupError::NotLeader { leader: forward.leader_node },
         ClientWriteError::ChangeMembershipError(error) => GroupError::Refused { reason: error.to_string() },
         other => {
-            tracing::debug!(error = %other, "proposal without a known outcome");
+            tracing::debug!(error = %other, "proposal outcome unknown");
             GroupError::Ambiguous
         }
     }

@@ -59,7 +59,8 @@ impl RaftGroup {
         count(&meter.proposals);
         if command.len() > ENTRY_BYTES_MAX {
             count(&meter.proposals_failed);
-            let reason = format!("a log entry has at most {ENTRY_BYTES_MAX} bytes, and this one {}", command.len());
+            let reason =
+                format!("a log entry is limited to {ENTRY_BYTES_MAX} bytes, but this one has {}", command.len());
             return Err(GroupError::Refused { reason });
         }
         let begun = tokio::time::Instant::now();

@@ -106,7 +106,7 @@ impl GrpcTransport {
 
 fn endpoint(peer: &Peer) -> Result<Endpoint, TransportError> {
     let endpoint = Endpoint::from_shared(format!("http://{}", peer.address)).map_err(|error| {
-        TransportError::Unreachable { peer: peer.to_string(), reason: format!("bad address: {error}") }
+        TransportError::Unreachable { peer: peer.to_string(), reason: format!("invalid address: {error}") }
     })?;
     Ok(endpoint
         .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
@@ -174,7 +174,7 @@ impl Pump {
             let incoming = stream.map_err(|status| status.message().to_owned())?.into_inner();
             Ok(Connection { to, outgoing, incoming, encryption })
         };
-        tokio::time::timeout(limit, connect).await.map_err(|_| "no connection in time".to_owned())?
+        tokio::time::timeout(limit, connect).await.map_err(|_| "connection timed out".to_owned())?
     }
 
     /// Uses a connection until it breaks, and returns the reason.
@@ -193,7 +193,7 @@ impl Pump {
                 permit = outgoing.reserve(), if ready.is_some() => {
                     let Ok(permit) = permit else { break "the connection was closed".to_owned() };
                     if !self.addresses.hold(&to) {
-                        break "it answers at another address now".to_owned();
+                        break "the peer's address has changed".to_owned();
                     }
                     let mut frames = Vec::new();
                     let mut bytes = 0;
@@ -223,7 +223,7 @@ impl Pump {
                 },
                 // Between two requests, so that none of them fails.
                 Ok(()) = encryption.changed(), if ready.is_none() && waiting.is_empty() => {
-                    return "connections are encrypted in another way now".to_owned();
+                    return "the TLS configuration has changed".to_owned();
                 }
                 batch = incoming.message() => match batch {
                     Ok(Some(batch)) => {
@@ -263,7 +263,7 @@ impl Transport for GrpcTransport {
         let frame = Frame { id: 0, group: group.0, kind: kind as u32, body };
         let unreachable =
             |reason: &str| TransportError::Unreachable { peer: peer.to_string(), reason: reason.to_owned() };
-        self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("its queue is full"))?;
+        self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("the send queue is full"))?;
         answer.await.map_err(|_| unreachable("the connection was dropped"))?
     }
 
@@ -304,7 +304,7 @@ impl Transport for GrpcTransport {
         let (progress, mut seen) = tokio::sync::watch::channel(0u64);
         // Reading a state waits for the disk, so it has a thread of its own. The connection sets its pace.
         let reader = self.runtime.spawn_blocking(move || -> Result<(), String> {
-            let gone = |_| "the receiver went away".to_owned();
+            let gone = |_| "the receiver disconnected".to_owned();
             let part = |part| SnapshotPart { part: Some(part) };
             sender.blocking_send(part(Part::Header(header))).map_err(gone)?;
             let (mut total, mut count) = (Xxh3::new(), 0);
@@ -333,7 +333,7 @@ impl Transport for GrpcTransport {
         let mut client = client(channel);
         let reply = tokio::select! {
             reply = client.snapshot(ReceiverStream::new(receiver)) => reply,
-            () = stalled => return Err(unreachable("it takes no more chunks".to_owned())),
+            () = stalled => return Err(unreachable("the receiver is no longer accepting chunks".to_owned())),
         };
         let reply = reply.map_err(|status| unreachable(status.message().to_owned()))?;
         reader.await.map_err(|error| unreachable(error.to_string()))?.map_err(unreachable)?;
@@ -362,7 +362,7 @@ fn certified<T>(request: &Request<T>) -> Option<u64> {
 async fn answer(groups: Arc<Groups>, cluster_id: Arc<str>, to: u64, frame: Frame) -> Frame {
     let result = match Kind::from_wire(frame.kind) {
         Some(kind) => groups.receive(&cluster_id, to, GroupId(frame.group), kind, &frame.body).await,
-        None => Err(format!("frames of kind {} are not known", frame.kind)),
+        None => Err(format!("unknown frame kind {}", frame.kind)),
     };
     let (kind, body) = match result {
         Ok(body) => (ANSWERED, body),
@@ -381,8 +381,8 @@ fn spool_status(error: SpoolError) -> Status {
 async fn next_part(parts: &mut Streaming<SnapshotPart>) -> Result<Part, Status> {
     let pause = Duration::from_millis(SNAPSHOT_IDLE_MS_MAX);
     let part = tokio::time::timeout(pause, parts.message()).await;
-    let part = part.map_err(|_| Status::deadline_exceeded("the sender has fallen silent"))??;
-    part.and_then(|part| part.part).ok_or_else(|| Status::data_loss("the snapshot was cut"))
+    let part = part.map_err(|_| Status::deadline_exceeded("timed out waiting for the sender"))??;
+    part.and_then(|part| part.part).ok_or_else(|| Status::data_loss("the snapshot transfer was interrupted"))
 }
 
 #[tonic::async_trait]
@@ -406,7 +406,7 @@ impl RaftService for RaftRpc {
                 };
                 let Ok(Some(batch)) = batch else { break };
                 if caller.is_some_and(|caller| caller != batch.from) {
-                    tracing::warn!("{:016x} sends messages as {:016x}", caller.unwrap_or_default(), batch.from);
+                    tracing::warn!("{:016x} is sending messages as {:016x}", caller.unwrap_or_default(), batch.from);
                     break;
                 }
                 let cluster_id: Arc<str> = batch.cluster_id.into();
@@ -433,14 +433,14 @@ impl RaftService for RaftRpc {
         let caller = certified(&request);
         let mut parts = request.into_inner();
         let Part::Header(header) = next_part(&mut parts).await? else {
-            return Err(Status::invalid_argument("a snapshot begins with its header"));
+            return Err(Status::invalid_argument("a snapshot must begin with its header"));
         };
         self.groups.check_recipient(&header.cluster_id, header.to).map_err(Status::permission_denied)?;
         if caller.is_some_and(|caller| caller != header.from) {
-            return Err(Status::permission_denied("the certificate is that of another node"));
+            return Err(Status::permission_denied("the certificate belongs to another node"));
         }
         let group = self.groups.open_group(GroupId(header.group)).map_err(Status::not_found)?;
-        let full = |_| Status::resource_exhausted("other snapshots are arriving; try again");
+        let full = |_| Status::resource_exhausted("other snapshots are being received; retry later");
         let _place = self.groups.incoming_snapshots.clone().try_acquire_owned().map_err(full)?;
         let mut spool = blocking(|| self.groups.spool()).map_err(spool_status)?;
         loop {
@@ -451,7 +451,7 @@ impl RaftService for RaftRpc {
                     let vote = group.receive_snapshot(&header.vote, &header.meta, chunks).await;
                     return Ok(Response::new(SnapshotReply { vote: vote.map_err(Status::aborted)? }));
                 }
-                Part::Header(_) => return Err(Status::invalid_argument("a snapshot has one header")),
+                Part::Header(_) => return Err(Status::invalid_argument("a snapshot must have only one header")),
             }
         }
     }

@@ -53,17 +53,17 @@ impl std::fmt::Debug for SnapshotData {
 /// Why a transfer failed. The sender starts again, and nothing was installed.
 #[derive(Debug, thiserror::Error)]
 pub enum SpoolError {
-    #[error("chunk {chunk} of the snapshot is damaged")]
+    #[error("chunk {chunk} of the snapshot is corrupt")]
     Damaged {
         /// Number of the chunk, from 0.
         chunk: u64,
     },
     /// The number of chunks or their common digest differs from what the sender says.
-    #[error("the snapshot ends after {received} of {sent} chunks, or is damaged")]
+    #[error("the snapshot is truncated or corrupt: received {received} of {sent} chunks")]
     Incomplete { received: u64, sent: u64 },
-    #[error("the snapshot is larger than {bytes_max} bytes")]
+    #[error("the snapshot exceeds the limit of {bytes_max} bytes")]
     TooLarge { bytes_max: u64 },
-    #[error("the snapshot's spool file: {0}")]
+    #[error("snapshot spool file: {0}")]
     Disk(#[from] io::Error),
 }
 

@@ -126,7 +126,7 @@ impl RaftGroup {
         wait.applied_index_at_least(Some(index), "applied")
             .await
             .map(|_| ())
-            .map_err(|_| GroupError::Timeout { what: "applying", ms })
+            .map_err(|_| GroupError::Timeout { what: "applying the log", ms })
     }
 
     #[must_use]

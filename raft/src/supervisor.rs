@@ -168,7 +168,7 @@ impl RaftGroup {
             }
             if metrics.changed().await.is_err() {
                 // A core that panics does not report it. Its last metrics say that it runs.
-                let panicked = || self.fault().unwrap_or_else(|| "its core has panicked".to_owned());
+                let panicked = || self.fault().unwrap_or_else(|| "the Raft core panicked".to_owned());
                 return (!self.is_closing()).then(panicked);
             }
         }

@@ -47,7 +47,7 @@ pub enum TransportError {
     #[error("{peer} is unreachable: {reason}")]
     Unreachable { peer: String, reason: String },
     /// The peer does not have this group, has another Raft identity, or belongs to another cluster.
-    #[error("{peer} refused: {reason}")]
+    #[error("{peer} rejected the request: {reason}")]
     Refused { peer: String, reason: String },
 }
 

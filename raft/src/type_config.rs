@@ -71,7 +71,7 @@ where
             let more = (!more.is_empty()).then(|| postcard::from_bytes(more)).transpose().map_err(wrong)?;
             Ok((value, more))
         }
-        Some((version, _)) => Err(bad(format!("encoding version {version} is not known"))),
+        Some((version, _)) => Err(bad(format!("unknown encoding version {version}"))),
         None => Err(bad("empty".to_owned())),
     }
 }

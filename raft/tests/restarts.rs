@@ -164,7 +164,7 @@ async fn the_only_copy_with_a_gap_is_refused_and_left_unchanged() {
     tear(&mut sim, 0, early).await;
     for _ in 0..2 {
         let refused = sim.try_restart(0).await.unwrap_err().to_string();
-        assert!(refused.contains("the log begins at") && refused.contains("no other copy"), "{refused}");
+        assert!(refused.contains("the log begins at") && refused.contains("no other replica"), "{refused}");
     }
     sim.nodes[0].toy.put_disk(whole);
     sim.restart(0).await;

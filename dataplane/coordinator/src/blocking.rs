@@ -40,7 +40,7 @@ impl Drop for Restored {
 #[cfg(target_os = "linux")]
 fn set_priority(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
-        tracing::debug!(%error, nice, "a thread keeps its priority");
+        tracing::debug!(%error, nice, "failed to change thread priority");
     }
 }
 
@@ -72,7 +72,7 @@ pub fn catch_panic_async<T>(
 
 fn panic_error(what: &'static str, panic: &(dyn Any + Send)) -> CoordinatorError {
     let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    let reason = format!("a fault in the program of this node: {}", message.unwrap_or("its log has more"));
+    let reason = format!("internal error on this node: {}", message.unwrap_or("see the node's log for details"));
     CoordinatorError::Internal { what, reason }
 }
 
@@ -119,8 +119,8 @@ mod tests {
             catch_panic_async("counting", async { panic!("nothing") }).await.unwrap_err(),
         ] {
             assert_eq!(failed.code(), phoenixmldb_types::Code::Internal);
-            assert!(failed.to_string().starts_with("counting: a fault in the program of this node: "), "{failed}");
-            assert!(failed.help().contains("report it"));
+            assert!(failed.to_string().starts_with("counting: internal error on this node: "), "{failed}");
+            assert!(failed.help().contains("report this bug"));
         }
         assert!(catch_panic("counting", || one[index]).unwrap_err().to_string().contains("the index is 3"));
         assert_eq!(catch_panic("counting", || 1).unwrap(), 1);

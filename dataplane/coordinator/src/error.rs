@@ -19,7 +19,7 @@ pub enum CoordinatorError {
     #[error("{0}")]
     KeyPath(#[from] KeyPathError),
     #[error("{container}/{document} has no value at the shard key path {path} of its container{}",
-        if *empty { ": what is there is empty" } else { "" })]
+        if *empty { ": the value is empty" } else { "" })]
     ShardKeyMissing {
         container: String,
         document: String,
@@ -37,8 +37,8 @@ pub enum CoordinatorError {
         rule: String,
     },
     #[error("{container}/{document} {}: {error}", match (error.needs_other_files, *json) {
-        _ if error.is_no_document => "is no document",
-        (true, _) => "cannot be read without other files",
+        _ if error.is_no_document => "is not an XML or JSON document",
+        (true, _) => "depends on external files",
         (false, true) => "is not well-formed JSON",
         (false, false) => "is not well-formed XML",
     })]
@@ -49,7 +49,7 @@ pub enum CoordinatorError {
         json: bool,
         error: ParseError,
     },
-    #[error("{what} has {bytes} bytes; {max} is the bound")]
+    #[error("{what} is {bytes} bytes, which exceeds the limit of {max}")]
     TooLarge { what: &'static str, bytes: usize, max: usize },
     #[error("container {name:?} does not exist")]
     ContainerNotFound { name: String },
@@ -62,13 +62,13 @@ pub enum CoordinatorError {
     #[error("document {container}/{document} does not exist")]
     DocumentNotFound { container: String, document: String },
     /// The document exists, and the request does not allow replacing it.
-    #[error("document {container}/{document} exists")]
+    #[error("document {container}/{document} already exists")]
     DocumentExists { container: String, document: String },
     /// The request expects another version of the document.
     #[error("document {container}/{document} {}", match (actual, expected) {
         // Only a transaction meets a document without a version: one that it has written itself.
-        (0, 0) => "was written by this transaction, and version 0 asks for none".to_owned(),
-        (actual, expected) => format!("has version {actual}, not {expected}"),
+        (0, 0) => "was written by this transaction, but expected version 0 requires that it does not exist".to_owned(),
+        (actual, expected) => format!("has version {actual}, expected {expected}"),
     })]
     VersionConflict {
         container: String,
@@ -78,13 +78,13 @@ pub enum CoordinatorError {
         expected: u64,
     },
     /// The client has confirmed that it has the answer of this write, so the shard no longer keeps that answer.
-    #[error("the outcome of this write has been forgotten: its client said it had the answer")]
+    #[error("the outcome of this write is no longer stored: the client has already acknowledged it")]
     OutcomeForgotten,
     /// The cluster has not placed its shards yet.
-    #[error("the cluster is forming: {waiting}")]
+    #[error("the cluster is bootstrapping: {waiting}")]
     Forming { waiting: String },
     #[error(
-        "shard {shard} has no quorum within reach of {node}: {} of {} replicas answer{}; read-only since {}",
+        "shard {shard} has no quorum reachable from {node}: {} of {} replicas responding{}; read-only since {}",
         answering.len(), answering.len() + silent.len(), listed(answering), utc_text(*since_ms)
     )]
     NoQuorum {
@@ -106,15 +106,18 @@ pub enum CoordinatorError {
         tried: String,
     },
     /// The clock group gives out no timestamps.
-    #[error("no timestamp can be had: {reason}")]
+    #[error("the timestamp oracle is unavailable: {reason}")]
     ClockUnavailable { reason: String },
     /// The shard has a newer shard map, which did not reach this node in time.
-    #[error("shard {shard} has moved on to epoch {epoch}")]
+    #[error("shard {shard} has advanced to epoch {epoch}")]
     WrongEpoch { shard: ShardId, epoch: Epoch },
-    #[error("the deadline of {} ms has passed", limit.as_millis())]
+    #[error("the deadline of {} ms was exceeded", limit.as_millis())]
     Deadline { limit: Duration },
     /// The versions that were visible at the timestamp have been removed.
-    #[error("the timestamp is too old: what was there is kept from {safe_point} on, which is {}", utc_text(Timestamp(*safe_point).ms()))]
+    #[error(
+        "the timestamp is too old: the oldest retained timestamp is {safe_point} ({})",
+        utc_text(Timestamp(*safe_point).ms())
+    )]
     TooOld {
         /// The oldest timestamp that can still be read at.
         safe_point: u64,
@@ -129,31 +132,31 @@ pub enum CoordinatorError {
         place: Option<(u32, u32)>,
     },
     /// The result has more items than the caller accepts.
-    #[error("the result has more than {max} items")]
+    #[error("the result exceeds the item limit of {max}")]
     TooManyResults { max: u64 },
     /// An operator has ended the query.
-    #[error("an operator ended the query")]
+    #[error("the query was killed by an operator")]
     QueryKilled {
         /// Documents that the query had changed in its transaction by then. Only the rest of its result is missing.
         documents_changed: u64,
     },
-    #[error("query {id} does not run: it has ended, or never began")]
+    #[error("query {id} is not running: it has finished or never started")]
     QueryNotFound { id: String },
     /// Nobody could tell the node of a query to end it.
-    #[error("{node}, which coordinates query {id}, does not answer: {reason}")]
+    #[error("{node}, the coordinator of query {id}, is not responding: {reason}")]
     QueryOutOfReach { id: String, node: String, reason: String },
     /// The query needs more memory than one query may have.
     #[error("{what}")]
     QueryLimit { what: String },
     /// No transaction has this id, or its outcome has been forgotten.
-    #[error("transaction {txn} does not exist, or is older than a day")]
+    #[error("transaction {txn} does not exist or is more than a day old")]
     TransactionNotFound { txn: TxnHandle },
     /// The node does not have the transaction: it ended a while ago, or it began before the node was started.
     #[error("transaction {txn} is not open on {node}")]
     TransactionNotOpen { txn: TxnHandle, node: String },
     /// No shard knows of a commit, and no node holds the transaction open. Until the transaction is aborted, its commit
     /// may still arrive.
-    #[error("transaction {txn} has not been committed, and nobody holds it open{}", without(silent))]
+    #[error("transaction {txn} has not been committed and is not open on any node{}", without(silent))]
     TransactionAbsent {
         txn: TxnHandle,
         /// Nodes that could not be asked whether they hold the transaction open.
@@ -168,9 +171,9 @@ pub enum CoordinatorError {
     },
     /// Another transaction or write changed a document first. The client has to begin the transaction again.
     #[error("{container}/{document} {}", match (winner, version) {
-        (Some(winner), 0) => format!("is being changed by transaction {winner}"),
-        (Some(winner), version) => format!("was changed by transaction {winner}, committed at {version}"),
-        (None, version) => format!("was changed at {version}, after the transaction began"),
+        (Some(winner), 0) => format!("is being modified by transaction {winner}"),
+        (Some(winner), version) => format!("was modified by transaction {winner}, committed at {version}"),
+        (None, version) => format!("was modified at {version}, after the transaction began"),
     })]
     TransactionConflict {
         container: String,
@@ -182,8 +185,8 @@ pub enum CoordinatorError {
     },
     /// A single write met conflicts until its time was up. It has changed nothing, and never will.
     #[error("{container}/{document} {}", match winner {
-        Some(winner) => format!("is being changed by transaction {winner}"),
-        None => "is being written by others all the time".to_owned(),
+        Some(winner) => format!("is being modified by transaction {winner}"),
+        None => "is being modified continuously by concurrent writes".to_owned(),
     })]
     WriteConflict {
         container: String,
@@ -197,11 +200,11 @@ pub enum CoordinatorError {
     #[error("transaction {txn} was rolled back: {reason}")]
     TransactionAborted { txn: TxnHandle, reason: String },
     /// The transaction was committed, and takes no more requests.
-    #[error("transaction {txn} is over: {reason}")]
+    #[error("transaction {txn} has already ended: {reason}")]
     TransactionOver { txn: TxnHandle, reason: String },
     #[error("transaction {txn} was rolled back: it was open for longer than {} ms", timeout.as_millis())]
     TransactionTimeout { txn: TxnHandle, timeout: Duration },
-    #[error("the transaction would hold {bytes} bytes; {max} is the bound")]
+    #[error("the transaction would grow to {bytes} bytes, which exceeds the limit of {max}")]
     TransactionTooLarge { bytes: u64, max: u64 },
     /// A write in a read-only transaction.
     #[error("transaction {txn} is read-only")]
@@ -234,7 +237,7 @@ fn listed(names: &[String]) -> String {
 
 /// `; a, b did not answer`, or an empty text without names.
 fn without(silent: &[String]) -> String {
-    if silent.is_empty() { String::new() } else { format!("; {} did not answer", silent.join(", ")) }
+    if silent.is_empty() { String::new() } else { format!("; {} did not respond", silent.join(", ")) }
 }
 
 /// Milliseconds since 1970 as `2026-03-01T12:00:00Z`.
@@ -343,15 +346,16 @@ impl CoordinatorError {
             // The message contains the rule, or is shown with the place of the error in the query.
             Self::Field { .. } | Self::Query { .. } => "",
             Self::Malformed { error, .. } if error.is_no_document => {
-                "a document is XML, which begins with <, or JSON, which begins with { or ["
+                "provide XML, which begins with <, or JSON, which begins with { or ["
             }
             Self::Malformed { error, .. } if error.needs_other_files => {
-                "declare it in the document, between [ and ]> of its <!DOCTYPE, or write what it stands for"
+                "declare the entity in the internal subset (between [ and ]> of the <!DOCTYPE), or replace the \
+                 reference with its text"
             }
             Self::Malformed { error, .. } => {
-                return format!("correct the text at line {}, column {}", error.line, error.column);
+                return format!("correct the document at line {}, column {}", error.line, error.column);
             }
-            Self::TooLarge { .. } => "divide it",
+            Self::TooLarge { .. } => "split it into smaller parts",
             Self::ContainerNotFound { name } => {
                 return format!("create it first: phoenixmldb-cluster container create {name}");
             }
@@ -359,49 +363,51 @@ impl CoordinatorError {
             Self::DocumentNotFound { container, .. } => return format!("phoenixmldb-cluster ls {container}"),
             Self::ShardKeyMissing { container, path, .. } => {
                 return format!(
-                    "put a value at {path}, or the document into a container without that path: container info {container}"
+                    "add a value at {path}, or use a container without that shard key path: container info {container}"
                 );
             }
             Self::ShardKeyAmbiguous { path, .. } => {
-                return format!("leave one value at {path}: it decides the document's shard");
+                return format!("keep exactly one value at {path}: it determines the document's shard");
             }
-            Self::DocumentExists { .. } => "put it with overwrite (without --no-overwrite) to replace it",
-            Self::VersionConflict { .. } => "read it again, and decide by what it is now",
-            Self::OutcomeForgotten => "read the document to see whether it was written",
+            Self::DocumentExists { .. } => "to replace it, enable overwrite (omit --no-overwrite)",
+            Self::VersionConflict { .. } => "read the current version of the document, then retry",
+            Self::OutcomeForgotten => "read the document to check whether the write was applied",
             Self::Forming { .. } => "phoenixmldb-cluster status",
             Self::NoQuorum { silent, .. } => {
                 let others = if silent.is_empty() { "another node".to_owned() } else { silent.join(" or ") };
-                return format!("ask {others}, or read with --consistency stale; phoenixmldb-cluster status");
+                return format!("connect to {others}, or read with --consistency stale; phoenixmldb-cluster status");
             }
             Self::ShardUnavailable { shard, .. } => return format!("phoenixmldb-cluster shards {shard}"),
             Self::ClockUnavailable { .. } => "read with --consistency stale; phoenixmldb-cluster status",
-            Self::WrongEpoch { .. } | Self::Overloaded { .. } => "try again in a moment",
-            Self::ReadOnly { .. } => "free space on that disk, or give it a larger one: phoenixmldb-cluster status",
-            Self::Deadline { .. } => "give it more time: --timeout, or the deadline of the call",
-            Self::TooOld { .. } => "read without a timestamp, or at a later one",
-            Self::TooManyResults { .. } => "raise max_results (--max-results), or ask to truncate (--truncate)",
+            Self::WrongEpoch { .. } | Self::Overloaded { .. } => "retry shortly",
+            Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
+            Self::Deadline { .. } => "increase --timeout or the deadline of the call",
+            Self::TooOld { .. } => "omit the timestamp, or use a later one",
+            Self::TooManyResults { .. } => "raise max_results (--max-results), or truncate the result (--truncate)",
             Self::QueryKilled { documents_changed: 0 } => {
-                "ask whoever runs the cluster before you send it again: it may have held up others"
+                "contact the cluster operator before retrying: the query may have been slowing down other requests"
             }
             Self::QueryKilled { documents_changed } => {
-                return format!("roll its transaction back: {documents_changed} documents are changed in it already");
+                return format!(
+                    "roll back the transaction, which has already modified documents ({documents_changed} so far)"
+                );
             }
             Self::QueryNotFound { .. } => "phoenixmldb-cluster queries",
-            Self::QueryOutOfReach { .. } => "see whether it still runs: phoenixmldb-cluster queries",
-            Self::QueryLimit { .. } => "have the query ask for less at a time",
+            Self::QueryOutOfReach { .. } => "check whether the query is still running: phoenixmldb-cluster queries",
+            Self::QueryLimit { .. } => "reduce the amount of data that the query processes at once",
             Self::TransactionConflict { .. } | Self::TransactionAborted { .. } | Self::TransactionTimeout { .. } => {
-                "begin the transaction again"
+                "retry the transaction"
             }
-            Self::WriteConflict { .. } => "try again: nothing has been written",
+            Self::WriteConflict { .. } => "retry the write: nothing was written",
             Self::TransactionUnknown { txn, .. } | Self::TransactionNotOpen { txn, .. } => {
                 return format!("phoenixmldb-cluster txn show {txn}");
             }
             Self::TransactionAbsent { txn, .. } => return format!("phoenixmldb-cluster txn abort {txn}"),
             Self::TransactionNotFound { .. } | Self::TransactionOver { .. } => "phoenixmldb-cluster txn list",
-            Self::TransactionElsewhere { node, .. } => return format!("ask {node}"),
-            Self::TransactionReadOnly { .. } => "begin one that may write",
-            Self::TransactionTooLarge { .. } => "commit what there is, and go on in another transaction",
-            Self::Internal { .. } => "please report it, with the log of the node",
+            Self::TransactionElsewhere { node, .. } => return format!("send the request to {node}"),
+            Self::TransactionReadOnly { .. } => "begin a read-write transaction",
+            Self::TransactionTooLarge { .. } => "commit the changes made so far and continue in a new transaction",
+            Self::Internal { .. } => "please report this bug and include the node's log",
         };
         text.to_owned()
     }

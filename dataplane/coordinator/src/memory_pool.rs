@@ -72,8 +72,10 @@ impl MemoryReservation {
             if all > self.pool.bytes_max {
                 self.pool.bytes.fetch_sub(more, Ordering::Relaxed);
                 let (holders, all, max) = (self.pool.holders, bytes_text(all), bytes_text(self.pool.bytes_max));
-                let what =
-                    format!("the {holders} of this node would hold {all} of memory together, and {max} is the bound");
+                let what = format!(
+                    "the {holders} on this node would use {all} of memory in total, which exceeds the limit of \
+                     {max}"
+                );
                 return Err(CoordinatorError::Overloaded { what });
             }
         } else if less > 0 {
@@ -113,7 +115,9 @@ impl QueryAdmission {
     /// Takes a slot, which the query keeps until it ends. Error: all slots are taken.
     pub(crate) fn admit(&self) -> Result<OwnedSemaphorePermit, CoordinatorError> {
         let slot = self.slots.clone().try_acquire_owned();
-        slot.map_err(|_| CoordinatorError::Overloaded { what: format!("{} queries are open here", self.queries_max) })
+        slot.map_err(|_| CoordinatorError::Overloaded {
+            what: format!("{} queries are already open on this node", self.queries_max),
+        })
     }
 
     /// An empty reservation in the memory of all queries.
@@ -167,8 +171,8 @@ mod tests {
         let (first, second) = (pool.reservation(), pool.reservation());
         first.resize(70).unwrap();
         let refused = second.resize(31).unwrap_err();
-        assert!(refused.to_string().contains("the queries of this node would hold 101 bytes"), "{refused}");
-        assert_eq!(refused.help(), "try again in a moment");
+        assert!(refused.to_string().contains("the queries on this node would use 101 bytes"), "{refused}");
+        assert_eq!(refused.help(), "retry shortly");
         assert_eq!((second.bytes(), pool.bytes()), (0, 70), "a refused reservation changes nothing");
         second.resize(30).unwrap();
         first.resize(10).unwrap();
@@ -190,7 +194,7 @@ mod tests {
         assert!(budget.probe().is_err());
         assert!(matches!(memory.refusal(), Some(CoordinatorError::Overloaded { .. })));
         let slot = queries.admit().unwrap();
-        assert!(queries.admit().unwrap_err().to_string().contains("1 queries are open here"));
+        assert!(queries.admit().unwrap_err().to_string().contains("1 queries are already open on this node"));
         drop(slot);
         drop(queries.admit().unwrap());
     }

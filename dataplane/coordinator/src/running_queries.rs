@@ -43,7 +43,11 @@ impl FromStr for QueryId {
         let id = parts.and_then(|(number, node)| {
             Some(Self { number: u64::from_str_radix(number, 16).ok()?, node: NodeName::parse(node).ok()? })
         });
-        id.ok_or_else(|| format!("{text:?} names no query; an id is a number and a node, as 65a1c0de4200001@node1"))
+        id.ok_or_else(|| {
+            format!(
+                "{text:?} is not a valid query ID; an ID consists of a number and a node, such as 65a1c0de4200001@node1"
+            )
+        })
     }
 }
 
@@ -267,7 +271,7 @@ mod tests {
         let id = QueryId { number: 0x65a_1c0d, node: NodeName::parse("node1").unwrap() };
         assert_eq!(id.to_string().parse(), Ok(id));
         for wrong in ["", "65a1c0d", "65a1c0d@", "@node1", "x@node1", "-1@node1", "1@no de"] {
-            assert!(wrong.parse::<QueryId>().unwrap_err().contains("names no query"), "{wrong}");
+            assert!(wrong.parse::<QueryId>().unwrap_err().contains("is not a valid query ID"), "{wrong}");
         }
     }
 }

@@ -393,7 +393,7 @@ async fn too_many_queries_are_refused_until_others_end() {
         open.push(query().await.unwrap());
     }
     let refused = query().await.unwrap_err();
-    assert_eq!((refused.code(), refused.help().as_str()), (Code::Overloaded, "try again in a moment"));
+    assert_eq!((refused.code(), refused.help().as_str()), (Code::Overloaded, "retry shortly"));
     drop(open);
     while query().await.is_err() {
         tokio::task::yield_now().await;

@@ -77,11 +77,14 @@ fn is_slow(command: &ShardCommand) -> bool {
 
 impl ReplicatedState for ShardMachine {
     fn position(&mut self) -> Result<Option<Bytes>, StateFault> {
-        self.kv.snapshot().get(Cf::Meta, &self.position_key()).map_err(storage_fault("reading a shard's position"))
+        self.kv
+            .snapshot()
+            .get(Cf::Meta, &self.position_key())
+            .map_err(storage_fault("reading a shard's applied position"))
     }
 
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
-        let broken = storage_fault("applying to a shard");
+        let broken = storage_fault("applying log entries to a shard");
         let view = self.kv.snapshot();
         let mut overlay = Overlay::new(&*view);
         let mut replies = Vec::with_capacity(entries.len());
@@ -150,18 +153,18 @@ pub(crate) fn clock_state(kv: &dyn Kv) -> Result<ClockState, KvError> {
     let stored = kv.snapshot().get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, MetaTag::LastCommit))?;
     let Some(bytes) = stored else { return Ok(ClockState::default()) };
     let bound = bytes.as_ref().try_into().map(u64::from_be_bytes);
-    let bound = bound.map_err(|_| KvError::damaged("clock bound", "it is not 8 bytes"))?;
+    let bound = bound.map_err(|_| KvError::damaged("clock bound", "the value is not 8 bytes long"))?;
     Ok(ClockState { bound: Timestamp(bound) })
 }
 
 impl ReplicatedState for ClockMachine {
     fn position(&mut self) -> Result<Option<Bytes>, StateFault> {
         let key = keyspace::meta(CLOCK_PARTITION, MetaTag::Position);
-        self.kv.snapshot().get(Cf::Meta, &key).map_err(storage_fault("reading the clock's position"))
+        self.kv.snapshot().get(Cf::Meta, &key).map_err(storage_fault("reading the timestamp oracle's applied position"))
     }
 
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
-        let broken = storage_fault("applying to the clock");
+        let broken = storage_fault("applying log entries to the timestamp oracle");
         let mut state = clock_state(&*self.kv).map_err(&broken)?;
         for entry in entries {
             state.apply(&entry.command).map_err(&broken)?;
@@ -171,16 +174,16 @@ impl ReplicatedState for ClockMachine {
     }
 
     fn flush(&mut self) -> Result<(), StateFault> {
-        self.kv.flush().map_err(storage_fault("flushing the clock"))
+        self.kv.flush().map_err(storage_fault("flushing the timestamp oracle"))
     }
 
     fn snapshot(&mut self) -> Result<Box<dyn SnapshotReader>, StateFault> {
-        let state = clock_state(&*self.kv).map_err(storage_fault("reading the clock's snapshot"))?;
+        let state = clock_state(&*self.kv).map_err(storage_fault("reading the timestamp oracle's snapshot"))?;
         Ok(Box::new(vec![Bytes::from(ClockState::raise(state.bound))].into_iter()))
     }
 
     fn install(&mut self, mut chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {
-        let broken = storage_fault("installing the clock's snapshot");
+        let broken = storage_fault("installing the timestamp oracle's snapshot");
         let mut state = ClockState::default();
         while let Some(chunk) = chunks.next_chunk()? {
             state.apply(&chunk).map_err(&broken)?;

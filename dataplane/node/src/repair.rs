@@ -38,14 +38,14 @@ impl StoredVersion<'_> {
             // A snapshot that is being installed, or the collection of an old version, leaves blocks missing that are not damaged.
             self.guard.check()?;
             if !self.exists().map_err(|error| failed(&error))? {
-                return Err(TransportError::Unreachable("the version was removed while it was read".to_owned()));
+                return Err(TransportError::Unreachable("the version was removed while it was being read".to_owned()));
             }
             increment(&self.counters.damaged_blocks);
             self.repair(&damaged).await?;
             match read(&*self.kv.snapshot()) {
                 Ok(found) => return Ok(found),
                 Err(again) if again.place == damaged.place => {
-                    return Err(self.beyond_repair(&again, "so is its replacement"));
+                    return Err(self.beyond_repair(&again, "the replacement is also corrupt"));
                 }
                 Err(next) => damaged = next,
             }
@@ -61,7 +61,8 @@ impl StoredVersion<'_> {
     }
 
     async fn repair(&self, damaged: &DamagedBlock) -> Result<(), TransportError> {
-        let coordinator = self.coordinator.ok_or_else(|| self.beyond_repair(damaged, "no other copy was asked"))?;
+        let coordinator =
+            self.coordinator.ok_or_else(|| self.beyond_repair(damaged, "no other replica was contacted"))?;
         let (container, name, version) = (self.container, self.name.clone(), self.info.commit_ts);
         let places = u32::try_from(damaged.place).into_iter().collect();
         let request = BlocksRequest { container, name, version, places, is_repair: true, wanted: None };
@@ -76,7 +77,7 @@ impl StoredVersion<'_> {
             blocking(|| self.kv.write(batch)).map_err(|error| failed(&error))?;
             increment(&self.counters.repaired_blocks);
             tracing::warn!(
-                "{}; it was replaced by that of another copy. Have this node's disk checked",
+                "{}; the block was repaired from another replica. Check this node's disk",
                 self.describe(damaged)
             );
         }
@@ -92,8 +93,8 @@ impl StoredVersion<'_> {
     }
 
     fn beyond_repair(&self, damaged: &DamagedBlock, why: &str) -> TransportError {
-        let next = "put the document again, or restore it from a backup";
-        let message = format!("{}; it was not repaired ({why}): {next}", self.describe(damaged));
+        let next = "write the document again, or restore it from a backup";
+        let message = format!("{}; the block was not repaired ({why}): {next}", self.describe(damaged));
         tracing::error!("{message}");
         TransportError::Failed(message)
     }

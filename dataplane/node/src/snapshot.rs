@@ -77,7 +77,7 @@ impl InstallGuard {
 
     /// Error: a view taken since the guard may show a state that was half replaced.
     pub(crate) fn check(&self) -> Result<(), TransportError> {
-        let refused = || TransportError::Unreachable("its replica is being replaced by a snapshot".to_owned());
+        let refused = || TransportError::Unreachable("the replica is installing a snapshot".to_owned());
         if self.is_intact() { Ok(()) } else { Err(refused()) }
     }
 }
@@ -136,7 +136,7 @@ pub(crate) struct SnapshotInstaller {
 const FRAME_BYTES_MAX: u32 = 1 << 30;
 
 fn file_fault(path: &Path) -> impl Fn(io::Error) -> StateFault {
-    let what = format!("a snapshot that waits in {}", path.display());
+    let what = format!("a pending snapshot in {}", path.display());
     move |error| StateFault::new(what.clone(), error)
 }
 
@@ -154,12 +154,12 @@ fn read_frame(file: &mut impl Read) -> io::Result<Vec<u8>> {
     file.read_exact(&mut checksum)?;
     let length = u32::from_le_bytes(length);
     if length > FRAME_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a piece is too long"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a chunk is too long"));
     }
     let mut bytes = vec![0; length as usize];
     file.read_exact(&mut bytes)?;
     if xxh3_64(&bytes) != u64::from_le_bytes(checksum) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a piece is damaged"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a chunk is corrupt"));
     }
     Ok(bytes)
 }
@@ -236,7 +236,7 @@ pub(crate) fn remove_state(kv: &dyn Kv, shard: ShardId, changes: &StateChanges) 
     let _running = RunningInstall::begin(changes);
     let mut batch = Batch::default();
     snapshot::clear(&mut batch, shard);
-    kv.write(batch).and_then(|()| kv.flush()).map_err(storage_fault("removing a shard's copy"))
+    kv.write(batch).and_then(|()| kv.flush()).map_err(storage_fault("removing a shard replica"))
 }
 
 /// Counts an installation's begin, and its end when dropped.

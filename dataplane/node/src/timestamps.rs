@@ -51,7 +51,7 @@ impl Timestamps {
         let (reply, receiver) = oneshot::channel();
         self.queue
             .try_send(Caller { reply, since: Instant::now() })
-            .map_err(|_| "too many wait for the clock group".to_owned())?;
+            .map_err(|_| "too many requests are waiting for the timestamp oracle".to_owned())?;
         receiver.await.map_err(|_| "the node is shutting down".to_owned())?
     }
 }
@@ -73,7 +73,7 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
         let count = u32::try_from(callers.len()).unwrap_or(GRANT_MAX);
         let give_up = callers[0].since + source.wait_limit().max(round);
         let granted = tokio::time::timeout_at(give_up.min(Instant::now() + round), source.grant(count)).await;
-        match granted.unwrap_or_else(|_| Err(format!("no answer within {CLOCK_WAIT_MS} ms"))) {
+        match granted.unwrap_or_else(|_| Err(format!("no response within {CLOCK_WAIT_MS} ms"))) {
             Ok(first) => {
                 for (offset, caller) in (0u64..).zip(callers.drain(..)) {
                     drop(caller.reply.send(Ok(Timestamp(first.0 + offset))));

@@ -99,7 +99,7 @@ impl WriteOp {
             1 => Precondition::Absent,
             2 => Precondition::Present,
             3 => Precondition::Version(Timestamp(reader.u64()?)),
-            kind => return Err(KvError::damaged("command", format!("precondition {kind} is not known"))),
+            kind => return Err(KvError::damaged("command", format!("unknown precondition {kind}"))),
         };
         Ok(Self { name, precondition, change: Change::read(reader)? })
     }

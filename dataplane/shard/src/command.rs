@@ -142,8 +142,8 @@ impl ShardCommand {
             9 => Self::DefineIndexes(IndexList::read(&mut reader)?),
             10 => Self::IndexDocuments(IndexPage::read(&mut reader)?),
             11 => Self::Upload(UploadCommand::read(&mut reader)?),
-            kind => return Err(KvError::damaged("command", format!("kind {kind} is not known"))),
+            kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
-        if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "something follows its end")) }
+        if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }
     }
 }

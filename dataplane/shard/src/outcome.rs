@@ -188,7 +188,7 @@ impl Outcome {
             }
             33 => Self::Transaction(TxnStatus::Committed { commit_ts: Timestamp(reader.u64()?) }),
             34 => Self::Transaction(TxnStatus::Aborted),
-            kind => return Err(KvError::damaged("outcome", format!("kind {kind} is not known"))),
+            kind => return Err(KvError::damaged("outcome", format!("unknown kind {kind}"))),
         })
     }
 }

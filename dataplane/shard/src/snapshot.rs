@@ -65,7 +65,7 @@ pub fn write_chunk(batch: &mut Batch, shard: ShardId, chunk: &[u8]) -> Result<()
     let mut reader = Reader::new("snapshot chunk", chunk);
     match reader.u8()? {
         FORMAT | WITH_INDEXES => {}
-        other => return Err(KvError::damaged("snapshot chunk", format!("format {other} is not known"))),
+        other => return Err(KvError::damaged("snapshot chunk", format!("unknown format {other}"))),
     }
     while !reader.is_empty() {
         let family = usize::from(reader.u8()?);

@@ -48,7 +48,7 @@ impl UploadCommand {
             }
             (2, begun) => Self::Cancel { begun },
             (3, below) => Self::Forget { below },
-            (kind, _) => return Err(KvError::damaged("command", format!("step {kind} of an upload is not known"))),
+            (kind, _) => return Err(KvError::damaged("command", format!("unknown upload step {kind}"))),
         })
     }
 }

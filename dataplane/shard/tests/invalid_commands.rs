@@ -79,7 +79,7 @@ fn a_wrong_commit_timestamp_stops_no_replica() {
     let before = kv.dump();
     for wrong in [1, 49, 50] {
         let step = resolve(txn(60), wrong);
-        assert!(objection(&kv, &step).unwrap().contains("cannot commit"), "{wrong}");
+        assert!(objection(&kv, &step).unwrap().contains("the commit timestamp"), "{wrong}");
         // An older release may have put the step into the log.
         let refused = run(&kv, &ShardCommand::Transaction(step));
         assert_eq!(refused, Outcome::Refused(Refusal::WriteTooOld(name(1))), "{wrong}");

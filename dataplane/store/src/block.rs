@@ -55,7 +55,7 @@ pub(crate) fn decode(block: &[u8]) -> Result<Reader<'_>, KvError> {
     let crc = reader.u32()?;
     let payload = reader.rest();
     if crc32fast::hash(payload) != crc {
-        return Err(KvError::damaged("block", "its checksum does not match"));
+        return Err(KvError::damaged("block", "checksum mismatch"));
     }
     Ok(Reader::new("block", payload))
 }

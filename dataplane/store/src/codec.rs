@@ -128,7 +128,7 @@ impl<'a> Reader<'a> {
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], KvError> {
         if self.rest.len() < count {
-            return Err(self.damaged("it is cut short"));
+            return Err(self.damaged("unexpected end of data"));
         }
         let (taken, rest) = self.rest.split_at(count);
         self.rest = rest;
@@ -170,10 +170,10 @@ impl<'a> Reader<'a> {
             match self.u8()? {
                 0 => break,
                 0xFF => bytes.push(0),
-                _ => return Err(self.damaged("a zero byte stands alone in a name")),
+                _ => return Err(self.damaged("a name contains an unescaped zero byte")),
             }
         }
-        String::from_utf8(bytes).map_err(|_| self.damaged("a name is not UTF-8"))
+        String::from_utf8(bytes).map_err(|_| self.damaged("a name is not valid UTF-8"))
     }
 
     pub fn varint(&mut self) -> Result<u64, KvError> {
@@ -199,7 +199,7 @@ impl<'a> Reader<'a> {
         usize::try_from(length)
             .ok()
             .filter(|&length| length <= self.rest.len())
-            .ok_or_else(|| self.damaged("a length points beyond its end"))
+            .ok_or_else(|| self.damaged("a length exceeds the remaining data"))
     }
 
     pub fn bytes(&mut self) -> Result<&'a [u8], KvError> {
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
 
     pub fn text(&mut self) -> Result<&'a str, KvError> {
         let bytes = self.bytes()?;
-        std::str::from_utf8(bytes).map_err(|_| self.damaged("text is not UTF-8"))
+        std::str::from_utf8(bytes).map_err(|_| self.damaged("text is not valid UTF-8"))
     }
 
     #[must_use]
@@ -229,7 +229,7 @@ impl<'a> Reader<'a> {
         if version == expected {
             Ok(())
         } else {
-            Err(self.damaged(&format!("format {version} is not known; {expected} is")))
+            Err(self.damaged(&format!("unknown format {version}; expected {expected}")))
         }
     }
 }

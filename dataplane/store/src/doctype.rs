@@ -56,7 +56,7 @@ pub(crate) fn decode(blocks: &[Vec<u8>]) -> Result<Option<Doctype>, KvError> {
         let (_prefix, _namespace) = (reader.text()?, reader.text()?);
         text.push_str(reader.text()?);
     }
-    let damaged = || KvError::damaged("document type declaration", "it does not begin as one");
+    let damaged = || KvError::damaged("document type declaration", "invalid start of declaration");
     let (before, declaration) = text.split_at(text.find('<').ok_or_else(damaged)?);
     let (nodes_before, standalone) = before.split_once(' ').ok_or_else(damaged)?;
     Ok(Some(Doctype {
@@ -144,6 +144,6 @@ mod tests {
         };
         assert!(document(DOCTYPE_BYTES_MAX).is_ok());
         let refused = document(DOCTYPE_BYTES_MAX + 1).unwrap_err().message;
-        assert!(refused.contains("8388609 bytes; 8388608 is the bound"), "{refused}");
+        assert!(refused.contains("8388609 bytes, which exceeds the limit of 8388608"), "{refused}");
     }
 }

@@ -142,7 +142,7 @@ impl EncodedDocument {
 
     pub fn replay(&self, sink: &mut dyn EventSink) -> Result<(), DecodeError> {
         if !self.is_whole() {
-            return Err(SinkError::Other("the document is too large to be read in one piece".to_owned()).into());
+            return Err(SinkError::Other("the document is too large to be read at once".to_owned()).into());
         }
         let (content, doctype) = doctype::split(&self.blocks);
         if let Some(doctype) = doctype::decode(doctype)? {
@@ -233,7 +233,7 @@ impl EncodedDocument {
                 WITH_METADATA => metadata = Some(metadata::decode(reader.bytes()?)?),
                 WITH_POSTINGS => postings = posting::decode(reader.bytes()?)?,
                 WITH_REFERENCES => references = Some(BlockReferences::read(&mut reader)?),
-                other => return Err(KvError::damaged("encoded document", format!("format {other} is not known"))),
+                other => return Err(KvError::damaged("encoded document", format!("unknown format {other}"))),
             }
         }
         let (text_bytes, nodes, content_hash) = (reader.varint()?, reader.varint()?, reader.u64()?);
@@ -247,10 +247,10 @@ impl EncodedDocument {
             false => Some(Placement { hash: reader.u64()?, created_ts: Timestamp(reader.u64()?) }),
         };
         if !reader.is_empty() {
-            return Err(KvError::damaged("encoded document", "something follows its placement"));
+            return Err(KvError::damaged("encoded document", "unexpected trailing bytes after the placement"));
         }
         if references.as_ref().is_some_and(|references| references.places.len() != blocks.len()) {
-            return Err(KvError::damaged("encoded document", "its references are those of other blocks"));
+            return Err(KvError::damaged("encoded document", "the block references do not match the blocks"));
         }
         Ok(Self { text_bytes, nodes, content_hash, blocks, references, placement, metadata, postings })
     }

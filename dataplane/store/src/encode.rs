@@ -70,7 +70,7 @@ pub(crate) fn read_event<'a, 'n, N>(
     reader: &mut Reader<'a>,
     names: &'n [N],
 ) -> Result<(Tag, Option<&'n N>, &'a [u8]), KvError> {
-    let damaged = || KvError::damaged("block", "an event is not known");
+    let damaged = || KvError::damaged("block", "unknown event");
     let tag = Tag::from_byte(reader.u8()?).ok_or_else(damaged)?;
     let (has_name, texts) = match tag {
         Tag::StartDocument | Tag::StartJson | Tag::EndDocument | Tag::EndElement => (false, 0),
@@ -221,8 +221,10 @@ impl EventSink for Encoder<'_> {
     fn doctype(&mut self, doctype: &Doctype) -> Result<(), SinkError> {
         let (bytes, max) = (doctype.text.len(), DOCTYPE_BYTES_MAX);
         if bytes > max {
-            let next = "leave out what the document does not use";
-            return Err(SinkError::Other(format!("its DOCTYPE has {bytes} bytes; {max} is the bound: {next}")));
+            let next = "remove the declarations that the document does not use";
+            return Err(SinkError::Other(format!(
+                "the DOCTYPE is {bytes} bytes, which exceeds the limit of {max}: {next}"
+            )));
         }
         self.doctype = Some(doctype.clone());
         Ok(())
@@ -336,11 +338,11 @@ pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), Deco
     let names = read_names(&mut reader)?;
     let name = |index: u64| {
         let found = usize::try_from(index).ok().and_then(|index| names.get(index));
-        found.ok_or_else(|| KvError::damaged("block", "a name is not in its table"))
+        found.ok_or_else(|| KvError::damaged("block", "a name is missing from the name table"))
     };
     while !reader.is_empty() {
         let tag = reader.u8()?;
-        match Tag::from_byte(tag).ok_or_else(|| KvError::damaged("block", format!("event {tag} is not known")))? {
+        match Tag::from_byte(tag).ok_or_else(|| KvError::damaged("block", format!("unknown event {tag}")))? {
             Tag::StartDocument | Tag::StartJson => sink.start_document()?,
             Tag::EndDocument => sink.end_document()?,
             Tag::StartElement => sink.start_element(&name(reader.varint()?)?.0)?,

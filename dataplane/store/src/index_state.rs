@@ -64,11 +64,11 @@ impl IndexState {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, KvError> {
-        let mut reader = Reader::new("state of indexes", bytes);
+        let mut reader = Reader::new("index state", bytes);
         reader.version(FORMAT)?;
         let (version, written_at, documents) = (reader.u64()?, reader.u64()?, reader.varint()?);
         let after = Some(reader.text()?).filter(|after| !after.is_empty()).map(DocumentName::parse).transpose();
-        let after = after.map_err(|error| KvError::damaged("state of indexes", error.to_string()))?;
+        let after = after.map_err(|error| KvError::damaged("index state", error.to_string()))?;
         let count = reader.length()?;
         let read = |_| {
             let (key, since, of_metadata) = (IndexKey(reader.u32()?), reader.u64()?, reader.u8()? != 0);

@@ -221,7 +221,7 @@ pub fn parse_version(key: &[u8]) -> Result<(ContainerId, DocumentName, Timestamp
 /// timestamp.
 pub fn split_version(key: &[u8]) -> Result<(&[u8], Timestamp), KvError> {
     let (document, at) =
-        key.split_last_chunk().ok_or_else(|| KvError::damaged("version key", "it has no timestamp"))?;
+        key.split_last_chunk().ok_or_else(|| KvError::damaged("version key", "the timestamp is missing"))?;
     Ok((document, Timestamp(!u64::from_be_bytes(*at))))
 }
 

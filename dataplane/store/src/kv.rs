@@ -46,7 +46,7 @@ pub enum KvError {
         reason: String,
     },
     /// A key or value cannot be decoded.
-    #[error("damaged {what}: {reason}")]
+    #[error("corrupt {what}: {reason}")]
     Damaged {
         /// The kind of record.
         what: &'static str,

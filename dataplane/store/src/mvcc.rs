@@ -208,9 +208,9 @@ pub fn stage(
     for (label, block) in (0u32..).zip(&content.blocks) {
         blocks.push(match (content.referred_place(label as usize), source) {
             (Some(place), Some(BlockSource::Upload(begun))) => (place, begun),
-            (Some(place), _) => {
-                *of_source.get(place as usize).ok_or_else(|| KvError::damaged("document", "a shared block is gone"))?
-            }
+            (Some(place), _) => *of_source
+                .get(place as usize)
+                .ok_or_else(|| KvError::damaged("document", "a shared block is missing"))?,
             (None, _) => {
                 overlay.put(Cf::Block, keyspace::block(document, version, label), block.clone());
                 (label, version)

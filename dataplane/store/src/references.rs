@@ -44,19 +44,25 @@ impl BlockReferences {
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
-        let damaged = |reason: &str| KvError::damaged("references to blocks", reason);
+        let damaged = |reason: &str| KvError::damaged("block references", reason);
         let source = match (reader.u8()?, Timestamp(reader.u64()?)) {
             (1, version) => BlockSource::Version(version),
             (2, begun) => BlockSource::Upload(begun),
-            _ => return Err(damaged("their source is not known")),
+            _ => return Err(damaged("unknown source")),
         };
         let count = reader.length()?;
-        let place =
-            |_| reader.varint()?.checked_sub(1).map(u32::try_from).transpose().map_err(|_| damaged("one is too large"));
+        let place = |_| {
+            reader
+                .varint()?
+                .checked_sub(1)
+                .map(u32::try_from)
+                .transpose()
+                .map_err(|_| damaged("a reference is too large"))
+        };
         let places = (0..count).map(place).collect::<Result<Vec<_>, KvError>>()?;
         match places.first() {
             Some(None) => Ok(Self { source, places }),
-            Some(Some(_)) | None => Err(damaged("the first block is not carried")),
+            Some(Some(_)) | None => Err(damaged("the first block is not stored inline")),
         }
     }
 }

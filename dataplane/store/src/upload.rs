@@ -52,7 +52,7 @@ pub fn below(snapshot: &dyn Snapshot, shard: ShardId, to: Timestamp, limit: usiz
     let range = keyspace::upload(shard, Timestamp::ZERO)..keyspace::upload(shard, to);
     let begun = |key: &[u8]| key.last_chunk().map(|at| Timestamp(u64::from_be_bytes(*at)));
     let found = snapshot.scan(Cf::Meta, range).take(limit);
-    found.map(|pair| begun(&pair?.0).ok_or_else(|| KvError::damaged("upload", "its key has no timestamp"))).collect()
+    found.map(|pair| begun(&pair?.0).ok_or_else(|| KvError::damaged("upload", "the key has no timestamp"))).collect()
 }
 
 /// How many blocks an upload of this document has; `None` unless it is open.

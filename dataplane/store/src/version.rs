@@ -143,5 +143,5 @@ impl Record {
 }
 
 fn unknown_kind(kind: u8) -> KvError {
-    KvError::damaged("version", format!("kind {kind} is not known"))
+    KvError::damaged("version", format!("unknown kind {kind}"))
 }

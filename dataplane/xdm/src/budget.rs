@@ -169,7 +169,7 @@ impl QueryBudget {
         let after = before.saturating_add(steps);
         self.spent.store(after, Ordering::Relaxed);
         if after > self.fuel_max {
-            return Err(Limit::Fuel.exceeded(format!("the query took more than {} steps", self.fuel_max)));
+            return Err(Limit::Fuel.exceeded(format!("the query exceeded the limit of {} steps", self.fuel_max)));
         }
         if before / STEPS_PER_PROBE_DEFAULT != after / STEPS_PER_PROBE_DEFAULT { self.probe() } else { Ok(()) }
     }
@@ -202,7 +202,7 @@ impl QueryBudget {
             return Err(Limit::Cancelled.exceeded("the query was cancelled"));
         }
         if self.deadline_passed.as_ref().is_some_and(|passed| passed()) {
-            return Err(Limit::Deadline.exceeded("the query passed its deadline"));
+            return Err(Limit::Deadline.exceeded("the query exceeded its deadline"));
         }
         Ok(())
     }
@@ -246,7 +246,7 @@ impl QueryBudget {
     fn fits(&self, bytes: u64) -> Result<()> {
         if bytes > self.memory_bytes_max {
             let max = bytes_text(self.memory_bytes_max);
-            return Err(Limit::Memory.exceeded(format!("the values of the query need more than {max} of memory")));
+            return Err(Limit::Memory.exceeded(format!("the query exceeded its memory limit of {max}")));
         }
         if bytes > self.peak_bytes() {
             self.peak_bytes.store(bytes, Ordering::Relaxed);

@@ -109,10 +109,13 @@ impl TreeBuilder {
         let pre = u32::try_from(columns.kind.len()).ok().filter(|pre| *pre < u32::MAX);
         let offset = |heap: &String| u32::try_from(heap.len()).ok();
         let (Some(pre), Some(text_at), Some(other_at)) = (pre, offset(&columns.text), offset(&columns.other)) else {
-            return Err(SinkError::TooLarge { what: "a document, in nodes or bytes of text", max: u32::MAX as usize });
+            return Err(SinkError::TooLarge {
+                what: "the document size, in nodes or bytes of text,",
+                max: u32::MAX as usize,
+            });
         };
         if self.open.len() > limits::XML_DEPTH_MAX {
-            return Err(SinkError::TooLarge { what: "element nesting, in levels", max: limits::XML_DEPTH_MAX });
+            return Err(SinkError::TooLarge { what: "the element nesting depth", max: limits::XML_DEPTH_MAX });
         }
         columns.kind.push(kind);
         columns.level.push(u16::try_from(self.open.len()).expect("the depth bound is below 2^16"));
@@ -149,12 +152,15 @@ impl TreeBuilder {
             && bound(columns.text.len(), text.len()).is_some()
             && bound(columns.other.len(), other.len()).is_some();
         if !fits {
-            return Err(SinkError::TooLarge { what: "a document, in nodes or bytes of text", max: u32::MAX as usize });
+            return Err(SinkError::TooLarge {
+                what: "the document size, in nodes or bytes of text,",
+                max: u32::MAX as usize,
+            });
         }
         let (top, level) = (source.level[from], self.open.len());
         let deepest = source.level[from..to].iter().map(|found| usize::from(found - top) + level).max().unwrap_or(0);
         if deepest > limits::XML_DEPTH_MAX {
-            return Err(SinkError::TooLarge { what: "element nesting, in levels", max: limits::XML_DEPTH_MAX });
+            return Err(SinkError::TooLarge { what: "the element nesting depth", max: limits::XML_DEPTH_MAX });
         }
         let narrow = |value: usize| u32::try_from(value).expect("checked above");
         let (base, outer) = (narrow(columns.kind.len()), self.open.last().copied().unwrap_or(0));

@@ -85,10 +85,7 @@ mod tests {
         assert_eq!(text(&format!("{xhtml}><p>a&nbsp;b &mdash; &Auml;&lt;&LT;&AMP;</p>")), "a\u{A0}b — Ä<<&");
         assert_eq!(text(&format!("{xhtml} [<!ENTITY mdash '-'>]><p>a&mdash;b</p>")), "a-b");
         let unknown = text(&format!("{xhtml}><p>&company;</p>"));
-        assert!(
-            unknown.starts_with("entity &company; is not declared, unless \"xhtml1-strict.dtd\" does"),
-            "{unknown}"
-        );
+        assert!(unknown.starts_with("entity &company; is not declared, unless in \"xhtml1-strict.dtd\""), "{unknown}");
         assert_eq!(text("<!DOCTYPE html><html>a&nbsp;b</html>"), "a\u{A0}b");
         assert_eq!(text("<p>&nbsp;</p>"), "entity &nbsp; is not declared: write &#xA0; instead");
         let other = text("<!DOCTYPE TEI SYSTEM 'tei.dtd'><p>&eacute;</p>");

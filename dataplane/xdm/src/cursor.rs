@@ -35,13 +35,13 @@ impl ParseError {
     /// The error of a text that cannot be XML; `None` if it begins so.
     pub(crate) fn of_no_document(text: &str) -> Option<Self> {
         let message = match text.trim_ascii() {
-            _ if text.is_empty() => "the text is empty".to_owned(),
-            "" => "the text has nothing but white space".to_owned(),
+            _ if text.is_empty() => "the input is empty".to_owned(),
+            "" => "the input contains only whitespace".to_owned(),
             begun if begun.starts_with('<') => return None,
             begun => {
                 let first: String =
                     begun.lines().next().unwrap_or_default().chars().take(BEGINNING_CHARS_MAX).collect();
-                format!("the text begins with {first:?}")
+                format!("the input begins with {first:?}")
             }
         };
         Some(Self { is_no_document: true, ..Self::of_the_whole(message) })
@@ -106,7 +106,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub(crate) fn require_space(&mut self) -> Result<(), ParseError> {
-        if self.skip_space() { Ok(()) } else { Err(self.error("expected white space")) }
+        if self.skip_space() { Ok(()) } else { Err(self.error("expected whitespace")) }
     }
 
     /// Reads the text up to a token and skips the token.
@@ -155,7 +155,7 @@ impl<'a> Cursor<'a> {
     /// Reads a name without colons.
     pub(crate) fn ncname(&mut self, what: &str) -> Result<&'a str, ParseError> {
         let name = self.name()?;
-        if name.contains(':') { Err(self.error(format!("{what} may not contain a colon"))) } else { Ok(name) }
+        if name.contains(':') { Err(self.error(format!("{what} must not contain a colon"))) } else { Ok(name) }
     }
 
     /// Reads an entity reference behind its `&`, with the semicolon. Returns the name of the entity.
@@ -165,9 +165,8 @@ impl<'a> Cursor<'a> {
             Ok(name) if self.eat(";") => Ok(name),
             _ => {
                 self.at = start;
-                Err(self.error(
-                    "\"&\" begins a reference, which ends in \";\": one that stands for itself is written \"&amp;\"",
-                ))
+                Err(self
+                    .error("\"&\" must begin a reference that ends with \";\": write a literal ampersand as \"&amp;\""))
             }
         }
     }
@@ -178,8 +177,8 @@ impl<'a> Cursor<'a> {
         let body = &rest[..rest.bytes().take_while(u8::is_ascii_alphanumeric).count()];
         if !rest[body.len()..].starts_with(';') {
             return Err(self.error(
-                "\"&#\" begins a reference such as \"&#233;\", which ends in \";\": a \"&\" that stands for itself is \
-                 written \"&amp;\"",
+                "\"&#\" must begin a character reference that ends with \";\", such as \"&#233;\": write a literal \
+                 ampersand as \"&amp;\"",
             ));
         }
         self.at += body.len() + 1;
@@ -189,14 +188,14 @@ impl<'a> Cursor<'a> {
             _ => None,
         };
         let c = number.and_then(char::from_u32).filter(|&c| is_xml_char(c));
-        c.ok_or_else(|| self.error(format!("&#{body}; is not an XML character")))
+        c.ok_or_else(|| self.error(format!("&#{body}; is not a valid XML character")))
     }
 
     /// Reads a comment behind its `<!--`.
     pub(crate) fn comment(&mut self) -> Result<&'a str, ParseError> {
         let text = self.until("--")?;
         if !self.eat(">") {
-            return Err(self.error("\"--\" may not occur in a comment"));
+            return Err(self.error("\"--\" is not allowed in a comment"));
         }
         self.check_chars(text)?;
         Ok(text)
@@ -204,9 +203,9 @@ impl<'a> Cursor<'a> {
 
     /// Reads a processing instruction behind its `<?`. Returns target and data.
     pub(crate) fn processing_instruction(&mut self) -> Result<(&'a str, &'a str), ParseError> {
-        let target = self.ncname("a processing instruction's target")?;
+        let target = self.ncname("a processing instruction target")?;
         if target.eq_ignore_ascii_case("xml") {
-            return Err(self.error("an XML declaration is only allowed at the very beginning"));
+            return Err(self.error("an XML declaration is allowed only at the start of the document"));
         }
         if self.eat("?>") {
             return Ok((target, ""));
@@ -225,7 +224,7 @@ impl<'a> Cursor<'a> {
         }
         match text.chars().find(|&c| !is_xml_char(c)) {
             None => Ok(()),
-            Some(c) => Err(self.error(format!("U+{:04X} is not an XML character", u32::from(c)))),
+            Some(c) => Err(self.error(format!("U+{:04X} is not a valid XML character", u32::from(c)))),
         }
     }
 }

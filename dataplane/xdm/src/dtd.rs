@@ -116,10 +116,13 @@ impl Dtd {
     pub(crate) fn undeclared(&self, cursor: &Cursor<'_>, message: &str) -> ParseError {
         let elsewhere = match (&self.cut_by, &self.external) {
             (Some((name, system)), _) => {
-                format!(", unless %{name}; at {} does, which is not read: declare it before that", quoted(system))
+                format!(
+                    ", unless in %{name}; at {}, which is not loaded: declare it before that reference",
+                    quoted(system)
+                )
             }
             (None, Some(system)) => {
-                format!(", unless {} does, which is not read: declare it in the document", quoted(system))
+                format!(", unless in {}, which is not loaded: declare it in the document", quoted(system))
             }
             (None, None) => return cursor.error(message),
         };
@@ -133,7 +136,7 @@ impl Dtd {
         match character_entities::references(name) {
             Some(references) => error.message.push_str(&format!("{or} write {references} instead")),
             None if error.needs_other_files => {}
-            None => error.message.push_str(": a \"&\" that stands for itself is written \"&amp;\""),
+            None => error.message.push_str(": write a literal ampersand as \"&amp;\""),
         }
         error
     }
@@ -147,7 +150,7 @@ impl Dtd {
         loop {
             cursor.skip_space();
             if cursor.at_end() {
-                return if inner { Err(cursor.error("the document type is not closed")) } else { Ok(()) };
+                return if inner { Err(cursor.error("the document type declaration is not closed")) } else { Ok(()) };
             }
             if inner && cursor.rest().starts_with(']') {
                 return Ok(());
@@ -168,7 +171,7 @@ impl Dtd {
                 end(cursor)?;
             } else if cursor.eat("<!NOTATION") {
                 cursor.require_space()?;
-                cursor.ncname("a notation's name")?;
+                cursor.ncname("a notation name")?;
                 cursor.require_space()?;
                 if external_id(cursor, true)?.is_none() {
                     return Err(cursor.error("expected SYSTEM or PUBLIC"));
@@ -204,7 +207,7 @@ impl Dtd {
         };
         self.expanded_bytes += text.len();
         if depth >= limits::XML_ENTITY_DEPTH_MAX || self.expanded_bytes > limits::XML_ENTITY_BYTES_MAX {
-            return Err(cursor.error(format!("parameter entity %{name}; expands too far")));
+            return Err(cursor.error(format!("parameter entity %{name}; exceeds the expansion limit")));
         }
         self.declarations(&mut Cursor::new(&text), false, depth + 1)
     }
@@ -215,14 +218,14 @@ impl Dtd {
         if parameter {
             cursor.require_space()?;
         }
-        let name = cursor.ncname("an entity's name")?.to_owned();
+        let name = cursor.ncname("an entity name")?.to_owned();
         cursor.require_space()?;
         let (text, general) = if let Some(ExternalId { public, system }) = external_id(cursor, false)? {
             let is_spaced = cursor.skip_space();
             let is_unparsed = is_spaced && !parameter && cursor.eat("NDATA");
             if is_unparsed {
                 cursor.require_space()?;
-                cursor.ncname("a notation's name")?;
+                cursor.ncname("a notation name")?;
             }
             let general = if is_unparsed { Entity::Unparsed } else { Entity::External(system.to_owned()) };
             let is_known = character_entities::is_character_set(public, system);
@@ -253,7 +256,7 @@ impl Dtd {
                 return Ok(());
             }
             if !is_spaced {
-                return Err(cursor.error("expected white space or \">\""));
+                return Err(cursor.error("expected whitespace or \">\""));
             }
             let attribute = Str::from(cursor.name()?);
             cursor.require_space()?;
@@ -291,7 +294,7 @@ impl Dtd {
         let mut inner = Cursor::new(value);
         while let Some(c) = inner.next_char() {
             match c {
-                '<' => return Err(cursor.error("'<' may not occur in an attribute value")),
+                '<' => return Err(cursor.error("'<' is not allowed in an attribute value")),
                 '&' if inner.eat("#") => {
                     inner.character_reference().map_err(inside)?;
                 }
@@ -326,7 +329,7 @@ pub(crate) fn external_id<'t>(
         let name = cursor.quoted()?;
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || " \r\n-'()+,./:=?;!*#@$_%".contains(c);
         if !name.chars().all(is_allowed) {
-            return Err(cursor.error(format!("{} is no public identifier", quoted(name))));
+            return Err(cursor.error(format!("{} is not a valid public identifier", quoted(name))));
         }
         public = Some(name);
         let is_spaced = cursor.skip_space();
@@ -334,7 +337,7 @@ pub(crate) fn external_id<'t>(
             return Ok(Some(ExternalId { public, system: "" }));
         }
         if !is_spaced {
-            return Err(cursor.error("expected white space"));
+            return Err(cursor.error("expected whitespace"));
         }
     } else if cursor.eat("SYSTEM") {
         cursor.require_space()?;
@@ -366,7 +369,7 @@ fn content_model(cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         return if cursor.eat("*") || !has_names {
             Ok(())
         } else {
-            Err(cursor.error("mixed content ends with \")*\""))
+            Err(cursor.error("a mixed content declaration must end with \")*\""))
         };
     }
     // For each open group the separator between its parts.
@@ -392,7 +395,7 @@ fn content_model(cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
             let separator = [",", "|"].into_iter().find(|separator| cursor.eat(separator));
             let group = groups.last_mut().expect("a group is open until it returns");
             if separator.is_none() || group.is_some() && *group != separator {
-                return Err(cursor.error("the parts of a group have the same separator, \",\" or \"|\""));
+                return Err(cursor.error("a content model group must not mix the separators \",\" and \"|\""));
             }
             *group = separator;
             break;
@@ -427,12 +430,12 @@ fn attribute_type(cursor: &mut Cursor<'_>) -> Result<AttributeType, ParseError> 
     loop {
         cursor.skip_space();
         if is_notation {
-            cursor.ncname("a notation's name")?;
+            cursor.ncname("a notation name")?;
         } else {
             let rest = cursor.rest();
             let token = rest.find(|c| !(c == ':' || is_name_char(c))).unwrap_or(rest.len());
             if token == 0 {
-                return Err(cursor.error("expected a value of the attribute"));
+                return Err(cursor.error("expected an attribute value"));
             }
             cursor.advance(token);
         }
@@ -451,7 +454,7 @@ fn entity_value(cursor: &Cursor<'_>, raw: &str) -> Result<String, ParseError> {
     let mut inner = Cursor::new(raw);
     while let Some(c) = inner.next_char() {
         if c == '%' {
-            return Err(cursor.error("a parameter entity may not be used inside a declaration here"));
+            return Err(cursor.error("a parameter entity reference is not allowed inside a declaration here"));
         }
         if c != '&' {
             value.push(c);

@@ -40,7 +40,7 @@ impl Detected {
             Charset::Ascii => "US-ASCII",
             Charset::Iso(encoding) | Charset::Other(encoding) => encoding.name(),
         };
-        format!("byte {byte:02X} at offset {offset} is not {name}{}", self.hint)
+        format!("byte {byte:02X} at offset {offset} is not valid {name}{}", self.hint)
     }
 
     /// Decodes a whole text. Error: the first invalid byte, with its place.
@@ -62,16 +62,16 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
 pub(crate) fn detect(bytes: &[u8]) -> Result<Detected, ParseError> {
     let wrong = |message: String| Err(error_behind("", message));
     let (charset, skip, marked) = match bytes {
-        [0xEF, 0xBB, 0xBF, ..] => (Charset::Other(UTF_8), 3, "begins with the byte order mark of UTF-8"),
+        [0xEF, 0xBB, 0xBF, ..] => (Charset::Other(UTF_8), 3, "begins with a UTF-8 byte order mark"),
         [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => {
-            return wrong("the document is in UTF-32, which is not read: save it in UTF-8".to_owned());
+            return wrong("the document is encoded in UTF-32, which is not supported: save it in UTF-8".to_owned());
         }
-        [0xFE, 0xFF, ..] => (Charset::Other(UTF_16BE), 2, "begins with the byte order mark of UTF-16"),
-        [0xFF, 0xFE, ..] => (Charset::Other(UTF_16LE), 2, "begins with the byte order mark of UTF-16"),
-        [0, b'<', 0, b'?', ..] => (Charset::Other(UTF_16BE), 0, "is in UTF-16"),
-        [b'<', 0, b'?', 0, ..] => (Charset::Other(UTF_16LE), 0, "is in UTF-16"),
+        [0xFE, 0xFF, ..] => (Charset::Other(UTF_16BE), 2, "begins with a UTF-16 byte order mark"),
+        [0xFF, 0xFE, ..] => (Charset::Other(UTF_16LE), 2, "begins with a UTF-16 byte order mark"),
+        [0, b'<', 0, b'?', ..] => (Charset::Other(UTF_16BE), 0, "is encoded in UTF-16"),
+        [b'<', 0, b'?', 0, ..] => (Charset::Other(UTF_16LE), 0, "is encoded in UTF-16"),
         [0, 1..=0xFF, ..] | [1..=0xFF, 0, ..] => {
-            let message = "the document is in UTF-16 without a byte order mark: save it with one, or in UTF-8";
+            let message = "the document is encoded in UTF-16 without a byte order mark: add one, or save it in UTF-8";
             return wrong(message.to_owned());
         }
         _ => return detect_declared(bytes),
@@ -80,9 +80,9 @@ pub(crate) fn detect(bytes: &[u8]) -> Result<Detected, ParseError> {
     let head = &bytes[skip..bytes.len().min(skip + 2 * (DECLARATION_BYTES_MAX + "<?xml".len()))];
     let text = charset.decode(head).or_else(|right| charset.decode(&head[..right])).unwrap_or_default();
     match declared(text.as_bytes()) {
-        Some(label) if !agrees(charset, &label) => {
-            wrong(format!("the document {marked}, but declares {label}: declare what it is in, or save it in {label}"))
-        }
+        Some(label) if !agrees(charset, &label) => wrong(format!(
+            "the document {marked}, but declares {label}: declare the actual encoding, or save it in {label}"
+        )),
         _ => Ok(Detected::new(charset, skip, "")),
     }
 }
@@ -93,19 +93,20 @@ fn detect_declared(bytes: &[u8]) -> Result<Detected, ParseError> {
         let hint = if is_json(bytes) {
             ": save the document in UTF-8"
         } else {
-            ", which a document is in that declares no other encoding: save it in UTF-8, or begin it with the encoding that \
-             it is in, as <?xml version=\"1.0\" encoding=\"windows-1252\"?>"
+            ", the default when no encoding is declared: save the document in UTF-8, or declare its encoding, for \
+             example <?xml version=\"1.0\" encoding=\"windows-1252\"?>"
         };
         return Ok(Detected::new(Charset::Other(UTF_8), 0, hint));
     };
     let charset = Charset::named(&label);
-    let charset = charset.ok_or_else(|| error_behind("", format!("encoding {} is not known", quoted(&label))))?;
+    let charset = charset.ok_or_else(|| error_behind("", format!("unknown encoding {}", quoted(&label))))?;
     // The declaration could be read byte by byte, so the document cannot be in UTF-16.
     if charset == Charset::Other(UTF_16LE) || charset == Charset::Other(UTF_16BE) {
-        let message = format!("the document declares {label}, but is not in it: declare UTF-8, or save it in {label}");
+        let message =
+            format!("the document declares {label}, but is not encoded in it: declare UTF-8, or save it in {label}");
         return Err(error_behind("", message));
     }
-    Ok(Detected::new(charset, 0, format!(", which the document declares to be in {label}")))
+    Ok(Detected::new(charset, 0, format!("; the document declares the encoding {label}")))
 }
 
 /// Makes an error whose place is the end of a text.
@@ -140,7 +141,7 @@ pub fn decode_text(bytes: &[u8], encoding: Option<&str>) -> crate::error::Result
         }
         (None, None) => (Charset::Other(UTF_8), 0),
         (None, Some(label)) => {
-            let unknown = || crate::error::fail("FOUT1190", format!("encoding {} is not known", quoted(label)));
+            let unknown = || crate::error::fail("FOUT1190", format!("unknown encoding {}", quoted(label)));
             (Charset::named(label).ok_or_else(unknown)?, 0)
         }
     };
@@ -200,9 +201,9 @@ mod tests {
             with_mark(&[], label, true).unwrap();
         }
         let refused = with_mark(&[0xEF, 0xBB, 0xBF], "ISO-8859-1", false).unwrap_err();
-        assert!(refused.contains("byte order mark of UTF-8") && refused.contains("declares ISO-8859-1"), "{refused}");
+        assert!(refused.contains("UTF-8 byte order mark") && refused.contains("declares ISO-8859-1"), "{refused}");
         let refused = with_mark(&[0xFE, 0xFF], "UTF-8", true).unwrap_err();
-        assert!(refused.contains("byte order mark of UTF-16") && refused.contains("declares UTF-8"), "{refused}");
+        assert!(refused.contains("UTF-16 byte order mark") && refused.contains("declares UTF-8"), "{refused}");
         for label in ["UTF-16LE", "UTF-8", "klingon"] {
             with_mark(&[], label, true).unwrap_err();
         }
@@ -213,10 +214,10 @@ mod tests {
     fn invalid_bytes_are_reported_with_their_place() {
         let wrong = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
         let undeclared = wrong("<a>\n<b>x\u{e9}".as_bytes().strip_suffix(b"\xa9").unwrap());
-        assert!(undeclared.starts_with("byte C3 at offset 8 is not UTF-8,"), "{undeclared}");
+        assert!(undeclared.starts_with("byte C3 at offset 8 is not valid UTF-8,"), "{undeclared}");
         assert!(undeclared.contains("windows-1252") && undeclared.ends_with("(line 2, column 5)"), "{undeclared}");
         let ascii = wrong(b"<?xml version='1.0' encoding='US-ASCII'?><a>\xe9</a>");
-        assert!(ascii.contains("byte E9 at offset 44 is not US-ASCII, which the document declares"), "{ascii}");
+        assert!(ascii.contains("byte E9 at offset 44 is not valid US-ASCII; the document declares"), "{ascii}");
         assert!(!wrong(b"{\"a\": \"\xe9\"}").contains("<?xml"));
         let wide: Vec<u8> = "<a/>".encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert!(wrong(&wide).contains("without a byte order mark"));

@@ -36,7 +36,7 @@ impl Item {
         match self {
             Self::Node(node) => Ok(Str::from(node.string_value())),
             Self::Atomic(atomic) => Ok(atomic.to_str()),
-            Self::Function(_) => Err(fail("FOTY0014", "a function has no string value")),
+            Self::Function(_) => Err(fail("FOTY0014", "a function item has no string value")),
         }
     }
 
@@ -51,8 +51,10 @@ impl Item {
                 // `Flattened` opens nested arrays, so that this recursion is one level deep.
                 return Flattened::new(Sequence::One(self.clone())).try_for_each(|item| item.atomize(into));
             }
-            Self::Function(Function::Map(_)) => return Err(fail("FOTY0013", "a map has no typed value")),
-            Self::Function(Function::Callable(_)) => return Err(fail("FOTY0013", "a function has no typed value")),
+            Self::Function(Function::Map(_)) => return Err(fail("FOTY0013", "a map cannot be atomized")),
+            Self::Function(Function::Callable(_)) => {
+                return Err(fail("FOTY0013", "a function item cannot be atomized"));
+            }
         }
         Ok(())
     }

@@ -135,10 +135,13 @@ impl<'a> Reader<'a> {
                 return sink.end_element().map_err(refused);
             }
             _ if self.depth == 0 && of_root == ITEM => {
-                return Err(whole("a JSON document is an object or an array".to_owned()));
+                return Err(whole("a JSON document must be an object or an array".to_owned()));
             }
             _ if self.depth == limits::XML_DEPTH_MAX => {
-                return Err(whole(format!("objects and arrays nest deeper than {}", limits::XML_DEPTH_MAX)));
+                return Err(whole(format!(
+                    "objects and arrays are nested more than {} levels deep",
+                    limits::XML_DEPTH_MAX
+                )));
             }
             _ => {}
         }
@@ -174,10 +177,10 @@ impl<'a> Reader<'a> {
 
 /// What programs and people write that is no JSON, and what to write instead.
 const NO_JSON: [(&[&str], &str); 4] = [
-    (&["NaN", "Infinity", "-Infinity"], "JSON has no NaN and no Infinity: write null, or a text"),
-    (&["None", "True", "False", "undefined"], "JSON has only null, true and false, in small letters"),
-    (&["'", "‘", "“"], "JSON has texts and keys in straight double quotes"),
-    (&["//", "/*", "#"], "JSON has no comments"),
+    (&["NaN", "Infinity", "-Infinity"], "JSON does not allow NaN or Infinity: use null or a string"),
+    (&["None", "True", "False", "undefined"], "the JSON literals null, true and false must be lowercase"),
+    (&["'", "‘", "“"], "JSON strings and keys must be enclosed in straight double quotes"),
+    (&["//", "/*", "#"], "JSON does not allow comments"),
 ];
 
 /// Makes an error for a byte offset in the text.
@@ -345,7 +348,7 @@ impl JsonWriter {
         let Some(parent) = self.open.last_mut() else { return Ok(()) };
         let text = std::mem::take(&mut parent.text);
         if !text.trim().is_empty() {
-            return Err(self.refuse("has text beside elements"));
+            return Err(self.refuse("mixes text with child elements"));
         }
         if parent.shape == Shape::Open {
             self.begin(if name == ITEM { Shape::Array } else { Shape::Object })?;
@@ -353,10 +356,12 @@ impl JsonWriter {
         match (self.open.last().map(|parent| parent.shape), name == ITEM) {
             (Some(Shape::Object), false) => self.write(JsonEvent::ObjectKey(key_of(name))),
             (Some(Shape::Array), true) => Ok(()),
-            (Some(Shape::Object), true) => Err(self.refuse("is an object with an item (_) in it")),
-            (Some(Shape::Array), false) => Err(self.refuse(&format!("is an array with a member ({name}) in it"))),
+            (Some(Shape::Object), true) => Err(self.refuse("is an object but contains an array item (_)")),
+            (Some(Shape::Array), false) => {
+                Err(self.refuse(&format!("is an array but contains an object member ({name})")))
+            }
             (Some(Shape::Open | Shape::Number | Shape::Boolean | Shape::Null) | None, _) => {
-                Err(self.refuse("is a single value with elements in it"))
+                Err(self.refuse("is a scalar value but contains elements"))
             }
         }
     }
@@ -377,10 +382,10 @@ impl EventSink for JsonWriter {
         let (shape, text) = (Shape::Open, String::new());
         self.open.push(Element { name: name.local.clone(), shape, escaped: false, text });
         match &*name.local {
-            _ if !name.uri.is_empty() => Err(self.refuse("is in a namespace")),
+            _ if !name.uri.is_empty() => Err(self.refuse("must not be in a namespace")),
             "map" if is_root => self.begin(Shape::Object),
             "array" if is_root => self.begin(Shape::Array),
-            _ if is_root => Err(self.refuse("is neither map nor array")),
+            _ if is_root => Err(self.refuse("must be a map or an array")),
             _ => Ok(()),
         }
     }
@@ -391,7 +396,7 @@ impl EventSink for JsonWriter {
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
         let Some(element) = self.open.last_mut().filter(|_| name.uri.is_empty()) else {
-            return Err(self.refuse(&format!("has an attribute {name}")));
+            return Err(self.refuse(&format!("has an unexpected attribute {name}")));
         };
         match (&*name.local, value, element.shape) {
             ("type", "map", Shape::Open) => return self.begin(Shape::Object),
@@ -401,7 +406,7 @@ impl EventSink for JsonWriter {
             ("type", "null", Shape::Open) => element.shape = Shape::Null,
             ("type", "string", Shape::Open) | ("type", "map", Shape::Object) | ("type", "array", Shape::Array) => {}
             (ESCAPED, "true" | "false", _) => element.escaped = value == "true",
-            _ => return Err(self.refuse(&format!("has an attribute {name}={}", quoted(value)))),
+            _ => return Err(self.refuse(&format!("has an unexpected attribute {name}={}", quoted(value)))),
         }
         Ok(())
     }
@@ -410,15 +415,15 @@ impl EventSink for JsonWriter {
         let Some(element) = self.open.last_mut() else { return Ok(()) };
         let (shape, escaped) = (element.shape, element.escaped);
         let text = std::mem::take(&mut element.text);
-        let single = |wrong: &str| format!("is a {wrong}: {}", quoted(&text));
+        let single = |wrong: &str| format!("is not a valid JSON {wrong}: {}", quoted(&text));
         match shape {
             Shape::Object | Shape::Array if !text.trim().is_empty() => {
-                return Err(self.refuse("has text beside elements"));
+                return Err(self.refuse("mixes text with child elements"));
             }
             Shape::Object => self.write(JsonEvent::EndObject)?,
             Shape::Array => self.write(JsonEvent::EndArray)?,
             Shape::Open if escaped => {
-                let plain = unescaped(&text).ok_or_else(|| self.refuse("has an escape that is none"))?;
+                let plain = unescaped(&text).ok_or_else(|| self.refuse("contains an invalid escape sequence"))?;
                 self.write(JsonEvent::String(plain.into()))?;
             }
             Shape::Open => self.write(JsonEvent::String(text.into()))?,
@@ -426,16 +431,16 @@ impl EventSink for JsonWriter {
                 let mut parts = SliceJsonParser::new(text.as_bytes());
                 match (parts.next(), parts.next()) {
                     (Some(Ok(number @ JsonEvent::Number(_))), None) => self.write(number)?,
-                    _ => return Err(self.refuse(&single("number that JSON does not have"))),
+                    _ => return Err(self.refuse(&single("number"))),
                 }
             }
             Shape::Boolean => match text.trim() {
                 "true" => self.write(JsonEvent::Boolean(true))?,
                 "false" => self.write(JsonEvent::Boolean(false))?,
-                _ => return Err(self.refuse(&single("boolean and neither true nor false"))),
+                _ => return Err(self.refuse(&single("boolean"))),
             },
             Shape::Null if text.is_empty() => self.write(JsonEvent::Null)?,
-            Shape::Null => return Err(self.refuse(&single("null with text"))),
+            Shape::Null => return Err(self.refuse(&single("null"))),
         }
         self.open.pop();
         Ok(())
@@ -449,11 +454,11 @@ impl EventSink for JsonWriter {
     }
 
     fn comment(&mut self, _: &str) -> Result<(), SinkError> {
-        Err(self.refuse("has a comment, which JSON does not have"))
+        Err(self.refuse("contains a comment, which JSON cannot represent"))
     }
 
     fn processing_instruction(&mut self, target: &str, _: &str) -> Result<(), SinkError> {
-        Err(self.refuse(&format!("has a processing instruction {target}, which JSON does not have")))
+        Err(self.refuse(&format!("contains a processing instruction {target}, which JSON cannot represent")))
     }
 }
 
@@ -525,7 +530,7 @@ mod tests {
         assert!(wrong("{'a': 1}").contains("line 1, column 2"), "{}", wrong("{'a': 1}"));
         assert!(wrong("5").contains("an object or an array"));
         let deep = limits::XML_DEPTH_MAX + 1;
-        assert!(wrong(&("[".repeat(deep) + &"]".repeat(deep))).contains("nest deeper than"));
+        assert!(wrong(&("[".repeat(deep) + &"]".repeat(deep))).contains("nested more than"));
         for bad in ["", "{\"a\"}", "[1,]", "[\"\\ud800\"]", "[\"\\x\"]", "[\"\\u00é0\"]", "[01]", "[NaN]", "{\"a\":1,}"]
         {
             assert!(parse_json(bad.as_bytes(), None).is_err(), "{bad}");
@@ -535,13 +540,13 @@ mod tests {
     #[test]
     fn what_other_programs_take_for_json_is_refused_with_what_to_write() {
         for (text, why) in [
-            ("{\"a\": NaN}", "no NaN"),
-            ("[1, -Infinity]", "no NaN and no Infinity"),
-            ("{\"a\": None, \"b\": 1}", "only null, true and false"),
+            ("{\"a\": NaN}", "does not allow NaN"),
+            ("[1, -Infinity]", "does not allow NaN or Infinity"),
+            ("{\"a\": None, \"b\": 1}", "null, true and false must be lowercase"),
             ("{'a': 1}", "double quotes"),
             ("{\"a\": ‘x’}", "straight double quotes"),
-            ("{\"a\": 1, // one\n \"b\": 2}", "no comments"),
-            ("{\"a\": 1 /* one */}", "no comments"),
+            ("{\"a\": 1, // one\n \"b\": 2}", "does not allow comments"),
+            ("{\"a\": 1 /* one */}", "does not allow comments"),
         ] {
             let error = parse_json(text.as_bytes(), None).unwrap_err();
             assert!(error.message.contains(why), "{text}: {error}");
@@ -551,19 +556,19 @@ mod tests {
     #[test]
     fn xml_that_is_no_json_is_refused_with_its_path() {
         for (text, reason) in [
-            ("<order/>", "/order is neither map nor array"),
-            ("<map><a>1<b/></a></map>", "/map/a has text beside elements"),
-            ("<map><a><b/>1</a></map>", "/map/a has text beside elements"),
-            ("<map><a><_/><b/></a></map>", "/map/a is an array with a member (b) in it"),
-            ("<map><_/></map>", "/map is an object with an item (_) in it"),
-            ("<map><a type=\"number\">x</a></map>", "/map/a is a number that JSON does not have: \"x\""),
-            ("<map><a type=\"number\">1 2</a></map>", "/map/a is a number that JSON does not have: \"1 2\""),
-            ("<map><a type=\"boolean\">1</a></map>", "/map/a is a boolean and neither true nor false: \"1\""),
-            ("<map><a type=\"null\">1</a></map>", "/map/a is a null with text: \"1\""),
-            ("<map><a type=\"number\"><b/></a></map>", "/map/a is a single value with elements in it"),
-            ("<map><a id=\"1\"/></map>", "/map/a has an attribute id=\"1\""),
-            ("<map><a xmlns=\"u\"/></map>", "/map/a is in a namespace"),
-            ("<map><!--c--></map>", "/map has a comment, which JSON does not have"),
+            ("<order/>", "/order must be a map or an array"),
+            ("<map><a>1<b/></a></map>", "/map/a mixes text with child elements"),
+            ("<map><a><b/>1</a></map>", "/map/a mixes text with child elements"),
+            ("<map><a><_/><b/></a></map>", "/map/a is an array but contains an object member (b)"),
+            ("<map><_/></map>", "/map is an object but contains an array item (_)"),
+            ("<map><a type=\"number\">x</a></map>", "/map/a is not a valid JSON number: \"x\""),
+            ("<map><a type=\"number\">1 2</a></map>", "/map/a is not a valid JSON number: \"1 2\""),
+            ("<map><a type=\"boolean\">1</a></map>", "/map/a is not a valid JSON boolean: \"1\""),
+            ("<map><a type=\"null\">1</a></map>", "/map/a is not a valid JSON null: \"1\""),
+            ("<map><a type=\"number\"><b/></a></map>", "/map/a is a scalar value but contains elements"),
+            ("<map><a id=\"1\"/></map>", "/map/a has an unexpected attribute id=\"1\""),
+            ("<map><a xmlns=\"u\"/></map>", "/map/a must not be in a namespace"),
+            ("<map><!--c--></map>", "/map contains a comment, which JSON cannot represent"),
         ] {
             assert_eq!(json(text).unwrap_err(), reason, "{text}");
         }

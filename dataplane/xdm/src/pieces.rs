@@ -155,9 +155,9 @@ mod tests {
             format!("[\n\"{}\"]", "x".repeat(999)),
         ] {
             let error = in_pieces(long.as_bytes(), 10, 500, &options).unwrap_err();
-            assert!(error.message.contains("more than 500 bytes") && error.line == 2, "{error}");
+            assert!(error.message.contains("exceeds the limit of 500 bytes") && error.line == 2, "{error}");
         }
         let error = in_pieces(many.as_bytes(), 10, 500, &ParseOptions { bytes_max: 2_000, ..options }).unwrap_err();
-        assert!(error.message.contains("more than 2000 bytes"), "{error}");
+        assert!(error.message.contains("exceeds the limit of 2000 bytes"), "{error}");
     }
 }

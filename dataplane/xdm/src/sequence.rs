@@ -249,7 +249,7 @@ impl Sequence {
     /// that is longer than [`limits::RANGE_ITEMS_MAX`].
     pub fn atomize(&self) -> Result<Vec<Atomic>> {
         if matches!(self, Self::Range(..)) && self.len() > limits::RANGE_ITEMS_MAX {
-            let message = format!("{} integers of a range do not fit into memory as single values", self.len());
+            let message = format!("a range of {} integers is too large to materialize in memory", self.len());
             return Err(Limit::Memory.exceeded(message));
         }
         let mut values = Vec::with_capacity(self.len());
@@ -281,10 +281,14 @@ impl Sequence {
             Self::One(Item::Atomic(atomic)) => atomic.effective_boolean_value(),
             Self::Many(items) if matches!(items[0], Item::Node(_)) => Ok(true),
             Self::Range(first, last) if first == last => Ok(*first != 0),
-            Self::One(Item::Function(_)) => Err(fail("FORG0006", "a function has no effective boolean value")),
-            Self::Many(_) | Self::Range(..) => {
-                Err(fail("FORG0006", "several items of which the first is no node have no effective boolean value"))
+            Self::One(Item::Function(_)) => {
+                Err(fail("FORG0006", "effective boolean value is not defined for a function item"))
             }
+            Self::Many(_) | Self::Range(..) => Err(fail(
+                "FORG0006",
+                "effective boolean value is not defined for a sequence of two or more items whose first item \
+                 is not a node",
+            )),
         }
     }
 }

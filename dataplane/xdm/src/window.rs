@@ -72,8 +72,9 @@ impl<'a> Window<'a> {
         self.at = 0;
         let (left, max) = (self.text.len(), self.sizes.window_max);
         if left > max {
-            let next = "divide it among several elements";
-            return Err(self.error_at(0, format!("a single text, comment or tag has more than {max} bytes: {next}")));
+            let next = "split it across several elements";
+            return Err(self
+                .error_at(0, format!("a single text node, comment or tag exceeds the limit of {max} bytes: {next}")));
         }
         // The parser begins anew with what is left. Doubling it keeps the time linear.
         self.read(left.min(max - left).max(self.sizes.step))
@@ -96,9 +97,7 @@ impl<'a> Window<'a> {
             }
             let max = self.sizes.document_max;
             if self.read_bytes > max {
-                return Err(ParseError::of_the_whole(format!(
-                    "the document has more than {max} bytes, which is the bound"
-                )));
+                return Err(ParseError::of_the_whole(format!("the document exceeds the limit of {max} bytes")));
             }
         }
         let encoding = match self.encoding.take() {
@@ -114,7 +113,7 @@ impl<'a> Window<'a> {
         let encoding = detect(&self.undecoded)?;
         // The only encoding in which the meaning of a byte depends on bytes far before it.
         if encoding.charset == Charset::Other(encoding_rs::ISO_2022_JP) && !self.is_last {
-            let message = "a document of this size is not read in ISO-2022-JP: save it in UTF-8";
+            let message = "ISO-2022-JP is not supported for documents of this size: save it in UTF-8";
             return Err(ParseError::of_the_whole(message.to_owned()));
         }
         self.undecoded.drain(..encoding.skip);

@@ -194,7 +194,7 @@ impl StaticContext {
 pub trait Resolver: Send + Sync {
     /// The document at an absolute URI. Error: FODC0002.
     fn document(&self, uri: &str) -> Result<Node> {
-        Err(fail("FODC0002", format!("there is no document {uri}")))
+        Err(fail("FODC0002", format!("document {uri} does not exist")))
     }
     /// The URI of the document or collection with a name that is no URI, such as one with blanks. `None`: names have no
     /// meaning here.
@@ -209,26 +209,26 @@ pub trait Resolver: Send + Sync {
     }
     /// The items of a collection; `None` asks for the default one. Error: FODC0002.
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        Err(fail("FODC0002", format!("there is no collection {}", uri.unwrap_or("by default"))))
+        Err(fail("FODC0002", format!("collection not found: {}", uri.unwrap_or("the default collection"))))
     }
     /// The URIs of the documents in a collection. Error: FODC0002.
     fn uri_collection(&self, uri: Option<&str>) -> Result<Vec<Str>> {
-        Err(fail("FODC0002", format!("there is no collection {}", uri.unwrap_or("by default"))))
+        Err(fail("FODC0002", format!("collection not found: {}", uri.unwrap_or("the default collection"))))
     }
     /// The texts of all library modules with a target namespace, each with its location. Error: XQST0059.
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
         let _ = hints;
-        Err(fail("XQST0059", format!("there is no module for namespace {namespace}")))
+        Err(fail("XQST0059", format!("no module found for namespace {namespace}")))
     }
     /// Checks that `fn:put` may store a document at an absolute URI. The caller of the query stores it together with
     /// the other updates. Error: FOUP0002.
     fn accepts_put(&self, uri: &str) -> Result<()> {
-        Err(fail("FOUP0002", format!("nothing can be stored at {uri}")))
+        Err(fail("FOUP0002", format!("cannot store a document at {uri}")))
     }
     /// The text at an absolute URI. Errors: FOUT1170, FOUT1190, FOUT1200.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
         let _ = encoding;
-        Err(fail("FOUT1170", format!("there is no text {uri}")))
+        Err(fail("FOUT1170", format!("text resource {uri} does not exist")))
     }
     /// Receives a line of `fn:trace`. The line is only made when it is asked for, which the default implementation does
     /// not.

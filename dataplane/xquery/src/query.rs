@@ -20,8 +20,8 @@ fn guarded<T>(part: impl FnOnce() -> Result<T>) -> Result<T> {
     // Unwinding is safe here: values are immutable, and the state of the evaluation is dropped.
     catch_unwind(AssertUnwindSafe(part)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
-        let reason = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no reason is known");
-        let message = format!("a fault of the query engine, not of the query; please report it: {reason}");
+        let reason = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("unknown cause");
+        let message = format!("internal error in the query engine; please report it: {reason}");
         Err(Box::new(Error::new(ENGINE_FAULT, message)))
     })
 }
@@ -71,7 +71,7 @@ impl Query {
     /// Checks that the query makes no updates. Error: XUST0001.
     fn refuse_updates(&self) -> Result<()> {
         if self.program.updating {
-            return Err(fail("XUST0001", "the query updates, and updates cannot be applied here"));
+            return Err(fail("XUST0001", "updating queries are not allowed in this context"));
         }
         Ok(())
     }

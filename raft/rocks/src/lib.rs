@@ -171,8 +171,10 @@ impl RocksLog {
             }
             Some(format) if format == [FORMAT] => {}
             Some(format) => {
-                let text =
-                    format!("{}: format {format:?} is not {FORMAT}; use the release that wrote it", path.display());
+                let text = format!(
+                    "{}: found format {format:?}, expected {FORMAT}; use the version that wrote it",
+                    path.display()
+                );
                 return Err(io::Error::other(text));
             }
         }
@@ -290,8 +292,8 @@ impl Writer {
             self.counters.sync.record(SystemClock.monotonic().saturating_sub(started));
         }
         if let Err(error) = result {
-            tracing::error!(%error, "the Raft log cannot be written; all groups of this process stop");
-            self.failed = Some(format!("the Raft log cannot be written: {error}"));
+            tracing::error!(%error, "failed to write the Raft log; stopping all groups in this process");
+            self.failed = Some(format!("failed to write the Raft log: {error}"));
         }
     }
 }
@@ -369,7 +371,7 @@ impl LogEngine for RocksLog {
 
 fn index_of(key: &[u8]) -> io::Result<u64> {
     let bytes = key.get(4..12).and_then(|bytes| bytes.try_into().ok());
-    bytes.map(u64::from_be_bytes).ok_or_else(|| io::Error::other("a log key is 12 bytes"))
+    bytes.map(u64::from_be_bytes).ok_or_else(|| io::Error::other("a log key must be 12 bytes long"))
 }
 
 #[cfg(test)]

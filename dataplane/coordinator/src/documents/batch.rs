@@ -52,7 +52,7 @@ impl Coordinator {
         let bytes = documents.iter().map(|document| document.content.len()).sum();
         for (what, bytes, max) in [
             ("the number of documents", documents.len(), BATCH_DOCUMENTS_MAX),
-            ("the text of all documents", bytes, BATCH_BYTES_MAX),
+            ("the content of the batch", bytes, BATCH_BYTES_MAX),
         ] {
             if bytes > max {
                 return Err(CoordinatorError::TooLarge { what, bytes, max });
@@ -60,7 +60,7 @@ impl Coordinator {
         }
         let put = |container: MapContainer| async move {
             if container.is_keyed() {
-                let rule = "its documents have a shard key, and are put one by one".to_owned();
+                let rule = "the container has a shard key, so its documents must be written individually".to_owned();
                 return Err(CoordinatorError::Field { field: "container", rule });
             }
             self.put_batch(&container, documents, stamp, deadline).await
@@ -81,7 +81,7 @@ impl Coordinator {
             let name = match self.meant_name(container, document.name, deadline).await {
                 Ok(name) if seen.insert(name.clone()) => name,
                 Ok(name) => {
-                    let rule = format!("{:?} is in the batch twice", name.as_str());
+                    let rule = format!("{:?} appears more than once in the batch", name.as_str());
                     *result = Some(Err(CoordinatorError::Field { field: "name", rule }));
                     continue;
                 }
@@ -104,7 +104,10 @@ impl Coordinator {
         for (place, result) in try_join_all(put).await?.into_iter().flatten() {
             results[place] = Some(result);
         }
-        let missing = || CoordinatorError::Internal { what: "writing", reason: "a document has no result".to_owned() };
+        let missing = || CoordinatorError::Internal {
+            what: "writing",
+            reason: "no result was returned for a document".to_owned(),
+        };
         Ok(results.into_iter().map(|result| result.unwrap_or_else(|| Err(missing()))).collect())
     }
 

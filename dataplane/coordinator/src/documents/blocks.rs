@@ -78,7 +78,7 @@ impl Coordinator {
             let left = left.min(Duration::from_millis(BLOCKS_WAIT_MS_MAX));
             match self.transport().blocks(&node, shard, request, left).await? {
                 blocks if (1..=request.places.len()).contains(&blocks.len()) => Ok(blocks),
-                _ => Err(TransportError::Failed("a replica has sent other blocks than it was asked for".to_owned())),
+                _ => Err(TransportError::Failed("a replica returned blocks other than those requested".to_owned())),
             }
         })
         .await
@@ -147,10 +147,10 @@ impl Coordinator {
                 self.transport().blocks(&node, shard, request, Duration::from_millis(BLOCKS_WAIT_MS_MAX)).await;
             match answer.map(|blocks| blocks.into_iter().next().filter(|block| content::check(block).is_ok())) {
                 Ok(Some(block)) => return Ok(block),
-                Ok(None) => tried.push(format!("{}: what it has sent is damaged", node.name)),
+                Ok(None) => tried.push(format!("{}: the returned data is corrupt", node.name)),
                 Err(error) => tried.push(format!("{}: {error}", node.name)),
             }
         }
-        Err(if tried.is_empty() { "the shard has no other copy".to_owned() } else { tried.join("; ") })
+        Err(if tried.is_empty() { "the shard has no other replica".to_owned() } else { tried.join("; ") })
     }
 }

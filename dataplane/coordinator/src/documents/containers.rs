@@ -130,7 +130,7 @@ impl Coordinator {
         let told = futures::stream::iter(self.router().shards()?).map(|shard| async move {
             let told = self.send_idempotent(shard, command, deadline).await;
             told.map_err(|error| {
-                let tried = format!("{error}; it has yet to hear which containers are left");
+                let tried = format!("{error}; the shard has not received the updated container list yet");
                 CoordinatorError::ShardUnavailable { shard, tried }
             })
         });

@@ -39,7 +39,7 @@ pub(crate) fn encode_document(
     // The log carries the encoded form, which can be longer than the text: UTF-16 becomes UTF-8, and numbers of JSON
     // get a type.
     if encoded.encoded_bytes() > DOCUMENT_BYTES_MAX {
-        let (what, bytes) = ("the document, as it is stored,", encoded.encoded_bytes());
+        let (what, bytes) = ("the encoded document", encoded.encoded_bytes());
         return Err(CoordinatorError::TooLarge { what, bytes, max: DOCUMENT_BYTES_MAX });
     }
     let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
@@ -72,15 +72,15 @@ mod tests {
         assert!(matches!(put(&wide), Err(CoordinatorError::TooLarge { .. })));
         assert!(put("\u{FEFF}<a/>".as_bytes()).is_ok());
         for (text, words) in [
-            ("hello", "a document is XML, which begins with <, or JSON"),
-            ("<a>\n</b>", "correct the text at line 2"),
-            ("{\"a\": tru}", "correct the text at line 1, column 7"),
-            ("<!DOCTYPE a SYSTEM 'a.dtd'><a>&b;</a>", "declare it in the document"),
+            ("hello", "provide XML, which begins with <, or JSON"),
+            ("<a>\n</b>", "correct the document at line 2"),
+            ("{\"a\": tru}", "correct the document at line 1, column 7"),
+            ("<!DOCTYPE a SYSTEM 'a.dtd'><a>&b;</a>", "declare the entity in the internal subset"),
         ] {
             let help = put(text.as_bytes()).unwrap_err().help();
             assert!(help.contains(words), "{text}: {help}");
         }
         let elsewhere = put(b"<!DOCTYPE a SYSTEM 'a.dtd'><a>&b;</a>").unwrap_err().to_string();
-        assert!(elsewhere.starts_with("c/d cannot be read without other files: entity &b;"), "{elsewhere}");
+        assert!(elsewhere.starts_with("c/d depends on external files: entity &b;"), "{elsewhere}");
     }
 }

@@ -9,12 +9,14 @@ use std::slice::from_ref;
 pub(crate) fn why_no_index(order: &ValueOrder) -> Option<&'static str> {
     Some(match order.key_type {
         KeyType::Decimal | KeyType::Integer => {
-            "it does not know which numbers are decimals or integers; number() takes all"
+            "the index cannot tell which numbers are decimals or integers; use number() instead"
         }
-        _ if order.several_fail => "it does not know where there are two, which is an error; [1] takes the first",
-        _ if order.missing_is_first => "it does not know where there is none, which comes first",
+        _ if order.several_fail => {
+            "the index cannot detect documents with several values, which are an error; use [1] to select the first"
+        }
+        _ if order.missing_is_first => "the index cannot find documents without a value, which sort first",
         KeyType::Double | KeyType::Date | KeyType::DateTime if order.wanted == WantedValues::Distinct => {
-            "it gives different values only as texts"
+            "the index provides distinct values only as strings"
         }
         KeyType::Text | KeyType::Double | KeyType::Date | KeyType::DateTime => return None,
     })

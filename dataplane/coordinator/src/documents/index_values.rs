@@ -43,7 +43,7 @@ fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Post
 
 /// The error of a block that cannot be decoded while its values are looked for.
 pub(crate) fn unreadable(error: DecodeError) -> CoordinatorError {
-    CoordinatorError::Internal { what: "looking for values", reason: error.to_string() }
+    CoordinatorError::Internal { what: "looking up index values", reason: error.to_string() }
 }
 
 /// The conditions that one of these indexes can answer, each with the values that it accepts.

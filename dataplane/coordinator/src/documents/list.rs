@@ -60,7 +60,7 @@ impl<'a> Token<'a> {
         });
         token.ok_or_else(|| CoordinatorError::Field {
             field: "page_token",
-            rule: format!("{text:?} is not the token of a page; leave it out to begin with the first"),
+            rule: format!("{text:?} is not a valid page token; omit it to start from the first page"),
         })
     }
 
@@ -82,13 +82,13 @@ impl Coordinator {
         let this = &self.for_reads(consistency);
         let container = &ContainerName::parse(request.container)?;
         if request.count > PAGE_ENTRIES_MAX {
-            let rule = format!("{} is more than {PAGE_ENTRIES_MAX}", request.count);
+            let rule = format!("{} exceeds the limit of {PAGE_ENTRIES_MAX}", request.count);
             return Err(CoordinatorError::Field { field: "page_size", rule });
         }
         let token = (!request.token.is_empty()).then(|| Token::parse(request.token)).transpose()?;
         let at = match (request.at, token.map(|token| token.at.0)) {
             (Some(asked), Some(before)) if asked != before => {
-                let rule = format!("{asked} is not {before}, at which the page before was read; leave it out");
+                let rule = format!("{asked} differs from {before}, the timestamp of the previous page; omit it");
                 return Err(CoordinatorError::Field { field: "at_timestamp", rule });
             }
             (asked, before) => before.or(asked),

@@ -36,14 +36,14 @@ impl Coordinator {
             ReadRequest { container: ContainerId(0), name, read: Read::Stale, content: ContentWanted::Nothing };
         let answers = join_all(open.iter().map(|node| async move {
             let asked = tokio::time::timeout(limit, self.transport().get(node, shard, request, limit)).await;
-            asked.unwrap_or_else(|_| Err(TransportError::Unreachable("no answer in time".to_owned())))
+            asked.unwrap_or_else(|_| Err(TransportError::Unreachable("timed out".to_owned())))
         }));
         let answers = answers.await;
         for (node, answer) in open.into_iter().zip(&answers) {
             if !self.nodes_asked().record(node.raft_id, answer) {
                 let rule = format!(
-                    "{:?} is a name that {} cannot store yet, because it runs an older release: upgrade it, or use only \
-                     letters, digits, '-', '_', '.' and '/'",
+                    "the name {:?} is not supported by {}, which runs an earlier version: upgrade the node, or use \
+                     only letters, digits, '-', '_', '.' and '/'",
                     name.as_str(),
                     node.name
                 );

@@ -99,7 +99,9 @@ impl Coordinator {
     ) -> Result<ReadAnswer, CoordinatorError> {
         let container = &document.container.name;
         if !document.container.is_keyed() {
-            let rule = format!("container {container} has no shard key path, names place its documents; leave it out");
+            let rule = format!(
+                "container {container} has no shard key path and is sharded by document name; omit the shard key"
+            );
             return Err(CoordinatorError::Field { field: "shard_key", rule });
         }
         let hash = key_hash(container, shard_key);
@@ -166,7 +168,10 @@ impl Coordinator {
         match self.router().container(&container.name) {
             Ok(present) if present.id == container.id => CoordinatorError::Internal {
                 what: "reading a document",
-                reason: format!("the directory of {} says where {name} is, and it is not there", container.name),
+                reason: format!(
+                    "the name directory of {} has an entry for {name}, but the document is missing",
+                    container.name
+                ),
             },
             Ok(_) => CoordinatorError::ContainerDropped { container: container.id },
             Err(error) => error,

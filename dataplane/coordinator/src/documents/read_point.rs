@@ -58,13 +58,13 @@ impl Coordinator {
     ) -> Result<ReadConsistency, CoordinatorError> {
         let refused = |rule: String| Err(CoordinatorError::Field { field: "at_timestamp", rule });
         if at == 0 {
-            return refused("0 is before every write; leave it out to read now".to_owned());
+            return refused("0 precedes every write; omit the timestamp to read the current state".to_owned());
         }
         if consistency == ReadConsistency::Stale {
             return Ok(consistency);
         }
         match self.now(limit).await {
-            Ok(now) if at > now.0 => refused(format!("{at} is in the future; it is {now} now")),
+            Ok(now) if at > now.0 => refused(format!("{at} is in the future; the current timestamp is {now}")),
             Ok(_) => Ok(consistency),
             Err(error) if falls_back_to_stale(&error, consistency) => Ok(ReadConsistency::Stale),
             Err(error) => Err(error),
@@ -119,7 +119,7 @@ impl Coordinator {
                 Ok((ReadPoint { read: Read::StaleAt(served.read_ts), served }, missing))
             }
             (None, Some(error)) => Err(error),
-            (None, None) => Err(CoordinatorError::Forming { waiting: "shards are not placed yet".to_owned() }),
+            (None, None) => Err(CoordinatorError::Forming { waiting: "shards have not been placed yet".to_owned() }),
         }
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn with_placement(
     let mut finder = KeyFinder::new(path);
     encoded
         .replay(&mut finder)
-        .map_err(|error| CoordinatorError::Internal { what: "looking for a shard key", reason: error.to_string() })?;
+        .map_err(|error| CoordinatorError::Internal { what: "looking up a shard key", reason: error.to_string() })?;
     Ok(EncodedDocument { placement: Some(finder.placement(document)?), ..encoded })
 }
 

@@ -85,7 +85,7 @@ impl Coordinator {
         let (command, limit) =
             (ShardCommand::Upload(UploadCommand::Cancel { begun }), Duration::from_millis(UPLOAD_CANCEL_MS_MAX));
         if let Err(error) = self.send_idempotent(shard, &command, Instant::now() + limit).await {
-            tracing::debug!(%shard, %error, "the blocks of an upload are removed later");
+            tracing::debug!(%shard, %error, "failed to remove the blocks of an upload; they will be removed later");
         }
     }
 }
@@ -151,7 +151,7 @@ impl<'a> Upload<'a> {
             let piece = if failure.get().is_some() { None } else { runtime.block_on(pieces.next()) };
             let piece = piece?.map_err(fail).ok()?;
             text_bytes += piece.len();
-            bounded("what has arrived of the document", text_bytes, STREAMED_DOCUMENT_BYTES_MAX).map_err(fail).ok()?;
+            bounded("the content received so far", text_bytes, STREAMED_DOCUMENT_BYTES_MAX).map_err(fail).ok()?;
             Some(piece)
         };
         let options =
@@ -184,8 +184,8 @@ impl<'a> Upload<'a> {
 
     fn take(&mut self, block: Vec<u8>) -> Result<(), CoordinatorError> {
         self.encoded_bytes += block.len();
-        bounded("the document, as it is stored,", self.encoded_bytes, STREAMED_DOCUMENT_BYTES_MAX)?;
-        bounded("a single value of the document", block.len(), DOCUMENT_BYTES_MAX)?;
+        bounded("the encoded document", self.encoded_bytes, STREAMED_DOCUMENT_BYTES_MAX)?;
+        bounded("a single value in the document", block.len(), DOCUMENT_BYTES_MAX)?;
         if let Some(values) = self.values.as_mut().filter(|values| values.has_indexes()) {
             decode_block(&block, values).map_err(unreadable)?;
         }
@@ -239,7 +239,8 @@ impl<'a> Upload<'a> {
 
     async fn begin(&self) -> Result<Begun, CoordinatorError> {
         if let BlockSupport::Older(node) = self.coordinator.block_support(self.document.name).await? {
-            let rule = format!("{node} cannot store a stream yet, because it runs an older release: upgrade it first");
+            let rule =
+                format!("{node} runs an earlier version that does not support streaming uploads: upgrade it first");
             return Err(CoordinatorError::Field { field: "content", rule });
         }
         let hash = match &self.key {
@@ -257,7 +258,7 @@ impl<'a> Upload<'a> {
             Outcome::Refused(Refusal::ContainerDropped(container)) => {
                 Err(CoordinatorError::ContainerDropped { container })
             }
-            other => Err(internal(format!("the shard has answered {other:?} to its blocks"))),
+            other => Err(internal(format!("unexpected response from the shard to uploaded blocks: {other:?}"))),
         }
     }
 }

@@ -91,7 +91,7 @@ impl SingleWrite<'_> {
             | Outcome::Prepared
             | Outcome::Transaction(_) => CoordinatorError::Internal {
                 what: "writing",
-                reason: "the leader handed out an answer that is not one to a write".to_owned(),
+                reason: "the leader returned a response that does not belong to a write".to_owned(),
             },
         })
     }

@@ -1,10 +1,10 @@
 //! Says by which indexes the shards choose documents for a query, and why not by others, for `explain`.
 //!
 //! ```text
-//!  total: by the index total
-//!  day as date: by no index; phoenixmldb-cluster index create orders 'day as date' adds one
-//!  @status: not by the index @status, which is being built; by values that earlier queries have found
-//!  the order of @placed: by the index @placed
+//!  total: uses index total
+//!  day as date: no index; create one with phoenixmldb-cluster index create orders 'day as date'
+//!  @status: cannot use index @status, which is being built; uses values cached by earlier queries
+//!  order by @placed: uses index @placed
 //! ```
 
 use crate::documents::index_order::{ordering_index, why_no_index};
@@ -30,7 +30,7 @@ pub(crate) fn describe_reading(map: &ClusterMap, compiled: &CompiledQuery, reque
     }
     let describe = |DocumentFilter { fragment, .. }: &DocumentFilter| {
         let (text, indexes) = (fragment.text.trim().replace('\n', "\n  "), describe_indexes(map, fragment, request));
-        format!("\nof container {}, the documents in which the shards find:\n  {text}{indexes}", fragment.container)
+        format!("\nfilter on container {}, pushed down to the shards:\n  {text}{indexes}", fragment.container)
     };
     let filters = compiled.filters.iter().filter(|_| !request.allow_partial);
     filters.map(describe).collect::<String>() + &describe_document_parts(compiled)
@@ -42,14 +42,13 @@ fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryReques
         return String::new();
     };
     if is_without_indexes(&fragment.text) {
-        return "\nwithout indexes: the query has a comment that says so".to_owned();
+        return "\nno index used: indexes are disabled by a pragma comment in the query".to_owned();
     }
     let conditions = conditions(&fragment.text, &request.variables);
     let mut lines: BTreeSet<String> = conditions.iter().map(|condition| describe(container, condition)).collect();
     lines.extend(value_order(&fragment.text).map(|order| describe_order(container, &order)));
     if lines.is_empty() && !container.all_indexes().is_empty() {
-        return "\nby no index: the query has no condition that one could answer; docs/indexes.md lists those"
-            .to_owned();
+        return "\nno index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned();
     }
     lines.into_iter().fold(String::new(), |lines, line| lines + "\n" + &line)
 }
@@ -57,39 +56,37 @@ fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryReques
 fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
     let definition = definition(&order.nodes);
     let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
-        (Some(index), _) => format!("by the index {}", index.definition.name()),
-        (None, Some(why)) => format!("not by an index: {why}"),
+        (Some(index), _) => format!("uses index {}", index.definition.name()),
+        (None, Some(why)) => format!("cannot use an index: {why}"),
         (None, None) if ordering_index(&container.all_indexes(), order).is_some() => {
-            "not by its index, which is not complete".to_owned()
+            "cannot use its index, which is incomplete".to_owned()
         }
         (None, None) => without_index(container, &definition),
     };
-    format!("the order of {definition}: {how}")
+    format!("order by {definition}: {how}")
 }
 
 fn without_index(container: &MapContainer, definition: &str) -> String {
     let quoted = if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition.to_owned() };
-    format!("by no index; phoenixmldb-cluster index create {} {quoted} adds one", container.name)
+    format!("no index; create one with phoenixmldb-cluster index create {} {quoted}", container.name)
 }
 
 fn describe(container: &MapContainer, condition: &Condition) -> String {
     let answers = |index: &&DeclaredIndex| !indexed_conditions(from_ref(*index), from_ref(condition)).is_empty();
     let definition = definition(condition);
     if let Some(index) = container.complete_indexes().iter().find(answers) {
-        return format!("{definition}: by the index {}", index.definition.name());
+        return format!("{definition}: uses index {}", index.definition.name());
     }
     let unfinished = container.all_indexes();
     let why = match unfinished.iter().find(answers) {
         Some(index) if container.index_changes.is_cancelled => {
             let (name, container) = (index.definition.name(), &container.name);
-            format!(
-                "not by the index {name}, whose building was cancelled; phoenixmldb-cluster index rebuild {container}"
-            )
+            format!("cannot use index {name}, whose build was cancelled; phoenixmldb-cluster index rebuild {container}")
         }
-        Some(index) => format!("not by the index {}, which is being built", index.definition.name()),
+        Some(index) => format!("cannot use index {}, which is being built", index.definition.name()),
         None => without_index(container, &definition),
     };
-    let learned = if condition.is_untyped_node() { "; by values that earlier queries have found" } else { "" };
+    let learned = if condition.is_untyped_node() { "; uses values cached by earlier queries" } else { "" };
     format!("{definition}: {why}{learned}")
 }
 

@@ -56,7 +56,7 @@ impl Named {
         }
         let bytes = self.memory.bytes() + (size_of::<DocumentName>() + name.len()) as u64;
         if bytes > FETCHED_BYTES_MAX {
-            let what = format!("the names of its documents have more than {FETCHED_BYTES_MAX} bytes");
+            let what = format!("the names of the matching documents exceed {FETCHED_BYTES_MAX} bytes");
             return Err(CoordinatorError::QueryLimit { what });
         }
         self.memory.resize(bytes)

@@ -56,7 +56,7 @@ impl BatchWriter<'_> {
             drop(self.queue.send(std::mem::take(&mut self.batch)));
             self.run = None;
         }
-        if self.items > self.items_max { Err(fail("PXLM0006", "the result has enough items")) } else { Ok(kept) }
+        if self.items > self.items_max { Err(fail("PXLM0006", "the result limit has been reached")) } else { Ok(kept) }
     }
 
     fn push(&mut self, text: &mut String, item: Option<&Item>) -> u64 {

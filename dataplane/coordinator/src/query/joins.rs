@@ -61,14 +61,14 @@ impl Coordinator {
         }
         compiled.plan =
             if request.shard_key.is_some() || request.allow_partial || request.consistency == ReadConsistency::Stale {
-                Plan::Here("a join runs on the shards only with all of them, and with a quorum for each")
+                Plan::Here("a join is pushed down only when it reads all shards, each with a quorum")
             } else {
                 match self.smaller_side(joins, limit).await {
                     Ok(Some(plan)) => plan,
-                    Ok(None) => Plan::Here(
-                        "the collection that comes first is the smaller one, or the others are too large to be sent",
-                    ),
-                    Err(_) => Plan::Here("the sizes of its containers are not known"),
+                    Ok(None) => {
+                        Plan::Here("the first collection is the smaller one, or the others are too large to broadcast")
+                    }
+                    Err(_) => Plan::Here("the container sizes are unknown"),
                 }
             };
     }

@@ -50,7 +50,8 @@ impl Resolver for StoredModules {
         let wrong = |why: &dyn std::fmt::Display| fail("XQST0059", format!("namespace {namespace}: {why}"));
         let document = document_of(namespace).map_err(|error| wrong(&error))?;
         let text = self.runtime.block_on(self.text(document.as_str())).map_err(|error| wrong(&error))?;
-        let text = text.ok_or_else(|| wrong(&"no module is stored for it; phoenixmldb-cluster module put FILE"))?;
+        let text =
+            text.ok_or_else(|| wrong(&"no module is stored for this namespace; phoenixmldb-cluster module put FILE"))?;
         Ok(vec![(Some(Str::from(document_uri(MODULES_CONTAINER, document.as_str()))), text)])
     }
 }

@@ -83,9 +83,9 @@ pub(crate) fn compile(
     let path_of = |container: &str| keyed.get(container).map(|(_, path)| path);
     let (mut read, mut parts) = (Sources::Unknown, None);
     let plan = if query.is_updating() {
-        Plan::Here("it updates")
+        Plan::Here("it is an updating query")
     } else if has_parameter_document(query.static_context()) {
-        Plan::Here("its output parameters are in a document")
+        Plan::Here("the query reads its serialization parameters from a document")
     } else {
         let parameters = style.parameters(&query, &NoResolver).map_err(fail)?;
         // Shards of the first releases look only at the style, and not at what the query declares.
@@ -93,7 +93,7 @@ pub(crate) fn compile(
         (form, read) = (OutputForm::of(&parameters), sources(&source));
         match split(&source) {
             plan if plan.fragments().any(|part| ContainerName::parse(&part.container).is_err()) => {
-                Plan::Here("it names its collection by a URI, or by a name that no container can have")
+                Plan::Here("the query identifies its collection by a URI or by an invalid container name")
             }
             plan @ Plan::Here(_) => {
                 joins = join_plans(&source, &path_of);
@@ -118,12 +118,12 @@ fn key_path(path: &ShardKeyPath) -> KeyPath {
 /// need whole documents.
 pub(crate) fn describe_parts(fragment: &Fragment) -> String {
     let Some(Projected { parts, .. }) = projected(&fragment.text) else { return String::new() };
-    format!("\nthe shards keep of all documents: {}", list_parts(&parts))
+    format!("\nprojection cached on the shards: {}", list_parts(&parts))
 }
 
 /// A line for `explain` that names what a query needs of the documents that it gets from `doc()`; empty if it may need all.
 pub(crate) fn describe_document_parts(compiled: &CompiledQuery) -> String {
-    let describe = |parts: &Arc<Parts>| format!("\nof a large document it reads only: {}", list_parts(parts));
+    let describe = |parts: &Arc<Parts>| format!("\nprojection read from large documents: {}", list_parts(parts));
     compiled.parts.as_ref().map(describe).unwrap_or_default()
 }
 
@@ -148,7 +148,7 @@ pub(crate) struct ShardRestriction {
 pub(crate) fn requested_key(request: &QueryRequest) -> Result<Option<String>, CoordinatorError> {
     match request.shard_key.as_deref() {
         Some("") => {
-            let rule = "it is empty; give a shard key, or the name of a document where names place documents";
+            let rule = "must not be empty; specify a shard key, or a document name if the container is sharded by name";
             Err(CoordinatorError::Field { field: "shard_key", rule: rule.to_owned() })
         }
         key => Ok(key.map(str::to_owned)),
@@ -184,7 +184,7 @@ impl Coordinator {
     ) -> Result<MapContainer, CoordinatorError> {
         let missing = || CoordinatorError::Query {
             code: "FODC0002".to_owned(),
-            message: format!("there is no collection {name:?}"),
+            message: format!("collection {name:?} does not exist"),
             place: None,
         };
         let name = ContainerName::parse(name).map_err(|_| missing())?;

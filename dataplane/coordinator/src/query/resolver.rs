@@ -343,7 +343,7 @@ impl ClusterResolver {
             None => None,
         };
         for (shard, mut summary) in needed.iter_mut().flat_map(|needed| needed.summaries.drain(..)) {
-            summary.found_by += "; matches sent to the node that was asked";
+            summary.found_by += "; matches sent to the coordinator";
             self.asked.lock().scans.push((shard, summary));
         }
         // What the transaction has put without metadata keeps that of the stored document.
@@ -430,7 +430,7 @@ impl ClusterResolver {
         let source = format!("collection({:?})", name.as_str());
         let ReadScope { read, deadline, .. } = self.scope;
         let transport = self.coordinator.transport();
-        let (begun, found_by) = (Instant::now(), "all documents, sent to the node that was asked".to_owned());
+        let (begun, found_by) = (Instant::now(), "full scan, sent to the coordinator".to_owned());
         let stream = self.coordinator.ask_reader(shard, deadline, read, |node, left| async move {
             transport
                 .scan(&node, shard, container, names, read, left)
@@ -469,8 +469,7 @@ impl ClusterResolver {
         if bytes <= FETCHED_BYTES_MAX {
             return memory.resize(bytes);
         }
-        let what =
-            format!("with {source} the query fetches more than {FETCHED_BYTES_MAX} bytes, the bound for one query");
+        let what = format!("fetching {source} exceeds the limit of {FETCHED_BYTES_MAX} bytes per query");
         Err(CoordinatorError::QueryLimit { what })
     }
 
@@ -585,9 +584,9 @@ impl ClusterResolver {
     /// The document that `fn:put` stores under a URI.
     fn target(&self, uri: &str) -> Result<(DocumentKey, ContainerName)> {
         let invalid =
-            |error: &dyn std::fmt::Display| fail("FOUP0002", format!("nothing can be stored at {uri}: {error}"));
+            |error: &dyn std::fmt::Display| fail("FOUP0002", format!("cannot store a document at {uri}: {error}"));
         let place = self.runtime.block_on(self.place(uri)).map_err(|error| invalid(&error))?;
-        let (container, name) = place.ok_or_else(|| invalid(&"it is not container/name"))?;
+        let (container, name) = place.ok_or_else(|| invalid(&"the URI is not of the form container/name"))?;
         let container = ContainerName::parse(&container).map_err(|error| invalid(&error))?;
         let found = self.runtime.block_on(async {
             let coordinator = self.coordinator.needing(Permissions::of(&[Permission::Put]));
@@ -622,7 +621,7 @@ impl ClusterResolver {
         let name = name.strip_prefix(MODULES_CONTAINER).and_then(|name| name.strip_prefix('/')).unwrap_or(name);
         if name.is_empty() {
             let message =
-                "there is no default collection; name a container: collection('orders'), or --container orders";
+                "no default collection is defined; specify a container: collection('orders'), or --container orders";
             return Err(fail("FODC0002", message));
         }
         Ok(name.to_owned())
@@ -647,7 +646,8 @@ impl ClusterResolver {
 fn encode_node(node: &Node, before: Option<&Tree>, uri: &str, is_json: bool) -> Result<EncodedDocument> {
     if is_json {
         let document = EncodedDocument::from_json_tree(node);
-        return document.map_err(|error| fail("FODC0006", format!("after the update {uri} is no JSON: {error}")));
+        return document
+            .map_err(|error| fail("FODC0006", format!("the update would leave {uri} as invalid JSON: {error}")));
     }
     let encoded = if node.tree.doctype().is_some() {
         EncodedDocument::from_xml(document_to_xml(node).as_bytes(), &ParseOptions::default())
@@ -657,7 +657,9 @@ fn encode_node(node: &Node, before: Option<&Tree>, uri: &str, is_json: bool) -> 
         let trees: Vec<&Tree> = before.into_iter().chain([&*node.tree]).collect();
         EncodedDocument::from_xml_declared(&text, &id_declarations(&trees))
     };
-    encoded.map_err(|error| fail("FODC0006", format!("after the update {uri} is no document: {}", error.message)))
+    encoded.map_err(|error| {
+        fail("FODC0006", format!("the update would leave {uri} as an invalid document: {}", error.message))
+    })
 }
 
 impl Resolver for ClusterResolver {
@@ -668,8 +670,8 @@ impl Resolver for ClusterResolver {
         let place = self.runtime.block_on(self.place(uri)).map_err(|error| self.query_error(error))?;
         let Some((container, name)) = place else {
             let message = format!(
-                "{uri:?} is not container/name, and nothing but stored documents is read; a link in a document leads to \
-                 doc(resolve-uri(@href, base-uri(.)))"
+                "{uri:?} is not of the form container/name, and only stored documents can be read; to follow a \
+                 link in a document, use doc(resolve-uri(@href, base-uri(.)))"
             );
             return Err(fail("FODC0002", message));
         };
@@ -679,7 +681,7 @@ impl Resolver for ClusterResolver {
                 self.scope.restriction.as_ref().map_or_else(String::new, |ShardRestriction { key, .. }| {
                     format!(" in the shard of key {key}, to which the query is restricted")
                 });
-            return Err(fail("FODC0002", format!("there is no document {container}/{name}{restriction}")));
+            return Err(fail("FODC0002", format!("document {container}/{name} does not exist{restriction}")));
         };
         self.documents.lock().insert(uri.to_owned(), node.clone());
         Ok(node)

@@ -87,7 +87,7 @@ impl ResultSender {
 /// The error for a shard whose result ended without its last part. A connection can end without an error when the node
 /// at its other end stops, and an incomplete result must not look complete.
 pub(crate) fn cut_off(shard: ShardId) -> CoordinatorError {
-    CoordinatorError::ShardUnavailable { shard, tried: "its part of the result was cut off".to_owned() }
+    CoordinatorError::ShardUnavailable { shard, tried: "the shard's result stream was interrupted".to_owned() }
 }
 
 /// Estimate of the memory that a tuple without items takes, in bytes.
@@ -100,7 +100,7 @@ fn check_size(bytes: u64) -> Result<(), CoordinatorError> {
     if bytes <= FETCHED_BYTES_MAX {
         return Ok(());
     }
-    let what = format!("the result has more than {FETCHED_BYTES_MAX} bytes, which cannot be sorted");
+    let what = format!("the result exceeds the sort limit of {FETCHED_BYTES_MAX} bytes");
     Err(CoordinatorError::QueryLimit { what })
 }
 

@@ -117,7 +117,7 @@ impl QueryRun<'_> {
                 }
                 // How keys of several kinds compare can depend on tuples that the shards have left out.
                 if slice.is_some() && !kinds.are_uniform() {
-                    let message = "the sort keys are of several kinds".to_owned();
+                    let message = "the sort keys have mixed types".to_owned();
                     return Err(CoordinatorError::Query { code: "XPTY0004".to_owned(), message, place: None });
                 }
                 let (sorting, current) = (sorting.clone(), utc(self.request.now_ms));

@@ -35,8 +35,7 @@ use tokio::time::Instant;
 fn needs_transaction() -> CoordinatorError {
     CoordinatorError::Query {
         code: "XUST0001".to_owned(),
-        message: "the query updates, which takes a transaction: begin one, execute the query in it, and commit"
-            .to_owned(),
+        message: "an updating query requires a transaction: begin one, execute the query in it, and commit".to_owned(),
         place: None,
     }
 }
@@ -123,7 +122,7 @@ impl Coordinator {
         };
         Ok(match (requested_key, &compiled.only_key) {
             (Some(key), _) => on_one_shard(&key, ""),
-            (None, Some((_, key))) => on_one_shard(key, ", which the query asks for"),
+            (None, Some((_, key))) => on_one_shard(key, ", derived from the query"),
             (None, None) => compiled.plan.describe(shards) + &indexes,
         })
     }
@@ -239,12 +238,12 @@ impl Coordinator {
                     Ok(Err(CoordinatorError::QueryKilled { documents_changed: output.summary.documents_changed }))
                 }
                 // The reader has gone. Dropping the work stops it on all shards.
-                () = sender.closed() => return this.log_if_slow(&request, started, &output.summary, "its caller has left"),
+                () = sender.closed() => return this.log_if_slow(&request, started, &output.summary, "disconnected"),
             };
             let end = match &ended {
                 Ok(Ok(())) => "answered",
                 Ok(Err(error)) => error.code().name(),
-                Err(_) => "its time has run out",
+                Err(_) => "timed out",
             };
             this.log_if_slow(&request, started, &output.summary, end);
             let last = match ended {
@@ -322,7 +321,7 @@ impl Coordinator {
         let buffer = guard.buffer();
         if containers.is_empty() || buffer.writes.keys().any(|written| containers.contains(&written.container)) {
             if compiled.plan.fragment().is_some() {
-                compiled.plan = Plan::Here("the transaction sees other documents than the shards");
+                compiled.plan = Plan::Here("the transaction has uncommitted writes that the shards cannot see");
             }
             return Ok(Some(guard));
         }

@@ -116,7 +116,7 @@ pub fn value_to_wire(value: &Atomic) -> (String, String) {
 pub fn value_from_wire(type_name: &str, lexical: &str) -> Result<Atomic> {
     let name = if type_name.is_empty() { "string" } else { type_name.strip_prefix("xs:").unwrap_or(type_name) };
     let target = AtomicType::from_local_name(name)
-        .ok_or_else(|| fail("XPST0051", format!("there is no atomic type {type_name}")))?;
+        .ok_or_else(|| fail("XPST0051", format!("unknown atomic type {type_name}")))?;
     Atomic::string(lexical).cast_as(target, &|_| None)
 }
 

@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The end of the error message of a write that may still be carried out.
-pub(crate) const MAY_STILL_HAPPEN: &str = "an attempt may still be carried out";
+pub(crate) const MAY_STILL_HAPPEN: &str = "the write may still be applied";
 
 /// Whether a request may be sent again after its answer was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,7 +78,9 @@ impl Round {
         let group = if answered { &mut self.answering } else { &mut self.silent };
         group.insert(node.to_owned());
         match error {
-            TransportError::Failed(reason) => Err(CoordinatorError::Internal { what: "asking a shard", reason }),
+            TransportError::Failed(reason) => {
+                Err(CoordinatorError::Internal { what: "sending a request to a shard", reason })
+            }
             TransportError::Overloaded(what) => Err(CoordinatorError::Overloaded { what }),
             TransportError::ReadOnly(why) => Err(CoordinatorError::ReadOnly { why }),
             TransportError::ContainerDropped(container) => Err(CoordinatorError::ContainerDropped { container }),
@@ -154,11 +156,11 @@ where
             let answer = tokio::select! {
                 answer = ask(node, left) => answer,
                 found = other_leader(router, shard, &name, kind, &standing) => match found {
-                    Some(leader) => Err(TransportError::Lost(format!("no answer, and {leader} leads by now"))),
+                    Some(leader) => Err(TransportError::Lost(format!("no response, and {leader} is now the leader"))),
                     None => {
                         let others = candidates.extract_if(.., |node| node.name != *router.own());
                         round.silent.extend(others.map(|node| node.name.to_string()));
-                        Err(TransportError::Lost("no answer, and none from any other node".to_owned()))
+                        Err(TransportError::Lost("no response from this or any other node".to_owned()))
                     }
                 }
             };
@@ -169,7 +171,7 @@ where
                 }
                 Err(TransportError::NotLeader { leader: Some(leader) }) if leader != name && redirects < 3 => {
                     redirects += 1;
-                    round.tried.push(format!("{name}: {leader} leads"));
+                    round.tried.push(format!("{name}: the leader is {leader}"));
                     round.answering.insert(name.to_string());
                     router.set_leader(shard, Some(leader.clone()));
                     // Ask the named leader next, unless it was silent in this round.
@@ -483,13 +485,13 @@ mod tests {
         let answers =
             [TransportError::Lost("the connection broke".to_owned()), TransportError::Overloaded("full".to_owned())];
         let error = ask(RequestKind::IdempotentWrite, &answers).await;
-        assert!(error.to_string().contains("may still be carried out"), "{error}");
+        assert!(error.to_string().contains("may still be applied"), "{error}");
         assert!(
             matches!(ask(RequestKind::Read, &answers).await, CoordinatorError::Overloaded { .. }),
             "a read changes nothing"
         );
         assert!(matches!(ask(RequestKind::IdempotentWrite, &answers[1..]).await, CoordinatorError::Overloaded { .. }));
         let error = ask(RequestKind::PlainWrite, &answers[..1]).await;
-        assert!(error.to_string().contains("may still be carried out"), "{error}");
+        assert!(error.to_string().contains("may still be applied"), "{error}");
     }
 }

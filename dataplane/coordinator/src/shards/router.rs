@@ -49,7 +49,7 @@ impl Router {
         let forming = |waiting: &str| CoordinatorError::Forming { waiting: waiting.to_owned() };
         match &*self.map.borrow() {
             None => Err(forming("no shard map yet")),
-            Some(map) if !map.shards.is_formed() => Err(forming("shards are not placed yet")),
+            Some(map) if !map.shards.is_formed() => Err(forming("shards have not been placed yet")),
             Some(map) => Ok(map.clone()),
         }
     }

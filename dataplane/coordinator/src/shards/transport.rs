@@ -29,7 +29,7 @@ pub enum TransportError {
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// The request was sent, and its answer was lost. A write may have happened, or may still happen.
-    #[error("the answer was lost: {0}")]
+    #[error("the response was lost: {0}")]
     Lost(String),
     #[error("not the leader")]
     NotLeader {
@@ -43,7 +43,7 @@ pub enum TransportError {
         since_ms: u64,
     },
     /// The node holds no replica of the shard.
-    #[error("no replica here")]
+    #[error("no replica on this node")]
     NoReplica,
     /// The node could not get a timestamp of the clock group.
     #[error("no timestamp: {0}")]
@@ -51,7 +51,7 @@ pub enum TransportError {
     #[error("{0} was dropped")]
     ContainerDropped(ContainerId),
     /// The versions that were visible at the timestamp have been removed.
-    #[error("the shard keeps what was there from {safe_point} on")]
+    #[error("the oldest timestamp retained by the shard is {safe_point}")]
     TooOld {
         /// The oldest timestamp that can still be read at.
         safe_point: Timestamp,

@@ -84,7 +84,7 @@ impl Coordinator {
         };
         tokio::spawn(driver.run(answer));
         receiver.await.unwrap_or_else(|_| {
-            Err(CoordinatorError::Internal { what: "committing", reason: "the commit ended without an answer".into() })
+            Err(CoordinatorError::Internal { what: "committing", reason: "the commit ended without a response".into() })
         })
     }
 
@@ -268,7 +268,7 @@ impl Coordinator {
             }
             Ok(Err(error)) => error,
             Err(_) => {
-                return Err(unavailable("the commit ended without an answer; it may still be carried out".into()));
+                return Err(unavailable("the commit ended without a response; it may still be applied".into()));
             }
         };
         if let Some(answer) = findings.earlier_answer.lock().take() {

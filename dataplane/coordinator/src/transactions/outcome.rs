@@ -128,10 +128,13 @@ impl Coordinator {
             TransactionOutcome::Committed { commit_ts, shards } => Ok(Committed { commit_ts, documents: 0, shards }),
             TransactionOutcome::Aborted { .. } => Err(CoordinatorError::TransactionAborted {
                 txn: handle,
-                reason: "its commit did not reach its shards in time".to_owned(),
+                reason: "the commit did not reach its shards in time".to_owned(),
             }),
             TransactionOutcome::Open(_) | TransactionOutcome::Pending { .. } => {
-                Err(CoordinatorError::TransactionUnknown { txn: handle, reason: "it is on its way".to_owned() })
+                Err(CoordinatorError::TransactionUnknown {
+                    txn: handle,
+                    reason: "the commit is in progress".to_owned(),
+                })
             }
         }
     }

@@ -84,5 +84,5 @@ impl Coordinator {
 
 /// The error for an outcome that a shard never gives to this step.
 pub(crate) fn unexpected_outcome(outcome: &Outcome) -> CoordinatorError {
-    CoordinatorError::Internal { what: "committing", reason: format!("a shard answered {outcome:?}") }
+    CoordinatorError::Internal { what: "committing", reason: format!("unexpected response from a shard: {outcome:?}") }
 }

@@ -71,7 +71,7 @@ impl TransactionTable {
         let transaction = ActiveTransaction::new(handle, request, owner, containers, &self.memory);
         let mut entries = self.entries.lock();
         if entries.open.len() >= OPEN_TRANSACTIONS_MAX {
-            let what = format!("{OPEN_TRANSACTIONS_MAX} transactions are open on this node");
+            let what = format!("{OPEN_TRANSACTIONS_MAX} transactions are already open on this node");
             return Err(CoordinatorError::Overloaded { what });
         }
         entries.open.insert(handle, transaction.clone());

@@ -54,13 +54,13 @@ pub(crate) struct Findings {
 }
 
 fn expired(txn: TxnHandle) -> CoordinatorError {
-    let reason = format!("its commit took longer than {COMMIT_PHASE_MS} ms");
+    let reason = format!("the commit took longer than {COMMIT_PHASE_MS} ms");
     CoordinatorError::TransactionAborted { txn, reason }
 }
 
 /// The error of a commit that repeats an earlier attempt. The client gets [`Findings::earlier_answer`] instead.
 fn repeated_attempt(txn: TxnHandle) -> CoordinatorError {
-    CoordinatorError::TransactionAborted { txn, reason: "an earlier attempt was answered".to_owned() }
+    CoordinatorError::TransactionAborted { txn, reason: "an earlier attempt has already completed".to_owned() }
 }
 
 impl CommitDriver {
@@ -110,7 +110,7 @@ impl CommitDriver {
             Verdict::Unreachable(reason) => Err(CoordinatorError::TransactionAborted { txn, reason }),
             Verdict::Unknown => Err(CoordinatorError::TransactionUnknown {
                 txn,
-                reason: format!("shard {} did not answer", self.txn.anchor),
+                reason: format!("shard {} did not respond", self.txn.anchor),
             }),
         }
     }
@@ -132,9 +132,10 @@ impl CommitDriver {
                 version: version.0,
             },
             Refusal::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
-            Refusal::Ended => {
-                CoordinatorError::TransactionAborted { txn, reason: "somebody asked for its outcome".to_owned() }
-            }
+            Refusal::Ended => CoordinatorError::TransactionAborted {
+                txn,
+                reason: "a concurrent request for its outcome aborted it".to_owned(),
+            },
             Refusal::Expired => expired(txn),
             refusal @ (Refusal::Exists(_)
             | Refusal::NotFound(_)
@@ -233,7 +234,7 @@ impl CommitDriver {
             let now = self.coordinator.transport().timestamp(left).await;
             let now = now.map_err(|reason| format!("{doubt}; no timestamp: {reason}"))?;
             if now.ms_since(self.txn.start_ts) > OUTCOME_LIFETIME_MS {
-                return Err(format!("{doubt}; time has jumped since it began"));
+                return Err(format!("{doubt}; the clock has jumped since the transaction began"));
             }
         }
         Ok(status)
@@ -258,7 +259,7 @@ impl CommitDriver {
             Ok(Outcome::Transaction(TxnStatus::Committed { commit_ts })) => return Ok(commit_ts),
             // Another copy of this step may have committed before, or may still commit.
             Ok(Outcome::Refused(refusal @ (Refusal::Locked { .. } | Refusal::Expired | Refusal::Ended))) => {
-                let doubt = format!("shard {shard} refused a copy of its commit, maybe not the first");
+                let doubt = format!("shard {shard} rejected a commit request that may have been a retry");
                 (self.refusal_error(refusal), doubt)
             }
             Ok(Outcome::Refused(refusal)) => return Err(self.refusal_error(refusal)),
@@ -338,7 +339,9 @@ impl CommitDriver {
             Action::Decide(commit_ts) => {
                 let decide = TxnCommand::Decide { txn, commit_ts };
                 let status = match self.coordinator.status_step(txn.anchor, decide, self.deadline).await {
-                    Ok(TxnStatus::Aborted) => self.abort_unless_committed("its record says that it was aborted").await,
+                    Ok(TxnStatus::Aborted) => {
+                        self.abort_unless_committed("the transaction record shows that it was aborted").await
+                    }
                     Ok(status @ (TxnStatus::Committed { .. } | TxnStatus::Pending { .. } | TxnStatus::Absent)) => {
                         Ok(status)
                     }
@@ -350,7 +353,7 @@ impl CommitDriver {
                 let abort = TxnCommand::Abort { txn, now: Timestamp::MAX };
                 let aborted = self.coordinator.status_step(txn.anchor, abort, self.cleanup_deadline()).await;
                 if let Err(error) = aborted {
-                    tracing::debug!(%txn, %error, "abort failed; the record expires by itself");
+                    tracing::debug!(%txn, %error, "abort failed; the transaction record will expire automatically");
                 }
                 None
             }
@@ -362,7 +365,7 @@ impl CommitDriver {
                 match self.coordinator.status_step(shard, resolve, self.cleanup_deadline()).await {
                     Ok(_) => Some(Event::Resolved(shard)),
                     Err(error) => {
-                        tracing::debug!(%txn, %shard, %error, "locks not removed; left to later requests and recovery");
+                        tracing::debug!(%txn, %shard, %error, "failed to release locks; deferring to recovery");
                         None
                     }
                 }

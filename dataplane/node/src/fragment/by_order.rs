@@ -138,7 +138,7 @@ impl Chosen<'_> {
 
 fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
     let (rank, name) = posting::read_key(key).map_err(|error| failed(&error))?;
-    Ok((rank.ok_or_else(|| failed(&"a posting among those with values has none"))?, name))
+    Ok((rank.ok_or_else(|| failed(&"a posting in the value range has no value"))?, name))
 }
 
 /// The texts that may be NaN: it may have white space around it.
@@ -215,7 +215,7 @@ impl Evaluation<'_> {
                 if order.descending { view.scan_backwards(Cf::Index, values) } else { view.scan(Cf::Index, values) };
             chosen.add_first(order, postings.map(|pair| ranked(&pair.map_err(broken)?.0)), look)?
         };
-        let found_by = format!("the index {}", index.definition.name());
+        let found_by = format!("index {}", index.definition.name());
         Ok(is_enough.then(|| Selection::of(chosen.names.into_iter().collect(), &found_by)))
     }
 

@@ -29,17 +29,17 @@ fn an_index_names_the_few_documents_with_the_first_values() {
     // The index still has its old value, which was the largest.
     replica.write(321, Some("<o><v>5</v></o>"));
     for (query, found_by, documents) in [
-        ("max(collection('c')//v)".to_owned(), "the index v", 2),
-        ("1 + min(collection('c')/o/v)".to_owned(), "the index v", 1),
-        ("max(collection('c')//@k/string())".to_owned(), "the index @k", 1),
-        ("max(collection('c')//@d/xs:date(.))".to_owned(), "the index @d", 100),
-        ("string-join(distinct-values(collection('c')//@k))".to_owned(), "the index @k", 3),
-        (first(10, "order by number($o/w[1]) descending"), "the index w", 6),
-        (first(2, "where $o/@k != 'k0' order by xs:double($o/v[1]) empty greatest"), "the index v", 2),
+        ("max(collection('c')//v)".to_owned(), "index v", 2),
+        ("1 + min(collection('c')/o/v)".to_owned(), "index v", 1),
+        ("max(collection('c')//@k/string())".to_owned(), "index @k", 1),
+        ("max(collection('c')//@d/xs:date(.))".to_owned(), "index @d", 100),
+        ("string-join(distinct-values(collection('c')//@k))".to_owned(), "index @k", 3),
+        (first(10, "order by number($o/w[1]) descending"), "index w", 6),
+        (first(2, "where $o/@k != 'k0' order by xs:double($o/v[1]) empty greatest"), "index v", 2),
         // NaN is the result, and an index of numbers does not have it.
-        ("max(collection('c')//w)".to_owned(), "all documents", 1_000),
-        (first(2, "order by number($o/v) descending"), "all documents", 1_000),
-        (first(2, "order by $o/@k descending"), "all documents", 1_000),
+        ("max(collection('c')//w)".to_owned(), "full scan", 1_000),
+        (first(2, "order by number($o/v) descending"), "full scan", 1_000),
+        (first(2, "order by $o/@k descending"), "full scan", 1_000),
     ] {
         let (reader, mut summary) = (replica.documents(replica.now), FragmentSummary::default());
         let found = answer_with_summary(&reader, &query, Over::Projection, &mut summary);

@@ -26,7 +26,9 @@ impl Default for FragmentSlots {
 impl FragmentSlots {
     /// A slot for a new fragment or scan; hold it until the fragment ends. Error: too many are open.
     pub(crate) fn open(&self) -> Result<OwnedSemaphorePermit, TransportError> {
-        let refused = |_| TransportError::Overloaded(format!("{FRAGMENTS_OPEN_MAX} parts of queries are open here"));
+        let refused = |_| {
+            TransportError::Overloaded(format!("{FRAGMENTS_OPEN_MAX} query fragments are already open on this node"))
+        };
         self.open.clone().try_acquire_owned().map_err(refused)
     }
 

@@ -114,7 +114,7 @@ impl Found<'_> {
         }
         let bytes = self.info.text_bytes * RESERVED_PER_TEXT_BYTES;
         if let Some(memory) = &self.documents.memory {
-            let refused = |error| TransportError::Overloaded(format!("with {}, {error}", self.name));
+            let refused = |error| TransportError::Overloaded(format!("while reading {}: {error}", self.name));
             memory.resize(bytes.max(memory.bytes())).map_err(refused)?;
         }
         Ok(bytes)

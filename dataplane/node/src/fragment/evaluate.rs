@@ -58,8 +58,8 @@ pub(super) fn evaluate(
             summary.expected_documents = named.or(summary.expected_documents);
             summary.found_by = match evaluation.compiled.needs {
                 _ if selection.names.is_some() => selection.found_by.clone(),
-                Needs::Content => "all documents".to_owned(),
-                Needs::Number(_) | Needs::Uri => "names alone".to_owned(),
+                Needs::Content => "full scan".to_owned(),
+                Needs::Number(_) | Needs::Uri => "document names only".to_owned(),
             };
             evaluation.selection = selection;
             evaluation.over_documents(&mut summary, sender)?
@@ -189,7 +189,7 @@ impl<'a> Evaluation<'a> {
     /// Aggregates a few documents at a time and combines the partial results, because a shard can be larger than the
     /// memory.
     fn aggregate(self, summary: &mut FragmentSummary) -> Result<Vec<Atomic>, TransportError> {
-        let combine = self.compiled.combine.ok_or_else(|| failed(&"the fragment is no aggregate"))?;
+        let combine = self.compiled.combine.ok_or_else(|| failed(&"the fragment is not an aggregate"))?;
         if let (Needs::Number(counting), true) = (self.compiled.needs, self.should_continue()) {
             summary.documents = self.documents.count()?.0;
             // A shard without documents adds nothing.
@@ -271,7 +271,7 @@ impl<'a> Evaluation<'a> {
                 drop(permit);
                 for result in results.iter() {
                     let (root, found) =
-                        of_document(&result).ok_or_else(|| failed(&"a result does not tell its document"))?;
+                        of_document(&result).ok_or_else(|| failed(&"a result does not identify its document"))?;
                     if !found.is_empty() && !visit(root, found, documents.host.slots.cpu_permit())? {
                         return Ok(false);
                     }
@@ -327,13 +327,13 @@ impl<'a> Evaluation<'a> {
 
 /// The error of a fragment that ended early. A reader that is gone does not see it.
 pub(super) fn incomplete() -> TransportError {
-    TransportError::Unreachable("the deadline has passed".to_owned())
+    TransportError::Unreachable("the deadline was exceeded".to_owned())
 }
 
 /// Takes a result apart: an array of `keys` keys and the items.
 pub(super) fn tuple(result: &Item, keys: usize) -> Result<(SortKeys, &Sequence), TransportError> {
     let Item::Function(Function::Array(tuple)) = result else { return Err(failed(&"a result has no sort keys")) };
-    let items = tuple.member(keys).ok_or_else(|| failed(&"a result lacks sort keys"))?;
+    let items = tuple.member(keys).ok_or_else(|| failed(&"a result has too few sort keys"))?;
     Ok((tuple.iter().take(keys).map(sort_key).collect::<Result<_, _>>()?, items))
 }
 
@@ -424,7 +424,9 @@ impl<'a> PartWriter<'a> {
 fn sort_key(key: &Sequence) -> Result<Vec<Atomic>, TransportError> {
     let values = key.atomize().map_err(|error| query_error(&error))?;
     match values.iter().find(|value| matches!(value, Atomic::QName(..))) {
-        Some(name) => Err(query_error(&fail("XPTY0004", format!("values of {} have no order", name.type_of())))),
+        Some(name) => {
+            Err(query_error(&fail("XPTY0004", format!("values of type {} cannot be ordered", name.type_of()))))
+        }
         None => Ok(values),
     }
 }

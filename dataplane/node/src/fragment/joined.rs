@@ -81,7 +81,8 @@ impl Joined {
     ) -> Result<Sequence, TransportError> {
         // Without a timestamp, what another query has fetched may be too old.
         let coordinator = documents.coordinator.as_ref().filter(|_| matches!(read, Read::At(_) | Read::StaleAt(_)));
-        let coordinator = coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched here")))?;
+        let coordinator =
+            coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched on this node")))?;
         let place = documents.host.joined.place_for((container.to_owned(), read_to_wire(read)));
         let fetched = place.get_or_init(|| coordinator.joined_documents(container, read, deadline)).as_ref();
         let roots = fetched.map_err(|error| not_joined(error.to_string()))?.documents.clone();
@@ -91,7 +92,7 @@ impl Joined {
 
     fn read_own(&mut self, documents: &Documents, container: &str) -> Result<Sequence, TransportError> {
         if documents.count()?.1 > JOINED_BYTES_MAX {
-            return Err(not_joined(format!("{container} has more than {JOINED_BYTES_MAX} bytes in one shard")));
+            return Err(not_joined(format!("{container} exceeds {JOINED_BYTES_MAX} bytes in one shard")));
         }
         let mut roots: Vec<Node> = Vec::new();
         documents.for_each(None, |found, _permit| {

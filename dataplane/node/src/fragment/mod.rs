@@ -151,7 +151,7 @@ impl KeptTrees for FragmentHost {
 /// Turns a panic into an error of this query. Otherwise the coordinator would take the replica for lost and send the
 /// same fragment to the next replica.
 fn fail_on_panic<T>(work: impl FnOnce() -> Result<T, TransportError>) -> Result<T, TransportError> {
-    let work = || catch_panic("looking through documents", work);
+    let work = || catch_panic("scanning documents", work);
     run_at_process_priority(work).unwrap_or_else(|error| Err(failed(&error)))
 }
 

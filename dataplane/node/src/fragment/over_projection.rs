@@ -152,7 +152,7 @@ impl Evaluation<'_> {
                 let (these, of_tuple) = tuple(&result, columns)?;
                 kinds.add(&these);
                 if items < items_max {
-                    let node = last_member(&result).ok_or_else(|| failed(&"a tuple does not tell its document"))?;
+                    let node = last_member(&result).ok_or_else(|| failed(&"a tuple does not identify its document"))?;
                     items += of_tuple.len() as u64;
                     first.push((segment.document_of(node.pre).to_owned(), of_tuple.len() as u64));
                     keys.push(these);

@@ -23,7 +23,7 @@ use phoenixmldb_store::keyspace::MetaTag;
 use std::sync::Arc;
 
 /// What a summary says of a fragment that was answered here.
-const PATH_SUMMARY: &str = "the path summary";
+const PATH_SUMMARY: &str = "path summary";
 
 impl Evaluation<'_> {
     /// `None`: the fragment has to run.

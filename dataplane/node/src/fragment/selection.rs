@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// What a summary says of a fragment that has run over a projection.
-pub(super) const KEPT_PARTS: &str = "the parts that the shard keeps";
+pub(super) const KEPT_PARTS: &str = "cached projection";
 
 /// The documents that a fragment looks at, and what it notes there for later queries.
 #[derive(Default)]
@@ -172,7 +172,7 @@ impl Documents {
             let read = postings.by_ref().take(most);
             let names = read.map(|pair| posting::document_of(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
             if postings.next().is_none() {
-                best = Some((names, format!("the index {}", index.definition.name())));
+                best = Some((names, format!("index {}", index.definition.name())));
             }
         }
         Ok(best)
@@ -211,7 +211,7 @@ impl Documents {
             if let Some(found) = values.iter().try_fold(changed.clone(), add)
                 && best.as_ref().is_none_or(|(best, _)| found.len() < best.len())
             {
-                best = Some((found, format!("the known values of {}{name}", if *is_attribute { "@" } else { "" })));
+                best = Some((found, format!("cached values of {}{name}", if *is_attribute { "@" } else { "" })));
             }
             if !changed.is_empty() {
                 selection.note_later(nodes, Some((known.what, changed)));

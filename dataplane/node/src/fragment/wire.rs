@@ -57,7 +57,7 @@ pub(crate) fn request_to_wire(
 /// Error: a value is not valid for its type.
 pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<FragmentRequest, TransportError> {
     let Ok(Atomic::DateTime(current, _)) = value_from_wire("dateTime", &request.current) else {
-        return Err(failed(&format!("{:?} is no xs:dateTime", request.current)));
+        return Err(failed(&format!("{:?} is not a valid xs:dateTime", request.current)));
     };
     let variables = request
         .variables

@@ -91,7 +91,7 @@ impl Replicas {
         let Ok(_turn) = self.index_builds().turn.acquire().await else { return };
         for container in wanted {
             if let Err(error) = self.build_indexes_of(shard, container, group, token).await {
-                tracing::debug!(%shard, %error, "indexes are built on in a later round");
+                tracing::debug!(%shard, %error, "index build interrupted; will resume in a later round");
                 return;
             }
         }

@@ -32,11 +32,11 @@ impl Replicas {
     ) {
         let Some(round) = self.maintenance().begin(shard) else { return };
         if let Err(error) = self.recover_transactions(shard, group, timestamps).await {
-            tracing::debug!(%shard, %error, "unfinished transactions are recovered in a later round");
+            tracing::debug!(%shard, %error, "recovery of unfinished transactions failed; will retry");
         }
         self.forget(&round, group, token, timestamps).await;
         if let Err(error) = self.collect_versions(&round, group, token, timestamps).await {
-            tracing::debug!(%shard, %error, "old versions are removed in a later round");
+            tracing::debug!(%shard, %error, "garbage collection of old versions failed; will retry");
         }
     }
 }

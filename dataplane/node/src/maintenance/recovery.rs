@@ -33,7 +33,7 @@ impl SilentShards {
     }
 
     fn add(&self, shard: ShardId, error: &dyn std::fmt::Display) {
-        tracing::debug!(%shard, %error, "transactions that need this shard are recovered in a later round");
+        tracing::debug!(%shard, %error, "recovery of transactions that involve this shard failed; will retry");
         self.0.lock().insert(shard);
     }
 

@@ -36,13 +36,13 @@ impl Replicas {
         {
             let below = Timestamp::from_ms(now.ms().saturating_sub(kept_ms));
             if let Err(error) = self.forget_transactions(shard, group, token, below).await {
-                tracing::debug!(%shard, %error, "finished transactions are forgotten in a later round");
+                tracing::debug!(%shard, %error, "cleanup of finished transactions failed; will retry");
             }
             if let Err(error) = self.forget_sessions(round, group, token, now).await {
-                tracing::debug!(%shard, %error, "unused sessions are forgotten in a later round");
+                tracing::debug!(%shard, %error, "cleanup of idle sessions failed; will retry");
             }
             if let Err(error) = self.forget_uploads(shard, group, token, now).await {
-                tracing::debug!(%shard, %error, "uploads are forgotten in a later round");
+                tracing::debug!(%shard, %error, "cleanup of uploads failed; will retry");
             }
         }
     }

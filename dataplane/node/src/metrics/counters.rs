@@ -117,39 +117,39 @@ counters! {
     }
 
     stale_reads: counter "phoenixmldb_stale_reads_total",
-        "Reads and queries served without a quorum, or as stale as asked.";
+        "Stale reads and queries, served on request or because no quorum was reachable.";
     partial_queries: counter "phoenixmldb_partial_queries_total",
-        "Queries answered without the shards that could not be reached.";
+        "Queries that returned partial results because shards were unreachable.";
     fragments: counter "phoenixmldb_fragments_total",
-        "Fragments of queries and scans started on this node.";
+        "Query fragments and scans started on this node.";
     fragments_running: gauge "phoenixmldb_fragments_running",
-        "Fragments of queries and scans that are open on this node.";
+        "Query fragments and scans currently open on this node.";
     fragments_cut_short: counter "phoenixmldb_fragments_cut_short_total",
-        "Fragments and scans that ended early: the deadline passed, or the reader was gone.";
+        "Query fragments and scans cancelled because the deadline expired or the reader disconnected.";
     fragment_documents: counter "phoenixmldb_fragment_documents_total",
-        "Documents read by fragments and scans.";
+        "Documents read by query fragments and scans.";
     decoded_hits: counter "phoenixmldb_decoded_documents_hits_total",
-        "Documents that a fragment found decoded in memory.";
+        "Documents that query fragments found in the decoded document cache.";
     decoded_misses: counter "phoenixmldb_decoded_documents_misses_total",
-        "Documents that a fragment had to decode.";
+        "Documents that query fragments had to decode (cache misses).";
     decoded_bytes: gauge "phoenixmldb_decoded_documents_bytes",
-        "Memory of the decoded documents that are kept, as estimated.";
+        "Estimated memory used by the decoded document cache.";
     known_values_bytes: gauge "phoenixmldb_known_values_bytes",
-        "Memory of the values that queries have compared and that are kept for later ones.";
+        "Memory used by cached values that queries have compared.";
     projections_bytes: gauge "phoenixmldb_projections_bytes",
-        "Memory of the parts of documents that queries look at, kept side by side.";
+        "Memory used by cached projections.";
     skipped_blocks: counter "phoenixmldb_skipped_blocks_total",
-        "Blocks of large documents that queries did not read, because they need nothing of them.";
+        "Blocks of large documents that queries skipped because they did not need them.";
     damaged_blocks: counter "phoenixmldb_damaged_blocks_total",
-        "Reads that found a block of a document damaged or missing on this node.";
+        "Reads that found a corrupt or missing document block on this node.";
     repaired_blocks: counter "phoenixmldb_repaired_blocks_total",
-        "Such blocks that were replaced by those of other copies.";
+        "Corrupt or missing blocks repaired from other replicas.";
     rejected_shard_requests: counter "phoenixmldb_rejected_shard_requests_total",
-        "Refused requests of other clusters to the replicas of this node.";
+        "Requests to this node's replicas that were rejected because they came from another cluster.";
     clock_grants: counter "phoenixmldb_clock_grants_total",
-        "Requests for timestamps that this node answered as leader of the clock group.";
+        "Timestamp requests served by this node as leader of the timestamp oracle.";
     clock_timestamps: counter "phoenixmldb_clock_timestamps_total",
-        "Timestamps that this node gave out as leader of the clock group.";
+        "Timestamps issued by this node as leader of the timestamp oracle.";
 }
 
 /// Bounds the bytes of documents that clients are putting at the same time.

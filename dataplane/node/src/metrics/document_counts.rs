@@ -97,8 +97,8 @@ impl DocumentCounts {
                 };
                 match tokio::task::spawn_blocking(|| run_at_process_priority(work)).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::warn!(%shard, %error, "the documents of a shard cannot be counted"),
-                    Err(error) => tracing::warn!(%shard, %error, "counting has panicked"),
+                    Ok(Err(error)) => tracing::warn!(%shard, %error, "failed to count the documents of a shard"),
+                    Err(error) => tracing::warn!(%shard, %error, "document counting panicked"),
                 }
             }
         }

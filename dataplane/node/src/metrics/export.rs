@@ -152,8 +152,10 @@ impl NodeMetrics {
 fn families(counters: &NodeCounters, gauges: &Gauges) -> Vec<Family> {
     let mut families = labelled(counters);
     families.extend(counters.table());
-    let mut lag =
-        Family::gauge("phoenixmldb_replica_lag_seconds", "How far the copy here is behind its leader in time.");
+    let mut lag = Family::gauge(
+        "phoenixmldb_replica_lag_seconds",
+        "Time by which the replica on this node lags behind its leader.",
+    );
     for (shard, lag_ms) in &gauges.lag_ms {
         lag.add(&[("shard", &shard.to_string())], *lag_ms as f64 / 1e3);
     }
@@ -162,17 +164,17 @@ fn families(counters: &NodeCounters, gauges: &Gauges) -> Vec<Family> {
     families.extend([
         gauge(
             "phoenixmldb_txn_prepared",
-            "Transactions that hold locks on a shard led by this node, once for each such shard.",
+            "Transactions holding locks on shards led by this node, counted once per shard.",
             gauges.transactions_prepared,
         ),
         gauge(
             "phoenixmldb_txn_in_doubt",
-            "Those of the prepared transactions whose deadline has passed.",
+            "Prepared transactions whose deadline has passed.",
             gauges.transactions_in_doubt,
         ),
         gauge(
             "phoenixmldb_latches_waiting",
-            "Writes that wait for another write of the same document.",
+            "Writes waiting for another write to the same document.",
             gauges.latches_waiting,
         ),
         gauge(
@@ -180,11 +182,7 @@ fn families(counters: &NodeCounters, gauges: &Gauges) -> Vec<Family> {
             "Undecided writes on the shards led by this node.",
             gauges.writes_in_flight,
         ),
-        gauge(
-            "phoenixmldb_data_bytes",
-            "Size of the database with the documents, in files and in memory.",
-            gauges.data_bytes,
-        ),
+        gauge("phoenixmldb_data_bytes", "Size of the document database, on disk and in memory.", gauges.data_bytes),
     ]);
     families
 }
@@ -194,9 +192,10 @@ fn labelled(counters: &NodeCounters) -> Vec<Family> {
     let sample = counters.sample();
     let mut handled = Family::counter(
         "phoenixmldb_grpc_server_handled_total",
-        "Requests of clients to this node that have ended, by method and code.",
+        "Completed client requests to this node, by method and code.",
     );
-    let mut answered = Family::histogram("phoenixmldb_request_seconds", "Answered requests of clients, by method.");
+    let mut answered =
+        Family::histogram("phoenixmldb_request_seconds", "Latency of answered client requests, by method.");
     for method in Method::ALL {
         let latencies = &sample.requests[method as usize];
         handled.add(&[("method", method.name()), ("code", "OK")], latencies.count());
@@ -214,27 +213,28 @@ fn labelled(counters: &NodeCounters) -> Vec<Family> {
     }
     let mut queries = Family::histogram(
         "phoenixmldb_query_seconds",
-        "Successful queries, by the way they ran: per document, as an aggregate, or here over fetched documents.",
+        "Successful queries, by execution mode: per document, as an aggregate, or on the coordinator over fetched \
+         documents.",
     );
     for (kind, latencies) in QUERY_KINDS.iter().zip(counters.queries()) {
         add_seconds(&mut queries, &[("kind", kind)], &latencies);
     }
     let (counts, sum) = counters.shards_touched();
     let bounds = SHARD_BOUNDS.map(|bound| bound as f64);
-    let touched = Family::histogram("phoenixmldb_query_shards_touched", "Shards that a query asked.")
+    let touched = Family::histogram("phoenixmldb_query_shards_touched", "Shards contacted per query.")
         .with_buckets(&[], Buckets { bounds: &bounds, counts: &counts, sum: sum as f64 });
     let mut shard_requests = Family::counter(
         "phoenixmldb_shard_requests_total",
-        "Reads, writes and fragments of queries on the replicas of this node, by shard.",
+        "Reads, writes and query fragments on this node's replicas, by shard.",
     );
     for (shard, count) in &sample.shards {
         shard_requests.add(&[("shard", &shard.to_string())], count);
     }
     let rejected =
-        Family::counter("phoenixmldb_rejected_no_quorum_total", "Requests refused because no quorum could be reached.");
+        Family::counter("phoenixmldb_rejected_no_quorum_total", "Requests rejected because no quorum was reachable.");
     let aborted = Family::counter(
         "phoenixmldb_txn_aborted_total",
-        "Requests refused because their transaction has to begin again: conflicts and timeouts.",
+        "Requests rejected because their transaction must be retried (conflicts and timeouts).",
     )
     .with(&[], aborted);
     vec![handled, answered, queries, touched, shard_requests, rejected.with(&[], no_quorum), aborted]
@@ -269,8 +269,8 @@ mod tests {
     }
 
     fn documented() -> Metrics {
-        let page = include_str!("../../../../docs/metrics.md");
-        let (_, chapter) = page.split_once("\n### Data role\n").expect("docs/metrics.md has this heading");
+        let page = include_str!("../../../../docs/reference/metrics.md");
+        let (_, chapter) = page.split_once("\n### Data role\n").expect("docs/reference/metrics.md has this heading");
         let table = chapter.split("\n#").next().unwrap();
         let rows = table.lines().filter_map(|line| line.strip_prefix("| `")).map(|row| {
             let cells: Vec<&str> = row.split('|').map(str::trim).collect();
@@ -282,6 +282,6 @@ mod tests {
 
     #[test]
     fn the_documentation_lists_exactly_the_exported_metrics() {
-        assert_eq!(exported(), documented(), "left: exported, right: \"Data role\" in docs/metrics.md");
+        assert_eq!(exported(), documented(), "left: exported, right: \"Data role\" in docs/reference/metrics.md");
     }
 }

@@ -97,7 +97,7 @@ fn transport_error(error: &GroupError, since_ms: u64) -> TransportError {
         GroupError::LeadershipChanged => TransportError::NotLeader { leader: None },
         GroupError::NoQuorum => TransportError::NoQuorum { since_ms },
         GroupError::Overloaded { in_flight } => {
-            TransportError::Overloaded(format!("{in_flight} writes of this shard are waiting"))
+            TransportError::Overloaded(format!("{in_flight} writes to this shard are already pending"))
         }
         // The next leader may still commit the entry. A write with a session is repeated there and gets the entry's
         // answer.
@@ -248,10 +248,10 @@ impl Replicas {
         let map = self.map.borrow().clone();
         let known = map.as_ref().map_or(Epoch(0), |map| map.shards.epoch_of(id));
         if epoch < known {
-            return Err(TransportError::Failed(format!("{id} was placed anew in epoch {known}, after {epoch}")));
+            return Err(TransportError::Failed(format!("{id} was reassigned in epoch {known}, after epoch {epoch}")));
         }
         if map.is_some_and(|map| self.is_to_go_on_alone(&map, id)) {
-            return Err(TransportError::Failed(format!("{id} has not gone on with its last copy yet")));
+            return Err(TransportError::Failed(format!("{id} has not restarted from its last surviving replica yet")));
         }
         let group = self.groups.get(id).ok_or(TransportError::NoReplica)?;
         group.change_members(voters).await.map_err(|error| self.group_error(&group, &error))
@@ -283,7 +283,7 @@ impl Replicas {
     pub fn not_ready_reason(&self) -> Option<String> {
         let map = self.map.borrow().clone();
         let Some(map) = map.filter(|map| map.shards.is_formed()) else {
-            return Some("forming: shards are not placed yet".to_owned());
+            return Some("forming: shards have not been placed yet".to_owned());
         };
         let own = |shard: &&Shard| shard.replicas.iter().any(|copy| self.is_own(copy));
         let leaderless =

@@ -67,7 +67,7 @@ impl Replicas {
                 let resolved = self.resolved_ts(shard)?;
                 if at > resolved {
                     let behind_ms = at.ms_since(resolved);
-                    let reason = format!("its replica is {behind_ms} ms behind the timestamp asked for");
+                    let reason = format!("the replica is {behind_ms} ms behind the requested timestamp");
                     return Err(TransportError::Unreachable(reason));
                 }
                 at
@@ -103,7 +103,7 @@ impl Replicas {
     fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
         let resolved = meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::Resolved);
         match resolved.map_err(|error| failed(&error))? {
-            Timestamp::ZERO => Err(TransportError::Unreachable("its replica has resolved no timestamp yet".to_owned())),
+            Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
             resolved => Ok(resolved),
         }
     }
@@ -167,8 +167,8 @@ impl Replicas {
         let (guard, document) = (self.state_changes(shard).guard(), keyspace::document(shard, *container, name));
         let info = mvcc::version(&*self.kv.snapshot(), &document, *version).map_err(|error| failed(&error))?;
         let info = info.filter(|info| places.iter().all(|place| (*place as usize) < info.blocks.len()));
-        let info =
-            info.ok_or_else(|| TransportError::Unreachable(format!("its replica lacks this version of {name}")))?;
+        let info = info
+            .ok_or_else(|| TransportError::Unreachable(format!("the replica does not have this version of {name}")))?;
         let read = |view: &dyn Snapshot| {
             let (mut blocks, mut bytes, mut wanted) = (Vec::new(), 0, wanted.clone());
             for place in places.iter().map(|place| *place as usize) {

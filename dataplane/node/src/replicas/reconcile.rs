@@ -160,7 +160,7 @@ impl Replicas {
         };
         for command in commands {
             if let Err(error) = group.propose_as(token, Bytes::from(command.to_bytes())).await {
-                tracing::debug!(%shard, %error, "the shard could not be told its range, containers or indexes");
+                tracing::debug!(%shard, %error, "failed to update the shard's range, containers or indexes");
                 return;
             }
         }
@@ -208,7 +208,7 @@ impl Replicas {
             self.failbacks.lock().insert(placed.id, before);
         }
         if let Err(error) = result {
-            tracing::debug!(group = %group.id(), %error, "leadership was not handed back to the preferred copy");
+            tracing::debug!(group = %group.id(), %error, "failed to transfer leadership back to the preferred replica");
         }
     }
 }

@@ -41,12 +41,12 @@ impl Replicas {
         let position = keyspace::meta(place, MetaTag::Position);
         let was_open = self.groups.get(group).is_some();
         self.groups.remove(group).await?;
-        let held = self.kv.snapshot().get(Cf::Meta, &position).map_err(storage_fault("looking for a copy"))?;
+        let held = self.kv.snapshot().get(Cf::Meta, &position).map_err(storage_fault("looking for a replica"))?;
         if was_open || held.is_some() {
             let changes = self.state_changes(place);
             blocking(|| snapshot::remove_state(&*self.kv, place, &changes))?;
             self.opened_at.lock().remove(&group);
-            tracing::info!(%group, "removed the copy of this node: the map has moved it to another node");
+            tracing::info!(%group, "removed the local replica: the shard map has moved it to another node");
         }
         Ok(())
     }

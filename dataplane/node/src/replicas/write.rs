@@ -54,7 +54,7 @@ impl Replicas {
             return Err(self.group_error(&group, &GroupError::NoQuorum));
         }
         if group.is_disk_full() && adds_data(&command) {
-            return Err(TransportError::ReadOnly(format!("the disk of {} is full: it can only be read", self.own)));
+            return Err(TransportError::ReadOnly(format!("the disk of {} is full: the node is read-only", self.own)));
         }
         self.counters.record_shard_request(shard);
         let (in_flight, timestamps, this) = (self.in_flight(shard), timestamps.clone(), self.clone());
@@ -92,7 +92,7 @@ impl Replicas {
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::ForgetSessions { .. } => {
                 // The leader proposes these commands itself.
-                return Err(failed(&"only writes are taken from other nodes"));
+                return Err(failed(&"only writes are accepted from other nodes"));
             }
         };
         let (epoch, container, session, ops) = write;
@@ -137,7 +137,9 @@ impl Replicas {
                     outcome => return Ok(outcome),
                 }
             }
-            Err(TransportError::Overloaded("the document is written faster than timestamps are given".to_owned()))
+            Err(TransportError::Overloaded(
+                "the document is being written faster than timestamps can be issued".to_owned(),
+            ))
         });
         self.while_leading(shard, &leader, token, task).await
     }
@@ -177,7 +179,7 @@ impl Replicas {
         tokio::select! {
             done = task => done.map_err(|error| failed(&error))?,
             () = self.wait_cut_off(shard) => Err(TransportError::Lost("the leader has lost its quorum".to_owned())),
-            () = replaced => Err(TransportError::Lost("another replica leads by now".to_owned())),
+            () = replaced => Err(TransportError::Lost("another replica is now the leader".to_owned())),
         }
     }
 }

@@ -45,7 +45,7 @@ fn container_to_wire(container: &MapContainer, (documents, bytes): (u64, u64)) -
 }
 
 pub(super) fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
-    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id", "it has to be 16 bytes"));
+    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id", "must be 16 bytes long"));
     wire.map(read).transpose()
 }
 
@@ -62,7 +62,10 @@ impl ContainerRpc {
         let shard_key_path = path.map(ShardKeyPath::parse).transpose().map_err(|error| status(error.into()))?;
         let strip_whitespace = !options.preserve_whitespace.unwrap_or(true);
         if options.indexes.len() > INDEXES_MAX {
-            return Err(invalid("indexes", format!("there are {}; {INDEXES_MAX} is the bound", options.indexes.len())));
+            return Err(invalid(
+                "indexes",
+                format!("{} indexes exceed the limit of {INDEXES_MAX}", options.indexes.len()),
+            ));
         }
         let definitions = options.indexes.iter().map(|index| IndexDefinition::parse(index));
         let definitions = definitions.collect::<Result<Vec<_>, _>>().map_err(|error| status(error.into()))?;
@@ -78,7 +81,7 @@ impl ContainerRpc {
                 (false, false) => {
                     return Err(status(CoordinatorError::Control {
                         code: Code::ContainerExists,
-                        message: format!("container {name:?} exists, without the index {definition}"),
+                        message: format!("container {name:?} already exists without the index {definition}"),
                         help: format!("phoenixmldb-cluster container info {name}"),
                     }));
                 }

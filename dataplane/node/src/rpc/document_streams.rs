@@ -26,9 +26,9 @@ pub(super) async fn next_piece(
         |why: String| CoordinatorError::Field { field: "content", rule: format!("{why}; nothing was stored") };
     match tokio::time::timeout(limit, messages.message()).await {
         Ok(Ok(Some(piece))) => Ok(piece),
-        Ok(Ok(None)) => Err(cut_off("the stream has ended before a piece with is_last".to_owned())),
-        Ok(Err(status)) => Err(cut_off(format!("the stream was cut off: {}", status.message()))),
-        Err(_) => Err(cut_off(format!("no piece has come for {} s", limit.as_secs()))),
+        Ok(Ok(None)) => Err(cut_off("the stream ended before a message with is_last".to_owned())),
+        Ok(Err(status)) => Err(cut_off(format!("the stream was interrupted: {}", status.message()))),
+        Err(_) => Err(cut_off(format!("no message was received for {} s", limit.as_secs()))),
     }
 }
 

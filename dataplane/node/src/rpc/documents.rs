@@ -87,12 +87,13 @@ impl DocumentRpc {
         let (call, mut messages) = (request.extensions().get::<Call>().cloned(), request.into_inner());
         let mut first = next_piece(&mut messages).await.map_err(status)?;
         let put = first.put.take().filter(|put| put.content.is_empty());
-        let put =
-            put.ok_or_else(|| invalid("put", "the first piece says what is put, and all content is beside that"))?;
+        let put = put.ok_or_else(|| {
+            invalid("put", "the first message must set put, and content must be sent outside that field")
+        })?;
         call.inspect(|call| call.note_document(&put.container, &put.name));
         let busy = |_| {
             status(CoordinatorError::Overloaded {
-                what: format!("{UPLOADS_MAX} streams are being put through this node"),
+                what: format!("{UPLOADS_MAX} streaming uploads are already in progress on this node"),
             })
         };
         let pieces = text_of(first, messages, self.uploads.clone().try_acquire_owned().map_err(busy)?);
@@ -163,12 +164,13 @@ impl DocumentRpc {
                 return Err(refusal.into());
             };
             // The document may exist on replicas that this node cannot reach.
-            let message = format!("{}, as of {} ms ago: no quorum was asked", refusal.message, read.age_ms);
+            let message = format!("{}, as of {} ms ago (stale read)", refusal.message, read.age_ms);
             let refusal = PublicError { message, ..refusal };
             return Err(refusal.with("consistency", "stale").with("age_ms", read.age_ms).into());
         };
-        let wanted = DocumentFormat::try_from(request.format)
-            .map_err(|_| invalid("format", format!("{} is none of XML, JSON", request.format)))?;
+        let wanted = DocumentFormat::try_from(request.format).map_err(|_| {
+            invalid("format", format!("{} is not a valid format; expected XML or JSON", request.format))
+        })?;
         let name = format!("{}/{}", request.container, request.name);
         let (format, metadata) = (text_format(&content, &name, wanted)?.into(), Some(metadata_to_wire(&content)));
         let (document, read) = (Some(document_to_wire(info.clone())), self.read_info(&answer.served));

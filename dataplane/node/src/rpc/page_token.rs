@@ -26,7 +26,7 @@ pub(super) fn unbind<'a>(token: &'a str, incarnation: &str) -> Result<&'a str, S
     match token.rsplit_once(SEPARATOR) {
         Some((_, other)) if other != incarnation => Err(invalid(
             "page_token",
-            "it is from another cluster, or from before a restore; leave it out to begin anew",
+            "the token is from another cluster or predates a restore; omit it to start from the first page",
         )),
         Some((own, _)) => Ok(own),
         None => Ok(token),
@@ -41,7 +41,7 @@ mod tests {
     fn a_token_is_taken_by_its_own_cluster_only() {
         let token = bind("17.3/a/o 1.xml".to_owned(), "first");
         assert_eq!(unbind(&token, "first").unwrap(), "17.3/a/o 1.xml");
-        assert!(unbind(&token, "second").unwrap_err().message().contains("before a restore"));
+        assert!(unbind(&token, "second").unwrap_err().message().contains("predates a restore"));
         assert_eq!(unbind("17.3/o 1.xml", "first").unwrap(), "17.3/o 1.xml", "of an earlier release");
         assert_eq!(bind(String::new(), "first"), "", "the last page");
     }

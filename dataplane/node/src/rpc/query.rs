@@ -238,7 +238,7 @@ impl QueryService for QueryRpc {
         let KillQueryRequest { id } = request.into_inner();
         let killed = async {
             self.coordinator.kill_query(&id, limit).await.map_err(status)?;
-            tracing::info!(id, by, "an operator ended a query");
+            tracing::info!(id, by, "query killed by an operator");
             Ok(Response::new(KillQueryResponse {}))
         };
         self.counters.observe(Method::RunningQueries, killed).await

@@ -75,7 +75,7 @@ impl ShardRpc {
         match tokio::time::timeout(Duration::from_millis(context.remaining_ms), work).await {
             Ok(Ok(answer)) => Ok(Response::new(answer)),
             Ok(Err(error)) => Err(error_to_wire(error).into()),
-            Err(_) => Err(error_to_wire(TransportError::Lost("the deadline has passed".to_owned())).into()),
+            Err(_) => Err(error_to_wire(TransportError::Lost("the deadline was exceeded".to_owned())).into()),
         }
     }
 }
@@ -88,7 +88,7 @@ fn wrong_cluster(context: &RequestContext, cluster_id: &str, incarnation: &str) 
         return Some(format!("cluster id mismatch: this node belongs to {cluster_id:?}, the request to {id:?}"));
     }
     let is_other = !life.is_empty() && !incarnation.is_empty() && life != incarnation;
-    is_other.then(|| format!("two different incarnations: this node belongs to {incarnation}, the request to {life}"))
+    is_other.then(|| format!("incarnation mismatch: this node belongs to {incarnation}, the request to {life}"))
 }
 
 fn txn_id(anchor: u32, start_ts: u64) -> TxnId {
@@ -313,7 +313,7 @@ impl ShardService for ShardRpc {
         // Where certificates say who calls.
         let caller = request.extensions().get::<Connection>().and_then(|by| by.identity.as_ref()?.disk());
         if let Some(caller) = caller.filter(|caller| !self.replicas.is_controller(*caller)) {
-            let message = format!("only controllers move copies, and {caller} is none");
+            let message = format!("only controllers may move replicas, and {caller} is not a controller");
             return Err(PublicError::new(Code::PermissionDenied, message).into());
         }
         let request = request.into_inner();
@@ -352,6 +352,6 @@ mod tests {
         };
         assert_eq!((from("c", "life"), from("c", "")), (None, None), "older releases say less");
         assert!(from("other", "life").unwrap().starts_with("cluster id mismatch"));
-        assert!(from("c", "other").unwrap().starts_with("two different incarnations"));
+        assert!(from("c", "other").unwrap().starts_with("incarnation mismatch"));
     }
 }

@@ -124,7 +124,8 @@ impl TransactionRpc {
             Ok(v1::Isolation::Unspecified | v1::Isolation::Snapshot) => Isolation::Snapshot,
             Ok(v1::Isolation::Serializable) => Isolation::Serializable,
             Err(_) => {
-                let rule = format!("{} is none of snapshot, serializable", request.isolation);
+                let rule =
+                    format!("{} is not a valid isolation level; expected snapshot or serializable", request.isolation);
                 return Err(invalid("isolation", rule));
             }
         };

@@ -24,8 +24,8 @@ pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> Status {
 pub(super) fn for_caller<T>(coordinator: &Coordinator, request: &Request<T>) -> Result<Coordinator, Status> {
     let call = request.extensions().get::<Call>();
     call.map(|call| coordinator.for_call(call)).ok_or_else(|| {
-        PublicError::new(Code::Internal, "nobody has checked who sends this request")
-            .help("please report it, with the log of the node")
+        PublicError::new(Code::Internal, "the request was not authenticated")
+            .help("please report this bug and include the node's log")
             .into()
     })
 }
@@ -57,14 +57,15 @@ pub(super) fn peer_address<T>(request: &Request<T>) -> String {
 pub(super) fn session_stamp(id: Option<v1::WriteId>) -> Result<Option<SessionStamp>, Status> {
     let Some(id) = id else { return Ok(None) };
     let session: [u8; 16] =
-        id.session.as_ref().try_into().map_err(|_| invalid("write_id.session", "it has to be 16 bytes"))?;
+        id.session.as_ref().try_into().map_err(|_| invalid("write_id.session", "must be 16 bytes long"))?;
     if id.sequence == 0 {
-        return Err(invalid("write_id.sequence", "it counts up from 1"));
+        return Err(invalid("write_id.sequence", "must be 1 or greater"));
     }
     if id.age_ms > REPEATED_AFTER_MS_MAX {
-        let message = format!("this write was first sent {} s ago, and may have happened then", id.age_ms / 1_000);
+        let message =
+            format!("this write was first sent {} s ago and may already have been applied", id.age_ms / 1_000);
         return Err(PublicError::new(Code::OutcomeUnknown, message)
-            .help("look at the document before you write again")
+            .help("read the document before retrying the write")
             .into());
     }
     Ok(Some(SessionStamp {
@@ -108,8 +109,8 @@ pub(super) fn document_text(
 /// The text of a document in the format that [`text_format`] has chosen.
 pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFormat) -> Result<String, Status> {
     if !document.is_whole() {
-        let message = format!("{name} has {} bytes, which is too many for one message", document.text_bytes);
-        let help = "get it outside of transactions, where it comes as a stream: GetDocumentStream";
+        let message = format!("{name} is {} bytes, which is too large for a single message", document.text_bytes);
+        let help = "read it outside a transaction, as a stream: GetDocumentStream";
         return Err(PublicError::new(Code::TooLarge, message).help(help).into());
     }
     let write = || if format == DocumentFormat::Json { document.to_text() } else { document.to_xml() };
@@ -117,7 +118,7 @@ pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFo
 }
 
 pub(super) fn unwritable(error: DecodeError) -> Status {
-    status(CoordinatorError::Internal { what: "writing a document as text", reason: error.to_string() })
+    status(CoordinatorError::Internal { what: "serializing a document", reason: error.to_string() })
 }
 
 /// The format in which a document is written. Error: as in [`document_text`].
@@ -133,7 +134,8 @@ pub(super) fn text_format(
         DocumentFormat::Json if is_json => true,
         DocumentFormat::Json => {
             let message = format!("{name} is XML, not JSON");
-            let error = PublicError::new(Code::InvalidArgument, message).help("ask for it as it is, or query it");
+            let error = PublicError::new(Code::InvalidArgument, message)
+                .help("request the document in its stored format, or query it");
             return Err(error.into());
         }
     };

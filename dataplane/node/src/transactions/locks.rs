@@ -37,7 +37,7 @@ pub(crate) enum LockScope<'a> {
 }
 
 fn record_unreachable(txn: TxnId, error: &CoordinatorError) -> TransportError {
-    TransportError::Unreachable(format!("transaction {txn} is in the way, and its record cannot be asked: {error}"))
+    TransportError::Unreachable(format!("blocked by transaction {txn}, whose record is unavailable: {error}"))
 }
 
 impl Replicas {
@@ -199,7 +199,7 @@ impl Replicas {
         let Some(token) = group.leadership() else { return Err(TransportError::NotLeader { leader: None }) };
         match self.propose(group, token, &step).await? {
             Outcome::Transaction(_) => Ok(()),
-            other => Err(failed(&format!("resolving {txn} on shard {shard} was answered with {other:?}"))),
+            other => Err(failed(&format!("unexpected response while resolving {txn} on shard {shard}: {other:?}"))),
         }
     }
 }

@@ -85,7 +85,7 @@ impl Replicas {
             | TxnCommand::Push { .. }
             | TxnCommand::Resolve { .. } => self.propose_guarded(shard, group, token, step, ()).await,
             // The leader proposes it itself, in `maintenance/retention.rs`.
-            TxnCommand::Forget { .. } => Err(failed(&"what is forgotten is for the shard's leader to say")),
+            TxnCommand::Forget { .. } => Err(failed(&"only the shard's leader may discard transaction records")),
         }
     }
 
@@ -119,8 +119,8 @@ impl Replicas {
         let objection = proposal::objection(&*self.kv().snapshot(), shard, step).map_err(|error| failed(&error))?;
         let Some(objection) = objection else { return Ok(()) };
         let txn = step.txn().map(|txn| txn.to_string()).unwrap_or_default();
-        let reason = format!("shard {shard} does not {} transaction {txn}: {objection}", step.verb());
-        tracing::error!(%reason, "refused an impossible step of a transaction");
+        let reason = format!("shard {shard} cannot {} transaction {txn}: {objection}", step.verb());
+        tracing::error!(%reason, "rejected an invalid transaction step");
         Err(failed(&reason))
     }
 

@@ -105,6 +105,6 @@ impl ClockSource for ClockGroup {
         }
         *self.leader.lock() = None;
         self.has_majority.store(2 * answering > nodes.len(), Ordering::Relaxed);
-        Err(if tried.is_empty() { "the clock group is not placed yet".to_owned() } else { tried.join("; ") })
+        Err(if tried.is_empty() { "the timestamp oracle has not been placed yet".to_owned() } else { tried.join("; ") })
     }
 }

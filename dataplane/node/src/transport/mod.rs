@@ -95,7 +95,7 @@ impl NodeTransport {
         tokio::select! {
             answer = with_limit(limit, attempt) => answer,
             () = cut_off => {
-                Err(TransportError::Lost("no answer, and the replica here has lost its group".to_owned()))
+                Err(TransportError::Lost("no response, and the local replica is cut off from its group".to_owned()))
             }
         }
     }
@@ -367,7 +367,9 @@ impl ShardTransport for NodeTransport {
                 Ok(Outcome::Transaction(status)) => {
                     Ok((status, answer.participants.into_iter().map(ShardId).collect()))
                 }
-                other => Err(TransportError::Failed(format!("a record was asked, and the answer was {other:?}"))),
+                other => Err(TransportError::Failed(format!(
+                    "unexpected response to a transaction record request: {other:?}"
+                ))),
             }
         })
         .await
@@ -399,7 +401,7 @@ impl ShardTransport for NodeTransport {
             match Outcome::from_bytes(&answer.outcome) {
                 Ok(Outcome::Done) => Ok(None),
                 Ok(Outcome::Refused(refusal)) => Ok(Some(refusal)),
-                other => Err(TransportError::Failed(format!("reads were checked, and the answer was {other:?}"))),
+                other => Err(TransportError::Failed(format!("unexpected response to read validation: {other:?}"))),
             }
         })
         .await
@@ -447,7 +449,7 @@ impl ShardTransport for NodeTransport {
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {
         match tokio::time::timeout(limit, self.timestamps.next()).await {
             Ok(answer) => answer,
-            Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
+            Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
         }
     }
 }

@@ -75,7 +75,7 @@ pub(super) async fn with_limit<T>(
 ) -> Result<T, TransportError> {
     match tokio::time::timeout(limit, call).await {
         Ok(answer) => answer,
-        Err(_) => Err(TransportError::Lost(format!("no answer within {} ms", limit.as_millis()))),
+        Err(_) => Err(TransportError::Lost(format!("no response within {} ms", limit.as_millis()))),
     }
 }
 

@@ -208,7 +208,7 @@ pub(super) fn unfinished_from_wire(left: UnfinishedInfo) -> Result<Unfinished, T
     let status = match outcome {
         None => None,
         Some(Ok(Outcome::Transaction(status))) => Some(status),
-        Some(other) => return Err(TransportError::Failed(format!("a record came as {other:?}"))),
+        Some(other) => return Err(TransportError::Failed(format!("unexpected transaction record: {other:?}"))),
     };
     Ok(Unfinished {
         txn: TxnId { anchor: ShardId(left.anchor), start_ts: Timestamp(left.start_timestamp) },

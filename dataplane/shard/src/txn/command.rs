@@ -207,7 +207,7 @@ impl TxnCommand {
                 Self::Resolve { txn, commit_ts: (at != 0).then_some(Timestamp(at)), last: reader.u8()? != 0 }
             }
             7 => Self::Forget { below: Timestamp(reader.u64()?) },
-            kind => return Err(KvError::damaged("command", format!("transaction step {kind} is not known"))),
+            kind => return Err(KvError::damaged("command", format!("unknown transaction step {kind}"))),
         })
     }
 }

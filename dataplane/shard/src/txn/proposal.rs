@@ -17,7 +17,10 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
     match step {
         TxnCommand::Prepare { txn, deadline, intents, .. } => {
             if *deadline <= txn.start_ts || *deadline == Timestamp::MAX {
-                return Ok(Some(format!("the deadline {deadline} is not valid, because it began at {}", txn.start_ts)));
+                return Ok(Some(format!(
+                    "the deadline {deadline} is invalid for a transaction that began at {}",
+                    txn.start_ts
+                )));
             }
             check_intents(snapshot, shard, *txn, intents)
         }
@@ -36,11 +39,11 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
             if let Some(commit_ts) = commit_ts.filter(|at| *at <= txn.start_ts || *at >= deadline) {
                 let start_ts = txn.start_ts;
                 return Ok(Some(format!(
-                    "it cannot commit at {commit_ts}: only after {start_ts} and before {deadline}"
+                    "the commit timestamp {commit_ts} must be after {start_ts} and before {deadline}"
                 )));
             }
             let refusal = check_resolve(snapshot, shard, *txn, &documents, *commit_ts)?;
-            Ok(refusal.map(|refusal| format!("its locks are not as it left them: {refusal:?}")))
+            Ok(refusal.map(|refusal| format!("its locks have changed: {refusal:?}")))
         }
         // These steps are checked against the record while they are applied.
         TxnCommand::Decide { .. } | TxnCommand::Abort { .. } | TxnCommand::Push { .. } | TxnCommand::Forget { .. } => {
@@ -56,13 +59,16 @@ fn check_intents(
     intents: &[Intent],
 ) -> Result<Option<String>, KvError> {
     if has_duplicates(intents) {
-        return Ok(Some("it changes a document twice".to_owned()));
+        return Ok(Some("it modifies a document twice".to_owned()));
     }
     for Intent { container, name, .. } in intents {
         // The transaction stores its blocks under its start timestamp, and would overwrite those of this version.
         let version = mvcc::record_at(snapshot, &keyspace::document(shard, *container, name), txn.start_ts)?;
         if version.is_some_and(|version| version.commit_ts() == txn.start_ts) {
-            return Ok(Some(format!("{name} has a version of {}, which is also its start", txn.start_ts)));
+            return Ok(Some(format!(
+                "{name} has a version at {}, which is also the transaction's start timestamp",
+                txn.start_ts
+            )));
         }
     }
     Ok(None)

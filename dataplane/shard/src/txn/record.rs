@@ -58,7 +58,7 @@ impl TxnRecord {
             }
             2 => TxnStatus::Committed { commit_ts: Timestamp(reader.u64()?) },
             3 => TxnStatus::Aborted,
-            state => return Err(KvError::damaged("transaction record", format!("state {state} is not known"))),
+            state => return Err(KvError::damaged("transaction record", format!("unknown state {state}"))),
         };
         Ok(Self { status, participants: read_list(&mut reader, |reader| Ok(ShardId(reader.u32()?)))? })
     }
@@ -103,7 +103,7 @@ impl ParticipantState {
                 let at = reader.u64()?;
                 Self::Finished { commit_ts: (at != 0).then_some(Timestamp(at)) }
             }
-            state => return Err(KvError::damaged("participant", format!("state {state} is not known"))),
+            state => return Err(KvError::damaged("participant", format!("unknown state {state}"))),
         })
     }
 

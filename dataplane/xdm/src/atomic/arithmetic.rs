@@ -31,7 +31,7 @@ impl Op {
 }
 
 fn overflow() -> Box<Error> {
-    fail("FOAR0002", "the result of an arithmetic operation is too large")
+    fail("FOAR0002", "numeric overflow in an arithmetic operation")
 }
 
 fn by_zero() -> Box<Error> {
@@ -64,7 +64,7 @@ pub fn negate(a: &Atomic) -> Result<Atomic> {
         Atomic::Double(value) => Ok(Atomic::Double(-value)),
         Atomic::Float(value) => Ok(Atomic::Float(-value)),
         Atomic::Untyped(_) => negate(&a.cast_as(AtomicType::Double, &|_| None)?),
-        other => Err(fail("XPTY0004", format!("{} has no sign", other.type_of()))),
+        other => Err(fail("XPTY0004", format!("unary plus and minus are not defined for {}", other.type_of()))),
     }
 }
 
@@ -146,7 +146,7 @@ fn decimals(op: Op, a: &Decimal, b: &Decimal) -> Result<Atomic> {
 }
 
 fn duration(months: i64, nanos: i128) -> Result<Duration> {
-    Duration::from_parts(months, nanos).ok_or_else(|| fail("FODT0002", "a duration is too large"))
+    Duration::from_parts(months, nanos).ok_or_else(|| fail("FODT0002", "duration overflow"))
 }
 
 /// Operations on durations, with each other and with numbers; `None` for other operands.
@@ -175,9 +175,9 @@ fn scaled(op: Op, d: &Duration, number: &Atomic, is_months: bool) -> Result<Atom
         return Err(fail("FOCA0005", "a duration cannot be multiplied or divided by NaN"));
     }
     if op == Op::Div && factor == 0.0 {
-        return Err(fail("FODT0002", "a duration is divided by zero"));
+        return Err(fail("FODT0002", "division of a duration by zero"));
     }
-    let too_large = || fail("FODT0002", "a duration is too large");
+    let too_large = || fail("FODT0002", "duration overflow");
     let base = if is_months { i128::from(d.months) } else { d.total_nanos() };
     // An exact factor gives an exact duration. A floating-point factor is multiplied in doubles.
     let product = match exact(number) {
@@ -240,7 +240,7 @@ fn moments(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Option<
             A::DayTimeDuration(by) => moment.plus_nanos(by.total_nanos() * i128::from(sign)),
             _ => None,
         };
-        moved.ok_or_else(|| fail("FODT0001", "a date is out of range"))
+        moved.ok_or_else(|| fail("FODT0001", "date/time overflow"))
     };
     Ok(match (moment, by) {
         (A::DateTime(moment, _), _) => Some(A::DateTime(moved(moment)?, AtomicType::DateTime)),

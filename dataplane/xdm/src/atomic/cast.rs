@@ -22,9 +22,9 @@ impl Atomic {
         }
         match target {
             T::AnyAtomic | T::Notation => {
-                return Err(fail("XPST0080", format!("{target} is no target of a cast")));
+                return Err(fail("XPST0080", format!("{target} is not a valid target type for a cast")));
             }
-            T::Error => return Err(fail("FORG0001", "nothing can be cast to xs:error")),
+            T::Error => return Err(fail("FORG0001", "cannot cast to xs:error")),
             T::Numeric if self.type_of().is_numeric() => return Ok(self.clone()),
             // A union type has a single error code for values that none of its members accepts (F&O 3.1 §19.3.5).
             T::Numeric => {
@@ -173,7 +173,7 @@ fn collapse(text: &str) -> String {
 }
 
 fn wrong(text: &str, target: AtomicType) -> Box<Error> {
-    let mut error = fail("FORG0001", format!("{} is not in the form of {target}", quoted(text)));
+    let mut error = fail("FORG0001", format!("{} is not a valid lexical form of {target}", quoted(text)));
     error.text = Some(Str::from(text));
     error
 }
@@ -228,7 +228,7 @@ fn from_text(text: &Str, target: AtomicType, namespaces: Prefixes<'_>) -> Result
         T::Base64Binary => Atomic::Base64Binary(Arc::from(base64(trimmed).ok_or_else(wrong)?)),
         primitive => match kind_of(primitive) {
             Some(kind) => moment(kind, "FODT0001")?,
-            None => return Err(fail("XPTY0004", format!("a text cannot be cast to {target}"))),
+            None => return Err(fail("XPTY0004", format!("a string cannot be cast to {target}"))),
         },
     };
     restrict(value, target)
@@ -253,7 +253,7 @@ fn no_number(
         NotDecimal::TooLarge => too_large,
         NotDecimal::TooPrecise => "FOCA0006",
     };
-    fail(code, format!("the text has more digits than the {NUMBER_DIGITS_MAX} of {target}"))
+    fail(code, format!("the value exceeds the limit of {NUMBER_DIGITS_MAX} digits for {target}"))
 }
 
 /// Parses a text as `xs:double`, with white space around it; `None` when it is not a double.
@@ -390,14 +390,14 @@ fn restrict(value: Atomic, target: AtomicType) -> Result<Atomic> {
             if number < min || number > max {
                 let shown =
                     value.to_i64().map_or("a number of more than 64 bits".to_owned(), |value| value.to_string());
-                return Err(fail("FORG0001", format!("{shown} is out of the range of {target}")));
+                return Err(fail("FORG0001", format!("{shown} is out of range for {target}")));
             }
             let annotation = if target.primitive() == T::Integer { target } else { T::Integer };
             Ok(Atomic::Integer(value, annotation))
         }
         Atomic::DateTime(moment, _) if target == T::DateTimeStamp => match moment.zone {
             Some(_) => Ok(Atomic::DateTime(moment, target)),
-            None => Err(fail("FORG0001", "an xs:dateTimeStamp has a time zone")),
+            None => Err(fail("FORG0001", "an xs:dateTimeStamp requires a timezone")),
         },
         other => Ok(other),
     }

@@ -140,7 +140,7 @@ pub fn value_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Result
     let denied = || fail("XPTY0004", format!("{} and {} cannot be compared", a.type_of(), b.type_of()));
     let compared = compare(a, b, how).ok_or_else(denied)?;
     if !compared.is_ordered && !matches!(op, Op::Eq | Op::Ne) {
-        return Err(fail("XPTY0004", format!("{} has no order", a.type_of())));
+        return Err(fail("XPTY0004", format!("{} is not an ordered type", a.type_of())));
     }
     Ok(op.holds(compared.order))
 }

@@ -152,7 +152,7 @@ impl Atomic {
             Self::Decimal(value) => Ok(!value.is_zero()),
             Self::Double(value) => Ok(!value.is_nan() && *value != 0.0),
             Self::Float(value) => Ok(!value.is_nan() && *value != 0.0),
-            other => Err(fail("FORG0006", format!("{} has no effective boolean value", other.type_of()))),
+            other => Err(fail("FORG0006", format!("effective boolean value is not defined for {}", other.type_of()))),
         }
     }
 }

@@ -59,7 +59,7 @@ pub fn parse_into(bytes: &[u8], options: &ParseOptions, sink: &mut dyn EventSink
 }
 
 fn no_entities(_: &str) -> Result<String, String> {
-    Err("external entities are not read".to_owned())
+    Err("external entities are not loaded".to_owned())
 }
 
 /// The same as [`parse_into`], with external entities that `loader` provides.
@@ -70,7 +70,8 @@ pub fn parse_with(
     loader: Loader<'_>,
 ) -> Result<(), ParseError> {
     if bytes.len() > options.bytes_max {
-        let message = format!("the document has {} bytes; {} is the bound", bytes.len(), options.bytes_max);
+        let message =
+            format!("the document is {} bytes, which exceeds the limit of {}", bytes.len(), options.bytes_max);
         return Err(ParseError::of_the_whole(message));
     }
     let text = crate::input::decode(bytes)?;
@@ -228,12 +229,13 @@ impl<'a> Parser<'a> {
         send!(self, cursor, start_document());
         self.misc(cursor, true)?;
         if cursor.at_end() {
-            return Err(
-                cursor.error("the text has no element, but only comments, processing instructions or a document type")
-            );
+            return Err(cursor.error(
+                "the input has no root element, only comments, processing instructions or a document type \
+                 declaration",
+            ));
         }
         if !cursor.rest().starts_with('<') {
-            return Err(cursor.error("expected the document's element"));
+            return Err(cursor.error("expected the root element"));
         }
         self.element_start(cursor)
     }
@@ -242,7 +244,7 @@ impl<'a> Parser<'a> {
     fn end(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         self.misc(cursor, false)?;
         if !cursor.at_end() {
-            return Err(cursor.error("only comments and processing instructions may follow the document's element"));
+            return Err(cursor.error("only comments and processing instructions may follow the root element"));
         }
         send!(self, cursor, end_document());
         Ok(())
@@ -317,7 +319,7 @@ impl<'a> Parser<'a> {
             let balanced = self.open.len() == source.open;
             let entity = source.entity.clone();
             if self.open.len() < source.open || (ended && next.is_none() && !balanced) {
-                return Err(outer.error(format!("elements do not nest properly in entity &{entity};")));
+                return Err(outer.error(format!("elements are not properly nested in entity &{entity};")));
             }
             if let Some(source) = sources.last_mut() {
                 source.at = at;
@@ -328,7 +330,7 @@ impl<'a> Parser<'a> {
                 None => {}
             }
         }
-        if sources.is_empty() { Ok(()) } else { Err(outer.error("the document's element ends inside an entity")) }
+        if sources.is_empty() { Ok(()) } else { Err(outer.error("the root element ends inside an entity")) }
     }
 
     /// Reads content until the source ends, the document element ends, or an entity begins. Returns that entity.
@@ -343,7 +345,7 @@ impl<'a> Parser<'a> {
                 let text = &rest[..run];
                 let bracket = memchr::memchr(b']', text.as_bytes());
                 if bracket.is_some_and(|at| text[at..].contains("]]>")) {
-                    return Err(cursor.error("\"]]>\" may not occur in text"));
+                    return Err(cursor.error("\"]]>\" is not allowed in character data"));
                 }
                 cursor.check_chars(text)?;
                 self.text.push_str(&ends(text));
@@ -428,7 +430,7 @@ impl<'a> Parser<'a> {
         let text = match self.dtd.entity_named(name) {
             Some(Entity::Internal(text)) => text,
             Some(Entity::External(_)) if in_attribute => {
-                return Err(cursor.error(format!("entity &{name}; is external, which an attribute cannot refer to")));
+                return Err(cursor.error(format!("an attribute value must not refer to the external entity &{name};")));
             }
             Some(Entity::External(system)) => {
                 let text = (self.loader)(&system);
@@ -438,21 +440,21 @@ impl<'a> Parser<'a> {
                     ..cursor.error(format!("entity &{name}; at {}: {reason}", quoted(&system)))
                 })?
             }
-            Some(Entity::Unparsed) => return Err(cursor.error(format!("entity &{name}; is no XML"))),
+            Some(Entity::Unparsed) => return Err(cursor.error(format!("entity &{name}; is an unparsed entity"))),
             None => return Err(self.dtd.undeclared_entity(cursor, name)),
         };
         if open(name) {
-            return Err(cursor.error(format!("entity &{name}; contains itself")));
+            return Err(cursor.error(format!("entity &{name}; refers to itself")));
         }
         if depth >= limits::XML_ENTITY_DEPTH_MAX {
             let max = limits::XML_ENTITY_DEPTH_MAX;
-            return Err(cursor.error(format!("entity references nest deeper than {max} levels")));
+            return Err(cursor.error(format!("entity references are nested more than {max} levels deep")));
         }
         // An entity that is no longer than the reference to it adds nothing, however often it is used.
         self.expanded_bytes += text.len().saturating_sub(name.len() + "&;".len());
         if self.expanded_bytes > self.expanded_bytes_max {
             let max = self.expanded_bytes_max;
-            return Err(cursor.error(format!("entity references add more than {max} bytes")));
+            return Err(cursor.error(format!("entity expansion exceeds the limit of {max} bytes")));
         }
         Ok(text)
     }
@@ -470,7 +472,9 @@ fn external_text(text: &str) -> Result<String, ParseError> {
     let version = if declared.contains("version") { "" } else { " version=\"1.0\"" };
     let declaration = format!("<?xml{version}{}?>", &declared[5..]);
     if !declared.contains("encoding") || declared.contains("standalone") {
-        return Err(cursor.error("an entity declares its encoding, and nothing of standalone"));
+        return Err(
+            cursor.error("the text declaration of an entity must specify an encoding and must not specify standalone")
+        );
     }
     xml_declaration(&mut Cursor { text: &declaration, at: 0 })?;
     Ok(cursor.rest().to_owned())
@@ -499,12 +503,12 @@ fn xml_declaration(cursor: &mut Cursor<'_>) -> Result<bool, ParseError> {
     let minor =
         version.strip_prefix("1.").is_some_and(|minor| !minor.is_empty() && minor.bytes().all(|b| b.is_ascii_digit()));
     if !minor {
-        return Err(cursor.error(format!("XML version {version:?} is not known")));
+        return Err(cursor.error(format!("unsupported XML version {version:?}")));
     }
     value(cursor, "encoding", false)?;
     let standalone = value(cursor, "standalone", false)?;
     if !matches!(standalone.as_deref(), None | Some("yes" | "no")) {
-        return Err(cursor.error("standalone is \"yes\" or \"no\""));
+        return Err(cursor.error("standalone must be \"yes\" or \"no\""));
     }
     cursor.skip_space();
     cursor.require("?>")?;

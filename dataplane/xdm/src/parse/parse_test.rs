@@ -12,12 +12,12 @@ fn refusal(document: &str) -> String {
 #[test]
 fn a_text_without_an_element_is_refused_with_what_it_is() {
     for (text, why, is_no_document) in [
-        ("", "the text is empty", true),
-        ("\u{FEFF}", "the text is empty", true),
-        (" \r\n\t", "nothing but white space", true),
-        ("<?xml version='1.0'?><!-- a --><!DOCTYPE a>", "has no element", false),
-        ("\n```xml\n<a/>\n```", "the text begins with \"```xml\"", true),
-        ("<!-- a -->b", "expected the document's element", false),
+        ("", "the input is empty", true),
+        ("\u{FEFF}", "the input is empty", true),
+        (" \r\n\t", "only whitespace", true),
+        ("<?xml version='1.0'?><!-- a --><!DOCTYPE a>", "has no root element", false),
+        ("\n```xml\n<a/>\n```", "the input begins with \"```xml\"", true),
+        ("<!-- a -->b", "expected the root element", false),
     ] {
         let error = parse_xml(text.as_bytes(), &ParseOptions::default()).unwrap_err();
         assert!(error.message.contains(why) && error.is_no_document == is_no_document, "{text:?}: {error}");
@@ -113,11 +113,11 @@ fn duplicate_attributes_are_found_among_few_and_many() {
         let attributes: String = (0..count).map(|n| format!(" a{n}=''")).collect();
         let document = |more: &str| format!("<e xmlns:p='u' xmlns:q='u' b=''{attributes}{more}/>");
         parse_xml(document(" p:b='' q:c=''").as_bytes(), &ParseOptions::default()).unwrap();
-        assert_eq!(refusal(&document(" b=''")), "attribute b occurs twice in <e>", "{count}");
-        assert_eq!(refusal(&document(" p:b='' q:b=''")), "attribute Q{u}b occurs twice in <e>", "{count}");
+        assert_eq!(refusal(&document(" b=''")), "duplicate attribute b in <e>", "{count}");
+        assert_eq!(refusal(&document(" p:b='' q:b=''")), "duplicate attribute Q{u}b in <e>", "{count}");
         let prefixed: String = (0..count).map(|n| format!(" p:a{n}=''")).collect();
         let document = format!("<e xmlns:p='u' xmlns:q='u' p:b=''{prefixed} q:b=''/>");
-        assert_eq!(refusal(&document), "attribute Q{u}b occurs twice in <e>", "{count}");
+        assert_eq!(refusal(&document), "duplicate attribute Q{u}b in <e>", "{count}");
     }
 }
 
@@ -143,7 +143,7 @@ fn wide_documents_are_read_or_refused_at_once() {
     let document = format!("<e{declarations}>{inner}</e>");
     assert_eq!(parse_xml(document.as_bytes(), &ParseOptions::default()).unwrap().len(), 100_002);
     let document = format!("<e{declarations}><f xmlns:q='u'/></e>");
-    assert_eq!(refusal(&document), "more than 1000 namespace declarations are in scope of <f>");
+    assert_eq!(refusal(&document), "more than 1000 namespace declarations are in scope for <f>");
     let attributes: String = (0..10_001).map(|n| format!(" a{n}=''")).collect();
     assert_eq!(refusal(&format!("<e{attributes}/>")), "<e> has more than 10000 attributes");
     // Ontologies write each URI with an entity.

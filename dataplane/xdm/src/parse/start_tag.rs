@@ -44,7 +44,7 @@ impl Parser<'_> {
                 break false;
             }
             if !spaced {
-                return Err(cursor.error(format!("expected white space, \">\" or \"/>\" in <{name}>")));
+                return Err(cursor.error(format!("expected whitespace, \">\" or \"/>\" in <{name}>")));
             }
             let attribute = self.known(cursor.name()?);
             cursor.skip_space();
@@ -52,7 +52,7 @@ impl Parser<'_> {
             cursor.skip_space();
             let raw = cursor.quoted()?;
             if is_repeated(attributes.iter().map(|(name, ..)| name), &mut many, &attribute) {
-                return Err(cursor.error(format!("attribute {attribute} occurs twice in <{name}>")));
+                return Err(cursor.error(format!("duplicate attribute {attribute} in <{name}>")));
             }
             if attributes.len() >= limits::XML_ATTRIBUTES_MAX {
                 let max = limits::XML_ATTRIBUTES_MAX;
@@ -87,7 +87,7 @@ impl Parser<'_> {
                 self.defaults_bytes += name.len() + value.len();
                 if self.defaults_bytes > limits::XML_DEFAULTS_BYTES_MAX {
                     let max = limits::XML_DEFAULTS_BYTES_MAX;
-                    return Err(cursor.error(format!("defaults of attributes add more than {max} bytes")));
+                    return Err(cursor.error(format!("default attribute values exceed the limit of {max} bytes")));
                 }
                 attributes.push((name.clone(), Cow::Owned(value), *kind));
             }
@@ -103,17 +103,19 @@ impl Parser<'_> {
                 "xmlns" => "",
                 other => match other.strip_prefix("xmlns:") {
                     Some(prefix) if is_ncname(prefix) => prefix,
-                    Some(_) => return Err(cursor.error(format!("{attribute} declares no prefix"))),
+                    Some(_) => return Err(cursor.error(format!("{attribute} does not declare a valid prefix"))),
                     None => continue,
                 },
             };
             let refuse = |why: &str| Err(cursor.error(format!("{attribute}={}: {why}", quoted(value))));
             match (prefix, &**value) {
-                ("xmlns", _) => return refuse("the prefix xmlns may not be declared"),
+                ("xmlns", _) => return refuse("the prefix xmlns must not be declared"),
                 ("xml", XML_NAMESPACE) => continue,
-                ("xml", _) => return refuse("the prefix xml may not be bound to another namespace"),
-                (_, XML_NAMESPACE | XMLNS_NAMESPACE) => return refuse("this namespace may not be declared"),
-                (prefix, "") if !prefix.is_empty() => return refuse("a prefix may not be undeclared"),
+                ("xml", _) => return refuse("the prefix xml must not be bound to another namespace"),
+                (_, XML_NAMESPACE | XMLNS_NAMESPACE) => {
+                    return refuse("this namespace is reserved and must not be declared");
+                }
+                (prefix, "") if !prefix.is_empty() => return refuse("a prefix must not be undeclared"),
                 _ => self.bindings.push((Str::from(prefix), Str::from(&**value))),
             }
         }
@@ -127,7 +129,7 @@ impl Parser<'_> {
         }
         if self.bindings.len() > limits::XML_NAMESPACES_MAX {
             let max = limits::XML_NAMESPACES_MAX;
-            return Err(cursor.error(format!("more than {max} namespace declarations are in scope of <{name}>")));
+            return Err(cursor.error(format!("more than {max} namespace declarations are in scope for <{name}>")));
         }
         if self.bindings.len() > bindings {
             self.last_scope += 1;
@@ -151,7 +153,7 @@ impl Parser<'_> {
             let resolved = self.resolve(cursor, attribute, false)?;
             if !resolved.prefix.is_empty() {
                 if is_repeated(seen.iter(), &mut many, &resolved) {
-                    return Err(cursor.error(format!("attribute {resolved} occurs twice in <{name}>")));
+                    return Err(cursor.error(format!("duplicate attribute {resolved} in <{name}>")));
                 }
                 seen.push(resolved.clone());
             }
@@ -208,7 +210,7 @@ impl Parser<'_> {
         let (prefix, local) = name.split_once(':').unwrap_or(("", name));
         let local_ok = local.chars().next().is_some_and(is_name_start) && !local.contains(':');
         if !local_ok || (prefix.is_empty() && name.starts_with(':')) {
-            return Err(cursor.error(format!("{name:?} is not a qualified name")));
+            return Err(cursor.error(format!("{name:?} is not a valid qualified name")));
         }
         let bound = self.bindings.iter().rev().find(|(declared, _)| declared == prefix).map(|(_, uri)| uri.clone());
         match bound {
@@ -240,7 +242,7 @@ impl Parser<'_> {
                 continue;
             };
             match c {
-                '<' => return Err(cursor.error("'<' may not occur in an attribute value")),
+                '<' => return Err(cursor.error("'<' is not allowed in an attribute value")),
                 '\t' | '\n' | '\r' => value.push(' '),
                 '&' if inner.eat("#") => {
                     value.push(inner.character_reference().map_err(|error| cursor.error(error.message))?);
@@ -262,7 +264,7 @@ impl Parser<'_> {
                     continue;
                 }
                 c if is_xml_char(c) => value.push(c),
-                c => return Err(cursor.error(format!("U+{:04X} is not an XML character", u32::from(c)))),
+                c => return Err(cursor.error(format!("U+{:04X} is not a valid XML character", u32::from(c)))),
             }
             *at = inner.at;
         }

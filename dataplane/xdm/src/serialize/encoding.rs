@@ -48,7 +48,9 @@ impl Parameters {
         }
         match text.chars().find(|c| !repertoire.has(*c)) {
             None => Ok(()),
-            Some(c) => Err(fail("SERE0008", format!("{} has no character {c:?}", self.encoding))),
+            Some(c) => {
+                Err(fail("SERE0008", format!("encoding {} cannot represent the character {c:?}", self.encoding)))
+            }
         }
     }
 

@@ -42,7 +42,12 @@ pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &Query
             Todo::Value(value, depth) => match value.len() {
                 0 => writer.out.push_str("null"),
                 1 => writer.item(&value.first().unwrap_or(Item::integer(0)), depth)?,
-                _ => return Err(fail("SERE0023", "a value of JSON is one item")),
+                _ => {
+                    return Err(fail(
+                        "SERE0023",
+                        "a sequence of more than one item cannot be serialized as a JSON value",
+                    ));
+                }
             },
             Todo::Member { is_first, depth } => {
                 if !is_first {
@@ -92,14 +97,16 @@ impl Writer<'_> {
                 for (at, (key, value)) in entries.into_iter().enumerate().rev() {
                     let name = self.budget.text_of(key)?;
                     if !names.insert(name.clone()) && !self.parameters.allow_duplicate_names {
-                        return Err(fail("SERE0022", format!("key {} comes twice", quoted(&name))));
+                        return Err(fail("SERE0022", format!("duplicate key {}", quoted(&name))));
                     }
                     self.todo.push(Todo::Value(value.clone(), depth + 1));
                     self.todo.push(Todo::Name(name.to_string()));
                     self.todo.push(Todo::Member { is_first: at == 0, depth: depth + 1 });
                 }
             }
-            Item::Function(Function::Callable(_)) => return Err(fail("SERE0021", "a function has no form in JSON")),
+            Item::Function(Function::Callable(_)) => {
+                return Err(fail("SERE0021", "a function item cannot be serialized as JSON"));
+            }
             Item::Atomic(Atomic::Boolean(value)) => self.out.push_str(if *value { "true" } else { "false" }),
             Item::Atomic(value) if value.type_of().is_numeric() => {
                 let is_finite = match value {
@@ -108,7 +115,7 @@ impl Writer<'_> {
                     _ => true,
                 };
                 if !is_finite {
-                    return Err(fail("SERE0020", format!("{} has no form in JSON", value.to_str())));
+                    return Err(fail("SERE0020", format!("{} cannot be serialized as JSON", value.to_str())));
                 }
                 self.budget.write_text(value, &mut self.out)?;
             }

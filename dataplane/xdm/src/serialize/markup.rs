@@ -66,7 +66,7 @@ pub(super) fn write(pieces: &[Piece], parameters: &Parameters, budget: &QueryBud
         && matches!(parameters.method, Method::Xml | Method::Xhtml)
         && !is_document
     {
-        return Err(fail("SEPM0004", "standalone and doctype-system need a document with one element"));
+        return Err(fail("SEPM0004", "standalone and doctype-system require a document with a single root element"));
     }
     writer.declaration();
     let mut wrote_doctype = false;
@@ -210,7 +210,7 @@ impl Writer<'_> {
         let data = tree.string_value(row);
         let end = if self.is_html() { ">" } else { "?>" };
         if self.is_html() && data.contains('>') {
-            return Err(fail("SERE0015", "a processing instruction of HTML contains >"));
+            return Err(fail("SERE0015", "a processing instruction must not contain > in HTML output"));
         }
         self.encodable(&target)?;
         self.encodable(data)?;
@@ -529,7 +529,7 @@ impl Writer<'_> {
                 '\u{A0}' if is_html => self.out.push_str("&nbsp;"),
                 '\t' | '\n' if in_attribute && !is_html => self.out.push_str(&format!("&#x{:X};", u32::from(c))),
                 '\u{7F}'..='\u{9F}' if is_html => {
-                    return Err(fail("SERE0014", format!("HTML has no character {c:?}")));
+                    return Err(fail("SERE0014", format!("the character {c:?} is not allowed in HTML")));
                 }
                 '\r' | '\u{7F}'..='\u{9F}' | '\u{2028}' if !is_html || c != '\r' => {
                     self.out.push_str(&format!("&#x{:X};", u32::from(c)));

@@ -112,8 +112,8 @@ enum Piece {
 #[must_use]
 pub fn no_text(function: &Function) -> Box<Error> {
     let message = match function {
-        Function::Map(_) => "a map has no text as a node has: write it as JSON, by the output method json",
-        Function::Array(_) | Function::Callable(_) => "a function has no text",
+        Function::Map(_) => "a map cannot be serialized with this output method: use the json output method",
+        Function::Array(_) | Function::Callable(_) => "a function item cannot be serialized",
     };
     fail("SENR0001", message)
 }
@@ -155,7 +155,7 @@ fn normalized(sequence: &Sequence, parameters: &Parameters, budget: &QueryBudget
         };
         budget.hold(size_of::<Piece>() as u64)?;
         match node.kind() {
-            NodeKind::Attribute => return Err(fail("SENR0001", "an attribute alone cannot be serialized")),
+            NodeKind::Attribute => return Err(fail("SENR0001", "a free-standing attribute node cannot be serialized")),
             NodeKind::Text => add_text(&mut pieces, node.string_value(), budget)?,
             NodeKind::Document => {
                 let mut rows = Vec::new();

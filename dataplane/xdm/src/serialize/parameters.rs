@@ -97,7 +97,7 @@ fn method(value: &str) -> Result<Method> {
         "text" => Method::Text,
         "json" => Method::Json,
         "adaptive" => Method::Adaptive,
-        other => return Err(fail("SEPM0016", format!("{} is no output method", quoted(other)))),
+        other => return Err(fail("SEPM0016", format!("{} is not a valid output method", quoted(other)))),
     })
 }
 
@@ -108,7 +108,7 @@ impl Parameters {
         let truth = || match trimmed {
             "yes" | "true" | "1" => Ok(true),
             "no" | "false" | "0" => Ok(false),
-            other => Err(fail("SEPM0016", format!("parameter {name} is yes or no, not {}", quoted(other)))),
+            other => Err(fail("SEPM0016", format!("parameter {name} must be yes or no, not {}", quoted(other)))),
         };
         match name {
             "method" => {
@@ -118,7 +118,9 @@ impl Parameters {
             "version" => self.version = Some(trimmed.to_owned()),
             "html-version" => match trimmed.parse::<f64>() {
                 Ok(_) => self.html_version = Some(trimmed.to_owned()),
-                Err(_) => return Err(fail("SEPM0016", format!("html-version is a number, not {}", quoted(trimmed)))),
+                Err(_) => {
+                    return Err(fail("SEPM0016", format!("html-version must be a number, not {}", quoted(trimmed))));
+                }
             },
             "encoding" => self.encoding = trimmed.to_owned(),
             "indent" => self.indent = truth()?,
@@ -127,13 +129,13 @@ impl Parameters {
             "doctype-public" => {
                 let valid = |c: char| c.is_ascii_alphanumeric() || " \r\n-'()+,./:=?;!*#@$_%".contains(c);
                 if !trimmed.chars().all(valid) {
-                    return Err(fail("SEPM0016", format!("{} is no public identifier", quoted(trimmed))));
+                    return Err(fail("SEPM0016", format!("{} is not a valid public identifier", quoted(trimmed))));
                 }
                 self.doctype_public = Some(trimmed.to_owned());
             }
             "doctype-system" => {
                 if trimmed.contains('"') && trimmed.contains('\'') {
-                    return Err(fail("SEPM0016", "a system identifier has not both kinds of quotes"));
+                    return Err(fail("SEPM0016", "a system identifier must not contain both single and double quotes"));
                 }
                 self.doctype_system = Some(trimmed.to_owned());
             }
@@ -150,7 +152,7 @@ impl Parameters {
             "json-node-output-method" => self.json_node_output_method = method(trimmed)?,
             // The engine reads parameter documents, because that takes a resolver.
             "parameter-document" | "use-character-maps" => {}
-            other => return Err(fail("SEPM0017", format!("there is no serialization parameter {other}"))),
+            other => return Err(fail("SEPM0017", format!("unknown serialization parameter {other}"))),
         }
         Ok(())
     }
@@ -163,11 +165,11 @@ impl Parameters {
         }
         let xml = matches!(self.method, Method::Xml | Method::Xhtml);
         if xml && self.undeclare_prefixes && version != Some("1.1") {
-            return Err(fail("SEPM0010", "undeclare-prefixes needs version 1.1"));
+            return Err(fail("SEPM0010", "undeclare-prefixes requires version 1.1"));
         }
         let has_document_type = self.doctype_system.is_some() && version.is_some_and(|version| version != "1.0");
         if xml && self.omit_declaration && (self.standalone.is_some() || has_document_type) {
-            return Err(fail("SEPM0009", "an XML declaration that is left out cannot have standalone"));
+            return Err(fail("SEPM0009", "standalone cannot be specified when the XML declaration is omitted"));
         }
         if let Some(version) = self.html_version.as_deref().or(version)
             && self.method == Method::Html

@@ -220,7 +220,8 @@ impl EventSink for XmlWriter {
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
-        let from = self.open.pop().ok_or_else(|| SinkError::Other("an element ends that never began".to_owned()))?;
+        let from =
+            self.open.pop().ok_or_else(|| SinkError::Other("end of element without a matching start".to_owned()))?;
         if std::mem::take(&mut self.in_tag) {
             self.out.push_str("/>");
         } else {

@@ -268,7 +268,7 @@ impl<'a> Pass<'a> {
         }
         self.bindings.push((prefix.clone(), uri.clone()));
         if self.bindings.len() > XML_NAMESPACES_MAX {
-            let what = "namespace declarations in scope of one element";
+            let what = "the number of in-scope namespace declarations of an element";
             return Err(SinkError::TooLarge { what, max: XML_NAMESPACES_MAX });
         }
         self.out.namespace(prefix, uri)
@@ -285,7 +285,10 @@ impl<'a> Pass<'a> {
         hidden: &[Str],
     ) -> std::result::Result<Element, SinkError> {
         if attributes.len() > XML_ATTRIBUTES_MAX {
-            return Err(SinkError::TooLarge { what: "attributes of one element", max: XML_ATTRIBUTES_MAX });
+            return Err(SinkError::TooLarge {
+                what: "the number of attributes of an element",
+                max: XML_ATTRIBUTES_MAX,
+            });
         }
         let outer_bindings = self.bindings.len();
         self.out.start_element(name)?;

@@ -128,7 +128,10 @@ impl<'a> TreeChanges<'a> {
             let mut names: HashSet<&QName> = HashSet::new();
             if let Some(twice) = self.attributes(element).iter().find(|attribute| !names.insert(attribute.name)) {
                 let owner = name_of(self.tree, element);
-                return Err(fail("XUDY0021", format!("element {owner} would have attribute {} twice", twice.name)));
+                return Err(fail(
+                    "XUDY0021",
+                    format!("element {owner} would have a duplicate attribute {}", twice.name),
+                ));
             }
         }
         Ok(())

@@ -173,7 +173,7 @@ impl PendingUpdates {
         let mut stored: HashSet<&Str> = HashSet::new();
         let mut bindings: HashMap<(Key, &Str), &Str> = HashMap::new();
         for Primitive { target, update } in &self.primitives[from..] {
-            let twice = |code, what: &str| Err(fail(code, format!("{} is {what} twice", describe(target))));
+            let twice = |code, what: &str| Err(fail(code, format!("{} is {what} more than once", describe(target))));
             match update {
                 Update::Rename(name) => {
                     if !renamed.insert(key(target)) {
@@ -193,7 +193,7 @@ impl PendingUpdates {
                     bind_on_parent(&mut bindings, target, attributes.iter().map(|attribute| &attribute.name))?;
                 }
                 Update::ReplaceValue(_) | Update::ReplaceElementContent { .. } if !valued.insert(key(target)) => {
-                    return twice("XUDY0017", "given a value");
+                    return twice("XUDY0017", "assigned a value");
                 }
                 Update::InsertAttributes(attributes) => {
                     for name in attributes.iter().map(|attribute| &attribute.name).filter(|name| binds(name)) {
@@ -201,7 +201,7 @@ impl PendingUpdates {
                     }
                 }
                 Update::Put(uri) if !stored.insert(uri) => {
-                    return Err(fail("XUDY0031", format!("two nodes are to be stored at {uri}")));
+                    return Err(fail("XUDY0031", format!("more than one node would be stored at {uri}")));
                 }
                 // The first of its kind for this node, or a primitive that never conflicts.
                 Update::ReplaceNode(_)
@@ -241,7 +241,10 @@ fn bind<'a>(bindings: &mut HashMap<(Key, &'a Str), &'a Str>, element: &Node, nam
         None => Ok(()),
         Some(uri) => Err(fail(
             "XUDY0024",
-            format!("updates bind prefix {:?} of one element to {uri:?} and to {:?}", name.prefix, name.uri),
+            format!(
+                "conflicting updates bind prefix {:?} of one element to both {uri:?} and {:?}",
+                name.prefix, name.uri
+            ),
         )),
     }
 }
@@ -276,7 +279,7 @@ fn conflict(bound: Option<Str>, name: &QName) -> Result<()> {
     match bound.filter(|uri| *uri != name.uri) {
         None => Ok(()),
         Some(uri) => {
-            Err(fail("XUDY0023", format!("{name} needs prefix {:?}, which is bound to {uri} already", name.prefix)))
+            Err(fail("XUDY0023", format!("{name} requires prefix {:?}, which is already bound to {uri}", name.prefix)))
         }
     }
 }
@@ -287,7 +290,7 @@ fn describe(node: &Node) -> String {
         NodeKind::Document => "the document".to_owned(),
         NodeKind::Element => format!("element {name}"),
         NodeKind::Attribute => format!("attribute {name}"),
-        NodeKind::Text => "a text".to_owned(),
+        NodeKind::Text => "a text node".to_owned(),
         NodeKind::Comment => "a comment".to_owned(),
         NodeKind::ProcessingInstruction => format!("processing instruction {name}"),
     }

@@ -106,11 +106,11 @@ impl Compiler {
         }
         let known = builtins::exists(&resolved) || self.functions.keys().any(|(other, _)| *other == resolved);
         let what = if known {
-            format!("with {arity} argument{}", if arity == 1 { "" } else { "s" })
+            format!("does not accept {arity} argument{}", if arity == 1 { "" } else { "s" })
         } else {
-            "known".to_owned()
+            "is not declared".to_owned()
         };
-        Err(fail("XPST0017", format!("there is no function {name} {what}")))
+        Err(fail("XPST0017", format!("function {name} {what}")))
     }
 
     pub(super) fn inline_function(&mut self, function: &ast::InlineFunction) -> Result<Op> {
@@ -118,7 +118,7 @@ impl Compiler {
         for annotation in &function.annotations {
             let name = types::resolve(&annotation.name, XQUERY_NAMESPACE, &self.context)?;
             if name.uri == XQUERY_NAMESPACE && matches!(&*name.local, "public" | "private") {
-                return Err(fail("XQST0125", "an inline function is neither public nor private"));
+                return Err(fail("XQST0125", "an inline function must not be annotated %public or %private"));
             }
             let is_category = name.uri == XQUERY_NAMESPACE && matches!(&*name.local, "updating" | "simple");
             if types::is_reserved(&name.uri) && !is_category {
@@ -134,7 +134,7 @@ impl Compiler {
         // An inline function updates nothing until it is called.
         let updates = std::mem::take(&mut self.updates);
         if updates && declared == Some(false) {
-            return Err(fail("XUST0001", "the body of a %simple function updates"));
+            return Err(fail("XUST0001", "the body of a %simple function must not be an updating expression"));
         }
         let (updating, module) = (declared.unwrap_or(updates), self.module);
         let plan = FunctionPlan { name: None, params, result, body, slots, module, updating, private: false };
@@ -158,7 +158,7 @@ impl Compiler {
         for param in params {
             let name = types::resolve(&param.name, "", &self.context)?;
             if !names.insert(name.clone()) {
-                return Err(fail("XQST0039", format!("two parameters are called ${}", param.name)));
+                return Err(fail("XQST0039", format!("duplicate parameter name ${}", param.name)));
             }
             self.scopes.bind(name);
             let context = self.context();

@@ -27,7 +27,7 @@ impl Compiler {
             for attribute in &element.attributes {
                 let name = types::resolve(&attribute.name, "", &this.context)?;
                 if attributes.iter().any(|(other, _)| *other == name) {
-                    let message = format!("attribute {} is there twice", attribute.name);
+                    let message = format!("duplicate attribute {}", attribute.name);
                     return Err(fail("XQST0040", message).at(attribute.span.start, attribute.span.end));
                 }
                 let value = this.attribute_value(&attribute.value)?;
@@ -130,5 +130,5 @@ pub(crate) fn check_attribute_name(name: &QName) -> Result<()> {
         || name.prefix == "xmlns"
         || (name.prefix == "xml") && name.uri != xml
         || !name.prefix.is_empty() && name.prefix != "xml" && name.uri == xml;
-    if reserved { Err(fail("XQDY0044", format!("no attribute can be called {name}"))) } else { Ok(()) }
+    if reserved { Err(fail("XQDY0044", format!("{name} is not allowed as an attribute name"))) } else { Ok(()) }
 }

@@ -23,12 +23,12 @@ impl Compiler {
             if name.uri == XQUERY_NAMESPACE {
                 match &*name.local {
                     "public" | "private" if visibility.is_some() => {
-                        return Err(fail(twice, "%public and %private exclude each other and themselves"));
+                        return Err(fail(twice, "a declaration may have at most one %public or %private annotation"));
                     }
                     "public" => visibility = Some(false),
                     "private" => visibility = Some(true),
                     "updating" | "simple" => {}
-                    _ => return Err(fail("XQST0045", format!("%{} is not known", annotation.name))),
+                    _ => return Err(fail("XQST0045", format!("unknown annotation %{}", annotation.name))),
                 }
             } else if types::is_reserved(&name.uri) {
                 return Err(fail("XQST0045", format!("%{} is in a reserved namespace", annotation.name)));
@@ -46,14 +46,14 @@ impl Compiler {
                     let default = self.context.default_function_namespace.clone();
                     let name = types::resolve(&function.name, &default, &self.context)?;
                     if name.uri.is_empty() {
-                        return Err(at(fail("XQST0060", format!("function {} is in no namespace", function.name))));
+                        return Err(at(fail("XQST0060", format!("function {} must be in a namespace", function.name))));
                     }
                     if types::is_reserved(&name.uri) {
                         let message = format!("function {} is in a reserved namespace", function.name);
                         return Err(at(fail("XQST0045", message)));
                     }
                     if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
-                        let message = format!("function {} is not in the module's namespace", function.name);
+                        let message = format!("function {} is not in the module's target namespace", function.name);
                         return Err(at(fail("XQST0048", message)));
                     }
                     let private = self.annotations(&function.annotations, "XQST0106").map_err(at)?;
@@ -63,7 +63,8 @@ impl Compiler {
                     *functions += 1;
                     let key = (name, function.params.len());
                     if self.functions.get(&key).is_some_and(|others| self.collides(declared, others)) {
-                        let message = format!("function {}#{} is there twice", function.name, function.params.len());
+                        let message =
+                            format!("function {}#{} is declared more than once", function.name, function.params.len());
                         return Err(at(fail("XQST0034", message)));
                     }
                     self.functions.entry(key).or_default().push(declared);
@@ -71,12 +72,12 @@ impl Compiler {
                 D::Variable(variable) => {
                     let name = types::resolve(&variable.name, "", &self.context)?;
                     if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
-                        let message = format!("variable ${} is not in the module's namespace", variable.name);
+                        let message = format!("variable ${} is not in the module's target namespace", variable.name);
                         return Err(at(fail("XQST0048", message)));
                     }
                     let private = self.annotations(&variable.annotations, "XQST0116").map_err(at)?;
                     if self.updating_annotation(&variable.annotations).map_err(at)?.is_some() {
-                        return Err(at(fail("XUST0032", "a variable is neither %updating nor %simple")));
+                        return Err(at(fail("XUST0032", "a variable must not be annotated %updating or %simple")));
                     }
                     let declared = Declared { index: *globals, module: self.module, private };
                     *globals += 1;
@@ -85,7 +86,10 @@ impl Compiler {
                     let others = self.variables.entry(name.clone()).or_default();
                     others.retain(|other| other.index >= given);
                     if self.collides(declared, &self.variables[&name]) {
-                        return Err(at(fail("XQST0049", format!("variable ${} is there twice", variable.name))));
+                        return Err(at(fail(
+                            "XQST0049",
+                            format!("variable ${} is declared more than once", variable.name),
+                        )));
                     }
                     self.variables.entry(name).or_default().push(declared);
                 }
@@ -107,7 +111,7 @@ impl Compiler {
                     let declared_type = variable.declared_type.as_ref();
                     let declared_type = declared_type.map(|t| types::sequence_type(t, &context)).transpose()?;
                     let value = variable.value.as_ref().map(|value| self.standalone(value)).transpose()?;
-                    self.refuse_updates("the value of a variable").map_err(at)?;
+                    self.refuse_updates("the initializer of a variable").map_err(at)?;
                     let (external, module) = (variable.external, self.module);
                     let private = self.annotations(&variable.annotations, "XQST0116")?;
                     program.globals.push(Global { name, declared_type, external, value, module, private });
@@ -157,7 +161,10 @@ impl Compiler {
         let (_, slots) = self.scopes.pop_frame();
         let (params, result, body) = compiled?;
         if std::mem::take(&mut self.updates) && !updating {
-            return Err(fail("XUST0001", format!("function {} updates, but is not declared %updating", function.name)));
+            return Err(fail(
+                "XUST0001",
+                format!("function {} contains an updating expression but is not declared %updating", function.name),
+            ));
         }
         let module = self.module;
         Ok(Arc::new(FunctionPlan { name: Some(name), params, result, body, slots, module, updating, private }))

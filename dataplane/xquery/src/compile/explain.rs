@@ -174,7 +174,7 @@ impl Printer {
                     self.plan(plan, depth + 1);
                 }
                 Predicate::General(plan) => {
-                    self.line(depth, "condition or position");
+                    self.line(depth, "predicate or position");
                     self.plan(plan, depth + 1);
                 }
                 Predicate::Lookup { route, value, .. } => {
@@ -241,7 +241,7 @@ fn label(op: &Op) -> String {
         Op::Count(_) => "count",
         Op::Range(..) => "range",
         Op::Concat(_) => "concatenate",
-        Op::Join(_) => "join texts",
+        Op::Join(_) => "join strings",
         Op::SimpleMap(..) => "map",
         Op::InstanceOf(..) => "instance of",
         Op::TreatAs(..) => "treat as",
@@ -281,7 +281,7 @@ fn label(op: &Op) -> String {
                 FocusUse::Root => on.push("the document".to_owned()),
                 FocusUse::Item => on.push("the context item".to_owned()),
             }
-            if on.is_empty() { "remember".to_owned() } else { format!("remember per {}", on.join(", ")) }
+            if on.is_empty() { "cache".to_owned() } else { format!("cache per {}", on.join(", ")) }
         }
         _ => fixed.to_owned(),
     }

@@ -23,7 +23,7 @@ body
     return
       construct element item
         attribute person
-          join texts
+          join strings
             path
               $0
               route Child::name/Child::text()
@@ -45,10 +45,10 @@ body
             return
               $1
 rewrites
-  a variable that is read once was replaced by its value
-  a loop with a comparison became a join by a hash table
-  3 steps became one route through the path summary (2 times)
-  2 steps became one route through the path summary (3 times)
+  a variable that is used once was inlined
+  a loop with a comparison was rewritten as a join using a hash table
+  3 steps were merged into one route through the path summary (2 times)
+  2 steps were merged into one route through the path summary (3 times)
 "#,
     );
 }
@@ -66,8 +66,8 @@ body
         constant xs:string "person0"
     route Child::name
 rewrites
-  a comparison in a predicate became a lookup by value
-  3 steps became one route through the path summary
+  a comparison in a predicate was rewritten as a lookup by value
+  3 steps were merged into one route through the path summary
 "#,
     );
     // A number in a predicate is a position, not a value to look up.
@@ -81,7 +81,7 @@ body
     route Child::person
       position 2
 rewrites
-  2 steps became one route through the path summary
+  2 steps were merged into one route through the path summary
 "#,
     );
 }
@@ -102,7 +102,7 @@ body
         path
           $0
           route Child::price
-        remember per the document
+        cache per the document
           call avg
             path
               root
@@ -110,7 +110,7 @@ body
     return
       $0
 rewrites
-  an expression that stays the same in a loop is remembered
+  a loop-invariant expression is cached
 "#,
     );
 }

@@ -84,7 +84,10 @@ impl Compiler {
                     types::resolve(&pragma.name, "", &self.context)?;
                 }
                 let Some(operand) = operand else {
-                    return Err(fail("XQST0079", "none of the pragmas is known and there is no expression"));
+                    return Err(fail(
+                        "XQST0079",
+                        "the extension expression has no recognized pragma and no fallback expression",
+                    ));
                 };
                 self.tail_of = tail;
                 return Ok(self.tail(operand)?.op);
@@ -130,7 +133,7 @@ impl Compiler {
                 Err(_) => too_long("decimal"),
             },
             ExprKind::Double(text) => {
-                let value = text.parse().map_err(|_| fail("FOAR0002", format!("{text} is no double")))?;
+                let value = text.parse().map_err(|_| fail("FOAR0002", format!("{text} is not a valid xs:double")))?;
                 constant(Atomic::Double(value))
             }
             ExprKind::String(text) => constant(Atomic::string(text.clone())),
@@ -235,7 +238,7 @@ impl Compiler {
             | ExprKind::ComputedComment(_)
             | ExprKind::ComputedPi { .. } => self.computed(kind)?,
             ExprKind::Validate { .. } => {
-                return Err(fail("XQST0075", "there is no schema validation"));
+                return Err(fail("XQST0075", "schema validation is not supported"));
             }
             ExprKind::Insert { .. }
             | ExprKind::Delete(_)
@@ -309,7 +312,7 @@ impl Compiler {
         if name.uri == phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE
             && matches!(&*name.local, "anyAtomicType" | "NOTATION" | "anySimpleType")
         {
-            return Err(fail("XPST0080", format!("nothing can be cast to {}", target.name)));
+            return Err(fail("XPST0080", format!("cannot cast to {}", target.name)));
         }
         let target_type = types::atomic_type(&target.name, &context, "XQST0052")?;
         Ok(if only_test {

@@ -62,7 +62,8 @@ impl Compiler {
                         let same = types::resolve(name, "", &self.context)?
                             == types::resolve(&binding.variable, "", &self.context)?;
                         if same {
-                            let message = format!("${name} is both the item and its position");
+                            let message =
+                                format!("${name} is used as both the range variable and the positional variable");
                             return Err(fail("XQST0089", message).at(name.span.start, name.span.end));
                         }
                         Some(self.bind_tuple(name, bound)?)
@@ -118,7 +119,8 @@ impl Compiler {
                 None => {
                     let known = bound.iter().rev().find(|(known, _)| *known == name);
                     let Some((_, slot)) = known else {
-                        let message = format!("grouping variable ${} is bound by no clause before", spec.variable);
+                        let message =
+                            format!("grouping variable ${} is not bound by a preceding clause", spec.variable);
                         return Err(fail("XQST0094", message));
                     };
                     Plan { op: Op::Local(*slot), span: spec.variable.span }
@@ -160,7 +162,7 @@ impl Compiler {
             let Some(name) = name else { return Ok(None) };
             let resolved = types::resolve(name, "", &this.context)?;
             if names.contains(&resolved) {
-                return Err(fail("XQST0103", format!("${name} is bound twice in one window clause")));
+                return Err(fail("XQST0103", format!("${name} is bound more than once in a window clause")));
             }
             names.push(resolved);
             Ok(Some(this.bind_tuple(name, bound)?))

@@ -98,7 +98,7 @@ impl Compiler {
             let base = self.context.base_uri.as_deref()?;
             collation::find(&crate::functions::uri::resolve(uri, Some(base))?)
         });
-        known.ok_or_else(|| fail(code, format!("there is no collation {uri}")))
+        known.ok_or_else(|| fail(code, format!("unknown collation {uri}")))
     }
 
     /// The default collation. Its declaration has been checked.

@@ -112,7 +112,7 @@ fn visible_from(source: &Source, sources: &[Source]) -> Vec<usize> {
 fn read_all(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Vec<Source>> {
     let mut sources = vec![read(text, None, options)?];
     if sources[0].namespace.is_some() {
-        return Err(fail("XPST0003", "a library module cannot be run"));
+        return Err(fail("XPST0003", "a library module cannot be evaluated as a query"));
     }
     let mut known: HashSet<(Str, Vec<Str>)> = HashSet::new();
     let mut next = 0;
@@ -135,7 +135,7 @@ fn read_all(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Ve
             }
             let found = resolver.module(&import.uri, &import.locations).map_err(|error| here(error, &sources[next]))?;
             if found.is_empty() {
-                let error = fail("XQST0059", format!("there is no module for namespace {}", import.uri));
+                let error = fail("XQST0059", format!("no module found for namespace {}", import.uri));
                 return Err(here(error, &sources[next]));
             }
             for (location, text) in found {
@@ -145,7 +145,10 @@ fn read_all(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Ve
                 }
                 let source = read(&text, location, options)?;
                 if source.namespace.as_ref() != Some(&import.uri) {
-                    let error = fail("XQST0059", format!("the module found for {} is another's", import.uri));
+                    let error = fail(
+                        "XQST0059",
+                        format!("the module found for {} has a different target namespace", import.uri),
+                    );
                     return Err(here(error, &sources[next]));
                 }
                 sources.push(source);

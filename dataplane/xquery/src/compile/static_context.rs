@@ -28,7 +28,7 @@ pub(super) fn build_context(module: &Module, options: &Options) -> Result<(Stati
         let at = |error: Box<Error>| error.at(declaration.span.start, declaration.span.end);
         let mut bind = |context: &mut StaticContext, prefix: &Str, uri: &Str| -> Result<()> {
             if !prefixes.insert(prefix.clone()) {
-                return Err(fail("XQST0033", format!("prefix {prefix} is declared twice")));
+                return Err(fail("XQST0033", format!("prefix {prefix} is declared more than once")));
             }
             context.namespaces.insert(prefix.clone(), uri.clone());
             Ok(())
@@ -39,7 +39,7 @@ pub(super) fn build_context(module: &Module, options: &Options) -> Result<(Stati
                 let base = context.base_uri.clone();
                 let resolved = crate::functions::uri::resolve(uri, base.as_deref()).unwrap_or_else(|| uri.to_string());
                 if collation::find(context.collation_uri(&resolved)).is_none() {
-                    return Err(at(fail("XQST0038", format!("there is no collation {uri}"))));
+                    return Err(at(fail("XQST0038", format!("unknown collation {uri}"))));
                 }
                 context.default_collation = Str::from(resolved);
             }
@@ -56,7 +56,7 @@ pub(super) fn build_context(module: &Module, options: &Options) -> Result<(Stati
             D::DefaultElementNamespace(uri) => context.default_element_namespace = uri.clone(),
             D::DefaultFunctionNamespace(uri) => context.default_function_namespace = uri.clone(),
             D::ImportSchema(import) => {
-                return Err(at(fail("XQST0009", format!("schemas cannot be imported ({})", import.uri))));
+                return Err(at(fail("XQST0009", format!("schema import is not supported ({})", import.uri))));
             }
             D::ImportModule(import) => {
                 if let Some(prefix) = &import.prefix {
@@ -67,15 +67,18 @@ pub(super) fn build_context(module: &Module, options: &Options) -> Result<(Stati
                     }
                 }
                 if imports.contains(&import.uri) {
-                    return Err(at(fail("XQST0047", format!("module {} is imported twice", import.uri))));
+                    return Err(at(fail("XQST0047", format!("module {} is imported more than once", import.uri))));
                 }
                 imports.push(import.uri.clone());
             }
             D::Revalidation(ast::RevalidationMode::Strict) => {
-                return Err(at(fail("XUST0026", "there is no schema validation: revalidation is lax or skip")));
+                return Err(at(fail(
+                    "XUST0026",
+                    "schema validation is not supported: the revalidation mode must be lax or skip",
+                )));
             }
             D::ContextItem(item) if is_library(module) && item.value.is_some() => {
-                return Err(at(fail("XQST0113", "a library module cannot set the context item")));
+                return Err(at(fail("XQST0113", "a library module must not specify a value for the context item")));
             }
             // Revalidation has nothing to do, because no node has a schema type.
             D::Revalidation(_) => {}
@@ -102,7 +105,7 @@ fn option(name: &ast::Name, value: &Str, module: &Module, context: &mut StaticCo
         return Ok(());
     }
     if is_library(module) {
-        return Err(fail("XQST0108", "a library module cannot say how results are serialized"));
+        return Err(fail("XQST0108", "a library module must not contain output declarations"));
     }
     const KNOWN: &[&str] = &[
         "allow-duplicate-names",
@@ -128,10 +131,10 @@ fn option(name: &ast::Name, value: &Str, module: &Module, context: &mut StaticCo
         "version",
     ];
     if !KNOWN.contains(&&*name.local) {
-        return Err(fail("XQST0109", format!("there is no serialization parameter {}", name.local)));
+        return Err(fail("XQST0109", format!("unknown serialization parameter {}", name.local)));
     }
     if context.serialization.iter().any(|(other, _)| *other == name) {
-        return Err(fail("XQST0110", format!("serialization parameter {} is given twice", name.local)));
+        return Err(fail("XQST0110", format!("serialization parameter {} is declared more than once", name.local)));
     }
     context.serialization.push((name, value.clone()));
     Ok(())
@@ -144,7 +147,10 @@ fn decimal_format(written: &ast::DecimalFormatDecl, context: &mut StaticContext)
         let mut chars = value.chars();
         let single = match (chars.next(), chars.next()) {
             (Some(c), None) => Ok(c),
-            _ => Err(fail("XQST0097", format!("{} is one character, not {}", property.keyword(), quoted(value)))),
+            _ => Err(fail(
+                "XQST0097",
+                format!("{} must be a single character, not {}", property.keyword(), quoted(value)),
+            )),
         };
         match property {
             Property::DecimalSeparator => format.decimal_separator = single?,
@@ -160,7 +166,7 @@ fn decimal_format(written: &ast::DecimalFormatDecl, context: &mut StaticContext)
             Property::ZeroDigit => {
                 let digit = single?;
                 if !is_zero_digit(digit) {
-                    return Err(fail("XQST0097", format!("{digit:?} is no digit zero of a decimal system")));
+                    return Err(fail("XQST0097", format!("{digit:?} is not the zero digit of a decimal digit family")));
                 }
                 format.zero_digit = digit;
             }
@@ -179,10 +185,10 @@ fn decimal_format(written: &ast::DecimalFormatDecl, context: &mut StaticContext)
     let is_digit = |c: char| (zero..zero + 10).contains(&u32::from(c));
     let unique: HashSet<char> = marks.into_iter().collect();
     if unique.len() != marks.len() || marks.into_iter().any(is_digit) {
-        return Err(fail("XQST0098", "two characters of the decimal format are the same"));
+        return Err(fail("XQST0098", "the characters of a decimal format must be distinct"));
     }
     if context.decimal_formats.insert(name.clone(), format).is_some() && name.is_some() {
-        return Err(fail("XQST0111", "the decimal format is declared twice"));
+        return Err(fail("XQST0111", "the decimal format is declared more than once"));
     }
     Ok(())
 }

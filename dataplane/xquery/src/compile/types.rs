@@ -24,7 +24,7 @@ pub(crate) fn resolve(name: &ast::Name, default: &str, context: &StaticContext) 
 /// The namespace that a prefix is bound to. Error: XPST0081.
 pub(crate) fn prefix_uri(prefix: &str, context: &StaticContext) -> Result<Str> {
     let uri = context.namespaces.get(prefix).filter(|uri| !uri.is_empty());
-    uri.cloned().ok_or_else(|| fail("XPST0081", format!("prefix {prefix:?} is bound to no namespace")))
+    uri.cloned().ok_or_else(|| fail("XPST0081", format!("prefix {prefix:?} is not bound to a namespace")))
 }
 
 pub(crate) fn name_test(test: &ast::NameTest, default: &str, context: &StaticContext) -> Result<NameTest> {
@@ -96,7 +96,7 @@ fn asserted(annotations: &[ast::Annotation], function: ItemType, context: &Stati
             _ => continue,
         };
         if found.replace(required).is_some() {
-            return Err(fail("XUST0034", "a function test says twice whether it is of updating functions"));
+            return Err(fail("XUST0034", "a function test has more than one updating annotation"));
         }
     }
     Ok(match found.flatten() {
@@ -125,7 +125,7 @@ pub(crate) fn is_reserved(uri: &str) -> bool {
 pub(crate) fn atomic_type(name: &ast::Name, context: &StaticContext, code: &'static str) -> Result<AtomicType> {
     let resolved = resolve(name, &context.default_element_namespace, context)?;
     let found = if resolved.uri == SCHEMA_NAMESPACE { AtomicType::from_local_name(&resolved.local) } else { None };
-    found.ok_or_else(|| fail(code, format!("{name} is no atomic type")).at(name.span.start, name.span.end))
+    found.ok_or_else(|| fail(code, format!("{name} is not a known atomic type")).at(name.span.start, name.span.end))
 }
 
 /// The type of the items of a built-in list type.
@@ -156,7 +156,8 @@ pub(crate) fn kind_test(test: &ast::KindTest, context: &StaticContext) -> Result
         }
         ast::KindTest::SchemaElement(name) | ast::KindTest::SchemaAttribute(name) => {
             resolve(name, &context.default_element_namespace, context)?;
-            return Err(fail("XPST0008", format!("no schema declares {name}")).at(name.span.start, name.span.end));
+            return Err(fail("XPST0008", format!("{name} is not declared in any in-scope schema"))
+                .at(name.span.start, name.span.end));
         }
         ast::KindTest::Pi(target) => KindTest::Pi(target.clone()),
         ast::KindTest::Comment => KindTest::Comment,
@@ -177,7 +178,7 @@ fn element_test(test: &ast::ElementTest, default: &str, context: &StaticContext)
             || list_type(&type_name).is_some()
             || matches!(&*type_name.local, "anyType" | "anySimpleType" | "untyped"));
     if !known {
-        return Err(fail("XPST0008", format!("{written} is no type")).at(written.span.start, written.span.end));
+        return Err(fail("XPST0008", format!("{written} is not a known type")).at(written.span.start, written.span.end));
     }
     Ok((name, Some(type_name)))
 }

@@ -60,7 +60,7 @@ impl Compiler {
     /// Error: XUST0001 when anything compiled since the surrounding expression began is updating.
     pub(super) fn refuse_updates(&mut self, place: &str) -> Result<()> {
         if std::mem::take(&mut self.updates) {
-            return Err(fail("XUST0001", format!("{place} cannot be an updating expression")));
+            return Err(fail("XUST0001", format!("{place} must not be an updating expression")));
         }
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Compiler {
                 continue;
             }
             if found.replace(&*name.local == "updating").is_some() {
-                return Err(fail("XUST0033", "%updating and %simple exclude each other and themselves"));
+                return Err(fail("XUST0033", "a declaration may have at most one %updating or %simple annotation"));
             }
         }
         Ok(found)
@@ -146,7 +146,8 @@ impl Compiler {
         match argument {
             Argument::Expr(expr) => self.expr(expr),
             Argument::Placeholder(span) => {
-                Err(fail("XPST0003", "an updating call has no open arguments").at(span.start, span.end))
+                Err(fail("XPST0003", "an updating function call must not be a partial function application")
+                    .at(span.start, span.end))
             }
         }
     }

@@ -73,9 +73,9 @@ impl Combine {
 
     pub(super) const fn name(self) -> &'static str {
         match self {
-            Self::Sum => "added up",
-            Self::Min => "the smallest",
-            Self::Max => "the largest",
+            Self::Sum => "sum",
+            Self::Min => "minimum",
+            Self::Max => "maximum",
             Self::Any => "any",
             Self::All => "all",
         }
@@ -170,7 +170,7 @@ impl Sorting {
             _ => None,
         };
         let indexes = order.atomize()?.into_iter().map(index).collect::<Option<Vec<_>>>();
-        indexes.ok_or_else(|| fail("XPTY0004", "tuples are numbered"))
+        indexes.ok_or_else(|| fail("XPTY0004", "a tuple has an invalid ordinal"))
     }
 }
 

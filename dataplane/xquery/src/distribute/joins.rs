@@ -84,10 +84,13 @@ pub fn for_each_document(fragment: &str) -> Option<String> {
 pub(super) fn describe(fragment: &Fragment) -> String {
     let line = |(place, container): (usize, &String)| match *container == fragment.container {
         true => {
-            format!("\n{JOINED}{}: the documents of the same shard, because the join is on the shard key", place + 1)
+            format!(
+                "\n{JOINED}{}: co-located documents of the same shard, because the join is on the shard key",
+                place + 1
+            )
         }
         false => {
-            format!("\n{JOINED}{}: all documents of container {container}, which each node fetches once", place + 1)
+            format!("\n{JOINED}{}: all documents of container {container}, broadcast once to each node", place + 1)
         }
     };
     fragment.joined.iter().enumerate().map(line).collect()

@@ -139,28 +139,27 @@ impl Plan {
             format!("on each of {shards} shards, {how} of container {container}:\n{text}{joined}\nthen: {then}")
         };
         match self {
-            Self::PerDocument(fragment) => {
-                on_shards("document by document", fragment, "merged in the order of document names")
-            }
+            Self::PerDocument(fragment) => on_shards("per document", fragment, "merge in document name order"),
             Self::Part(fragment, Slice { skip, take }) => {
-                let then = format!("merged in the order of document names; {take} items after the first {skip}");
-                on_shards("document by document, as far as needed,", fragment, &then)
+                let then = format!("merge in document name order; limit {take}, offset {skip}");
+                on_shards("per document (stopping early)", fragment, &then)
             }
             Self::Sorted(fragment, sorting) => {
-                let then = "sorted by the keys, which are in front of each result";
+                let then = "sort by the keys that precede each result";
                 let then = match sorting.slice() {
-                    Some(slice) => format!("{then}; {} items after the first {}", slice.take, slice.skip),
+                    Some(slice) => format!("{then}; limit {}, offset {}", slice.take, slice.skip),
                     None => then.to_owned(),
                 };
-                on_shards("document by document", fragment, &then)
+                on_shards("per document", fragment, &then)
             }
             Self::Partial(fragment, finish) => {
-                let then = format!("the rest of the query over the partial results:\n{}", indent(&finish.text));
-                let describe = |then: String, fragment| on_shards("over its documents", fragment, &then);
+                let then =
+                    format!("evaluate the rest of the query over the partial results:\n{}", indent(&finish.text));
+                let describe = |then: String, fragment| on_shards("over the documents", fragment, &then);
                 describe(finish.further.iter().rev().map(|(further, _)| further).fold(then, describe), fragment)
             }
             Self::Aggregate { fragment, combine, .. } => {
-                on_shards("over its documents", fragment, &format!("{} of the partial results", combine.name()))
+                on_shards("over the documents", fragment, &format!("{} of the partial results", combine.name()))
             }
             Self::Here(why) => format!("on the coordinator, over documents fetched from the shards: {why}"),
         }
@@ -186,7 +185,7 @@ pub struct Source<'a> {
 #[must_use]
 pub fn split(source: &Source<'_>) -> Plan {
     if source.text.contains(FRAGMENT_NAMESPACE) {
-        return Plan::Here("it uses names that belong to the parts of queries");
+        return Plan::Here("the query uses names reserved for query fragments");
     }
     split_rewritten(source)
 }
@@ -197,10 +196,10 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     let Some(body) = module.body() else { return Plan::Here("it is a library module") };
     let declares = |wanted: fn(&DeclarationKind) -> bool| module.prolog.iter().any(|declared| wanted(&declared.kind));
     if declares(|kind| matches!(kind, DeclarationKind::ImportModule(_))) {
-        return Plan::Here("it imports modules, which may look at other documents");
+        return Plan::Here("the query imports modules, which may access other documents");
     }
     if declares(|kind| matches!(kind, DeclarationKind::DefaultFunctionNamespace(_))) {
-        return Plan::Here("its names of functions are not those of the standard");
+        return Plan::Here("the query changes the standard function namespace");
     }
     let body = inner(body);
     let (found, splices, then) = parts(source, body);
@@ -214,10 +213,10 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     if matches!(then, Then::Combine(Combine::Min | Combine::Max))
         && declares(|kind| matches!(kind, DeclarationKind::DefaultCollation(_)))
     {
-        return Plan::Here("its partial results would be compared by another collation");
+        return Plan::Here("the partial results would be compared with a different collation");
     }
     let Some((container, span)) = found else {
-        return Plan::Here("its shape does not let every document be looked at alone");
+        return Plan::Here("the query cannot be evaluated on each document independently");
     };
     if source.reads_more_than(&[span]) {
         return Plan::Here(MORE_DOCUMENTS);
@@ -227,7 +226,9 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     // The replaced parts have to be in their order.
     let (before, after): (Vec<_>, Vec<_>) = splices.into_iter().partition(|(place, _)| place.end <= span.start);
     let fragment = Fragment::new(&container, text, &[&before[..], &documents[..], &after[..]].concat());
-    let (Some(of_nothing), Some(fragment)) = (whole, fragment) else { return Plan::Here("its text cannot be split") };
+    let (Some(of_nothing), Some(fragment)) = (whole, fragment) else {
+        return Plan::Here("the query text cannot be split into fragments");
+    };
     match then {
         Then::Merge(None) => Plan::PerDocument(fragment),
         Then::Merge(Some(slice)) => Plan::Part(fragment, slice),
@@ -239,7 +240,7 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     }
 }
 
-const MORE_DOCUMENTS: &str = "it looks at other documents too";
+const MORE_DOCUMENTS: &str = "the query also accesses other documents";
 
 impl Source<'_> {
     /// Whether anything besides the calls of `collection` at these places, which are in their order, may read documents.
@@ -259,7 +260,7 @@ fn partial(source: &Source<'_>, mut parts: Vec<Part>) -> Plan {
         return Plan::Here(MORE_DOCUMENTS);
     }
     if parts.len() > FRAGMENTS_MAX {
-        return Plan::Here("it has too many aggregates");
+        return Plan::Here("the query has too many aggregates");
     }
     let prolog_end = source.module.prolog.last().map_or(0, |declared| declared.span.end);
     let end = u32::try_from(source.text.len()).unwrap_or(u32::MAX);
@@ -282,7 +283,7 @@ fn partial(source: &Source<'_>, mut parts: Vec<Part>) -> Plan {
         let Part { columns, group_keys, .. } = *first;
         Some(Plan::Partial(fragment, Finish { columns, is_distinct, group_keys, text, further }))
     };
-    plan().unwrap_or(Plan::Here("its text cannot be split"))
+    plan().unwrap_or(Plan::Here("the query text cannot be split into fragments"))
 }
 
 /// The text that stands for the documents in a fragment.
@@ -624,7 +625,7 @@ mod tests {
         assert_eq!(partial(query).1, "map { 'n': sum($parts ! .(1)), 'all': distinct-values($parts ! .(2)) }?*");
         let plan = plan(query);
         assert_eq!(plan.fragments().map(|fragment| fragment.container.as_str()).collect::<Vec<_>>(), ["c", "d"]);
-        assert!(plan.describe(2).contains("\nthen: on each of 2 shards, over its documents of container d:"));
+        assert!(plan.describe(2).contains("\nthen: on each of 2 shards, over the documents of container d:"));
         let Plan::Partial(_, finish) = plan else { panic!() };
         let columns = finish.in_its_column(1, vec![vec![phoenixmldb_xdm::Atomic::integer(7)]]);
         assert_eq!((columns.iter().map(Vec::len).collect::<Vec<_>>(), finish.further[0].1), (vec![0, 1], true));

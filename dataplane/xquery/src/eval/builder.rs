@@ -153,7 +153,7 @@ impl<S: EventSink> Builder<S> {
     pub(super) fn bind(&mut self, prefix: &str, uri: &str, reason: Reason) -> Result<()> {
         let is_known = self.namespace_of(prefix).unwrap_or_default() == uri;
         if !is_known && self.declared >= XML_NAMESPACES_MAX {
-            let what = "namespace declarations in scope of one element";
+            let what = "the number of in-scope namespace declarations of an element";
             return sink(Err(SinkError::TooLarge { what, max: XML_NAMESPACES_MAX }));
         }
         if let Some(open) = self.open.last_mut() {
@@ -285,16 +285,19 @@ impl<S: EventSink> Builder<S> {
             return sink(self.sink.attribute(name, &normal, is_xml_id(name)));
         };
         if open.is_document {
-            return Err(fail("XPTY0004", format!("attribute {name} cannot be in a document")));
+            return Err(fail("XPTY0004", format!("attribute {name} cannot be a child of a document node")));
         }
         if open.has_content {
-            return Err(fail("XQTY0024", format!("attribute {name} comes behind other content")));
+            return Err(fail("XQTY0024", format!("attribute {name} must precede all other content of the element")));
         }
         if self.attributes[open.attributes_from..].contains(name) {
-            return Err(fail("XQDY0025", format!("attribute {name} is there twice")));
+            return Err(fail("XQDY0025", format!("duplicate attribute {name}")));
         }
         if self.attributes.len() - open.attributes_from >= XML_ATTRIBUTES_MAX {
-            return sink(Err(SinkError::TooLarge { what: "attributes of one element", max: XML_ATTRIBUTES_MAX }));
+            return sink(Err(SinkError::TooLarge {
+                what: "the number of attributes of an element",
+                max: XML_ATTRIBUTES_MAX,
+            }));
         }
         self.attributes.push(name.clone());
         let name = self.attribute_prefix(name)?;
@@ -331,10 +334,13 @@ impl<S: EventSink> Builder<S> {
         self.after_atomic = false;
         let Some(open) = self.open.last() else { return Ok(()) };
         if open.is_document {
-            return Err(fail("XPTY0004", format!("a namespace node for prefix {prefix:?} cannot be in a document")));
+            return Err(fail(
+                "XPTY0004",
+                format!("a namespace node for prefix {prefix:?} cannot be a child of a document node"),
+            ));
         }
         if open.has_content {
-            return Err(fail("XQTY0024", "a namespace node comes behind other content"));
+            return Err(fail("XQTY0024", "a namespace node must precede all other content of the element"));
         }
         let other = |binding: &&Binding| binding.prefix == prefix && binding.uri != uri;
         let is_fixed = |binding: &Binding| matches!(binding.reason, Reason::Written | Reason::Node);
@@ -521,7 +527,7 @@ impl<S: EventSink> Builder<S> {
                 }
                 self.after_atomic = true;
             }
-            Item::Function(_) => return Err(fail("XQTY0105", "a function cannot be content of an element")),
+            Item::Function(_) => return Err(fail("XQTY0105", "element content must not contain a function item")),
         }
         Ok(())
     }

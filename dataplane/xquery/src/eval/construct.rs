@@ -208,7 +208,7 @@ impl Evaluator {
             Construct::Pi(target, content) => {
                 let target = self.ncname(target, env, "XQDY0041", "the target of a processing instruction")?;
                 if target.eq_ignore_ascii_case("xml") {
-                    return Err(fail("XQDY0064", "a processing instruction cannot be called \"xml\""));
+                    return Err(fail("XQDY0064", "the target of a processing instruction must not be \"xml\""));
                 }
                 let text = self.joined_text(content, env)?;
                 let text = text.trim_start_matches([' ', '\t', '\n', '\r']);
@@ -335,10 +335,10 @@ impl Evaluator {
                     if is_ncname(&text) {
                         Ok(Str::from(text))
                     } else {
-                        Err(fail(code, format!("{} is no name", quoted(&text))))
+                        Err(fail(code, format!("{} is not a valid NCName", quoted(&text))))
                     }
                 }
-                other => Err(fail("XPTY0004", format!("{what} is a string, not {}", other.type_of()))),
+                other => Err(fail("XPTY0004", format!("{what} must be a string, not {}", other.type_of()))),
             },
         }
     }
@@ -348,9 +348,14 @@ impl Evaluator {
         let text = match self.single_atomic(plan, env, "the name of a constructor")? {
             Atomic::QName(name) => return Ok(QName::clone(&name)),
             Atomic::Untyped(text) | Atomic::String(text, _) => collapse(&text),
-            other => return Err(fail("XPTY0004", format!("a name is no {}", other.type_of()))),
+            other => {
+                return Err(fail(
+                    "XPTY0004",
+                    format!("a name must be an xs:QName or a string, not {}", other.type_of()),
+                ));
+            }
         };
-        let bad = || fail("XQDY0074", format!("{} is no name with a known prefix", quoted(&text)));
+        let bad = || fail("XQDY0074", format!("{} is not a valid QName with a declared prefix", quoted(&text)));
         if let Some(rest) = text.strip_prefix("Q{") {
             let (uri, local) = rest.split_once('}').ok_or_else(bad)?;
             return if is_ncname(local) && !uri.contains('{') {
@@ -379,7 +384,7 @@ impl Evaluator {
             || (name.prefix == "xml") && name.uri != XML_NAMESPACE
             || !name.prefix.is_empty() && name.prefix != "xml" && name.uri == XML_NAMESPACE;
         if reserved {
-            return Err(fail("XQDY0096", format!("no element can be called {name}")));
+            return Err(fail("XQDY0096", format!("{name} is not allowed as an element name")));
         }
         if name.uri == XML_NAMESPACE && name.prefix.is_empty() {
             return Ok(QName::new("xml", name.uri, name.local));

@@ -141,9 +141,8 @@ impl Evaluator {
         let max = self.dynamic.budget.stack_bytes_max();
         if (self.segments + 1) * limits::STACK_SEGMENT_BYTES as u64 > max {
             let max = phoenixmldb_xdm::budget::bytes_text(max);
-            return Err(
-                Limit::Stack.exceeded(format!("functions call each other so deeply that {max} of stack are used up"))
-            );
+            return Err(Limit::Stack
+                .exceeded(format!("function calls are nested too deeply: the stack limit of {max} was exceeded")));
         }
         self.segments += 1;
         let result = stacker::grow(limits::STACK_SEGMENT_BYTES, || f(self));
@@ -197,7 +196,10 @@ impl Evaluator {
     pub fn call(&mut self, function: &Function, args: Vec<Sequence>) -> Result<Sequence> {
         if function.arity() != args.len() {
             let (has, given) = (function.arity(), args.len());
-            return Err(fail("XPTY0004", format!("a function of {has} parameters was called with {given} arguments")));
+            return Err(fail(
+                "XPTY0004",
+                format!("wrong number of arguments in a function call: expected {has}, found {given}"),
+            ));
         }
         match function {
             Function::Callable(callable) => callable.call(args, self),
@@ -212,7 +214,7 @@ fn single_key(arg: &Sequence) -> Result<Atomic> {
     let mut values = arg.atomize()?;
     match (values.pop(), values.is_empty()) {
         (Some(key), true) => Ok(key),
-        _ => Err(fail("XPTY0004", "a map or an array is called with exactly one atomic value")),
+        _ => Err(fail("XPTY0004", "a map or an array must be called with exactly one atomic value")),
     }
 }
 
@@ -290,5 +292,5 @@ impl CallContext<'_> {
 
 /// The error for a missing context item: XPDY0002.
 pub(crate) fn no_context_item() -> Box<phoenixmldb_xdm::Error> {
-    fail("XPDY0002", "there is no context item: a path begins with what it looks through, as collection()//order does")
+    fail("XPDY0002", "the context item is absent: start the path with its input, as in collection()//order")
 }

@@ -44,14 +44,14 @@ pub(super) fn cast_list(value: &Sequence, item: AtomicType, optional: bool) -> R
     let text = match &values[..] {
         [] if optional => return Ok(Sequence::Empty),
         [Atomic::Untyped(text) | Atomic::String(text, _)] => text.clone(),
-        _ => return Err(fail("XPTY0004", "a list type takes one string")),
+        _ => return Err(fail("XPTY0004", "a cast to a list type requires a single string")),
     };
     let mut items = Vec::new();
     for word in text.split_ascii_whitespace() {
         items.push(Item::Atomic(Atomic::string(word).cast_as(item, &|_| None)?));
     }
     if items.is_empty() {
-        return Err(fail("FORG0001", format!("a list of {item} has at least one")));
+        return Err(fail("FORG0001", format!("a list of {item} must have at least one item")));
     }
     Ok(Sequence::from(items))
 }
@@ -91,7 +91,7 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
                 items.push(Item::Atomic(convert_atomic(atomic, *target, wanted)?));
             }
             if !wanted.occurrence.accepts(items.len()) {
-                return Err(fail("XPTY0004", format!("{} items where {wanted} is needed", items.len())));
+                return Err(fail("XPTY0004", format!("expected {wanted}, found a sequence of length {}", items.len())));
             }
             Ok(Sequence::from(items))
         }
@@ -118,7 +118,7 @@ fn convert_atomic(atomic: Atomic, target: AtomicType, wanted: &SequenceType) -> 
     let promoted = match (&atomic, target) {
         (Atomic::Untyped(_), AtomicType::Numeric) => Some(AtomicType::Double),
         (Atomic::Untyped(_), AtomicType::QName | AtomicType::Notation) => {
-            return Err(fail("XPTY0117", format!("an untyped value cannot become {target}")));
+            return Err(fail("XPTY0117", format!("an untyped value cannot be converted to {target}")));
         }
         (Atomic::Untyped(_), target) => Some(target),
         (Atomic::Integer(..) | Atomic::Decimal(_), AtomicType::Float | AtomicType::Double)
@@ -128,7 +128,7 @@ fn convert_atomic(atomic: Atomic, target: AtomicType, wanted: &SequenceType) -> 
     };
     match promoted {
         Some(target) => atomic.cast_as(target, &|_| None),
-        None => Err(fail("XPTY0004", format!("{found} where {wanted} is needed"))),
+        None => Err(fail("XPTY0004", format!("expected {wanted}, found {found}"))),
     }
 }
 
@@ -143,5 +143,5 @@ pub(crate) fn mismatch(value: &Sequence, wanted: &SequenceType) -> Box<phoenixml
         (0, _) => "the empty sequence".to_owned(),
         (count, _) => format!("{count} items"),
     };
-    fail("XPTY0004", format!("{found} where {wanted} is needed"))
+    fail("XPTY0004", format!("expected {wanted}, found {found}"))
 }

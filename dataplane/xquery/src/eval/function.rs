@@ -275,12 +275,12 @@ pub(super) fn coerce_all(value: Sequence, wanted: &SequenceType) -> Result<Seque
             _ => !function.is_updating(),
         };
         if !fits {
-            let what = if function.is_updating() { "an updating function" } else { "a function that updates nothing" };
-            return Err(fail("XPTY0004", format!("{what} where {wanted} is needed")));
+            let what = if function.is_updating() { "an updating function" } else { "a non-updating function" };
+            return Err(fail("XPTY0004", format!("expected {wanted}, found {what}")));
         }
         if function.arity() != signature.params.len() {
             let (has, needs) = (function.arity(), signature.params.len());
-            let message = format!("a function of {has} parameters where one of {needs} is needed");
+            let message = format!("expected a function of arity {needs}, found one of arity {has}");
             return Err(fail("XPTY0004", message));
         }
         let coerced = CoercedItem { function, signature: signature.clone() };
@@ -509,10 +509,10 @@ impl Evaluator {
     pub(super) fn call_dynamic(&mut self, function: &Plan, args: &OpenArgs, env: &mut Env) -> Result<Sequence> {
         let function = match self.eval(function, env)?.single() {
             Some(Item::Function(function)) => function,
-            _ => return Err(fail("XPTY0004", "what is called is not one function")),
+            _ => return Err(fail("XPTY0004", "the target of a dynamic function call must be a single function item")),
         };
         if let (Function::Map(map), [Some(key)]) = (&function, &args[..]) {
-            let key = self.single_atomic(key, env, "the key that a map is called with")?;
+            let key = self.single_atomic(key, env, "the key in a map call")?;
             return Ok(map.get(&key).cloned().unwrap_or_default());
         }
         let mut values = Vec::with_capacity(args.len());
@@ -524,13 +524,16 @@ impl Evaluator {
         }
         if values.iter().all(Option::is_some) {
             if function.is_updating() {
-                return Err(fail("XUDY0038", "an updating function is called by \"invoke updating\""));
+                return Err(fail("XUDY0038", "an updating function must be called with \"invoke updating\""));
             }
             return self.call(&function, values.into_iter().flatten().collect());
         }
         if function.arity() != values.len() {
             let (has, given) = (function.arity(), values.len());
-            return Err(fail("XPTY0004", format!("a function of {has} parameters was given {given} arguments")));
+            return Err(fail(
+                "XPTY0004",
+                format!("wrong number of arguments in a function call: expected {has}, found {given}"),
+            ));
         }
         let signature = match &function {
             Function::Callable(callable) => callable.signature(),

@@ -14,7 +14,7 @@ impl Evaluator {
             let key = self.single_atomic(key, env, "the key of a map entry")?;
             let value = self.eval(value, env)?;
             if map.put(key.clone(), value) {
-                return Err(fail("XQDY0137", format!("the key {} is there twice", key.to_str())));
+                return Err(fail("XQDY0137", format!("duplicate map key {}", key.to_str())));
             }
         }
         self.hold(map.held_bytes())?;
@@ -40,7 +40,7 @@ impl Evaluator {
                         parts.push(array_member(array, key)?);
                     }
                 }
-                _ => return Err(fail("XPTY0004", "only maps and arrays can be looked up in")),
+                _ => return Err(fail("XPTY0004", "the lookup operator requires a map or an array")),
             }
         }
         self.concat(parts)
@@ -54,10 +54,15 @@ pub(super) fn array_member(array: &Array, key: &Atomic) -> Result<Sequence> {
         Atomic::Integer(position, _) => position.to_i64(),
         Atomic::Untyped(text) => text.trim().parse().ok(),
         other => {
-            return Err(fail("XPTY0004", format!("an array is looked up by an integer, not by {}", other.type_of())));
+            return Err(fail("XPTY0004", format!("an array lookup requires an integer key, not {}", other.type_of())));
         }
     };
     let member = position.and_then(|position| array.get(position));
-    let outside = || fail("FOAY0001", format!("the array has {} members, not {}", array.len(), key.to_str()));
+    let outside = || {
+        fail(
+            "FOAY0001",
+            format!("array index out of bounds: the size is {}, but the index is {}", array.len(), key.to_str()),
+        )
+    };
     member.cloned().ok_or_else(outside)
 }

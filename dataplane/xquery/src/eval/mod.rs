@@ -235,7 +235,7 @@ impl Evaluator {
                 };
                 let root = phoenixmldb_xdm::Node::root_of(&node.tree);
                 if root.kind() != phoenixmldb_xdm::NodeKind::Document {
-                    return Err(fail("XPDY0050", "the root of the tree is not a document"));
+                    return Err(fail("XPDY0050", "the root of the tree is not a document node"));
                 }
                 Sequence::from(root)
             }
@@ -243,7 +243,7 @@ impl Evaluator {
             Op::TreatAs(operand, target) => {
                 let value = self.eval(operand, env)?;
                 if !target.matches(&value) {
-                    return Err(fail("XPDY0050", format!("the value is not of type {target}")));
+                    return Err(fail("XPDY0050", format!("the value does not match the type {target}")));
                 }
                 value
             }

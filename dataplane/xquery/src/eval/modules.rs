@@ -70,7 +70,7 @@ impl Evaluator {
         let resolver = self.dynamic.resolver.clone();
         let found = resolver.module(&request.uri, &request.hints);
         if !found.is_ok_and(|found| !found.is_empty()) {
-            return Err(fail("FOQM0002", format!("there is no module for namespace {}", request.uri)));
+            return Err(fail("FOQM0002", format!("no module found for namespace {}", request.uri)));
         }
         let mut text = format!("import module {}", literal(&request.uri));
         for (index, hint) in request.hints.iter().enumerate() {
@@ -79,7 +79,7 @@ impl Evaluator {
         text.push_str("; ()");
         let options = Options { base_uri: request.base_uri.clone(), ..Options::default() };
         let program = compile_program(&text, &options, &*resolver);
-        let program = Arc::new(program.map_err(|error| fail("FOQM0003", format!("the module is wrong: {error}")))?);
+        let program = Arc::new(program.map_err(|error| fail("FOQM0003", format!("the module is invalid: {error}")))?);
         let dynamic = Arc::new(DynamicContext {
             context_item: request.context_item,
             variables: request.variables,
@@ -100,7 +100,7 @@ impl Evaluator {
                 (global.external, self.dynamic.variables.get(&global.name), &global.declared_type)
                 && !wanted.matches(given)
             {
-                let message = format!("the value given for ${} is not of type {wanted}", global.name);
+                let message = format!("the value supplied for ${} does not match the type {wanted}", global.name);
                 return Err(fail("FOQM0005", message));
             }
             if !global.private && global.name.uri == uri {

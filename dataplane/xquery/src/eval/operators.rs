@@ -209,7 +209,7 @@ impl Evaluator {
                 Ok(Some(value))
             }
             other => {
-                let several = |count: usize| fail("XPTY0004", format!("{count} values where at most one is allowed"));
+                let several = |count: usize| fail("XPTY0004", format!("expected at most one value, found {count}"));
                 if let Sequence::Range(first, last) = &other
                     && first < last
                 {
@@ -245,7 +245,7 @@ impl Evaluator {
         match (value.len(), value.first()) {
             (0, _) => Ok(None),
             (1, Some(Item::Node(node))) => Ok(Some(node)),
-            _ => Err(fail("XPTY0004", "nodes are compared one with one")),
+            _ => Err(fail("XPTY0004", "each operand of a node comparison must be a single node")),
         }
     }
 
@@ -268,7 +268,10 @@ impl Evaluator {
         };
         match value {
             Atomic::Integer(value, _) => Ok(Some(value)),
-            other => Err(fail("XPTY0004", format!("a range goes from integer to integer, not {}", other.type_of()))),
+            other => Err(fail(
+                "XPTY0004",
+                format!("the operands of a range expression must be integers, not {}", other.type_of()),
+            )),
         }
     }
 

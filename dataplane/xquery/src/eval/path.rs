@@ -29,7 +29,7 @@ pub(super) fn runs(sequence: &Sequence, code: &'static str) -> Result<Vec<Run>> 
             push(&node.tree, node.pre);
             Ok(())
         }
-        Item::Atomic(_) | Item::Function(_) => Err(fail(code, "a step of a path starts from nodes")),
+        Item::Atomic(_) | Item::Function(_) => Err(fail(code, "the context item of an axis step must be a node")),
     };
     match sequence {
         Sequence::Nodes(tree, rows) => return Ok(vec![(tree.clone(), rows.to_vec())]),
@@ -296,7 +296,7 @@ impl Evaluator {
     /// document order.
     fn each_step(&mut self, input: &Sequence, plan: &Plan, is_last: bool, env: &mut Env) -> Result<Sequence> {
         if input.iter().any(|item| !matches!(item, Item::Node(_))) {
-            return Err(fail("XPTY0019", "the left side of \"/\" is not only nodes"));
+            return Err(fail("XPTY0019", "the left operand of \"/\" must contain only nodes"));
         }
         let mut parts = Vec::with_capacity(input.len());
         self.for_each_focus(input, env, |this, env| {
@@ -311,7 +311,10 @@ impl Evaluator {
         }
         if nodes < result.len() {
             let code = if is_last { "XPTY0018" } else { "XPTY0019" };
-            return Err(fail(code, "a path gives nodes or other items, not both, and only nodes before its last step"));
+            return Err(fail(
+                code,
+                "the last step of a path must not mix nodes with other items, and earlier steps must return only nodes",
+            ));
         }
         sorted(&result, "XPTY0018")
     }

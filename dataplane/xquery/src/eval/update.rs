@@ -21,11 +21,11 @@ use std::sync::Arc;
 /// `accepts` refuses.
 fn single(value: &Sequence, code: &'static str, wanted: &str, accepts: fn(NodeKind) -> bool) -> Result<Node> {
     if value.is_empty() {
-        return Err(fail("XUDY0027", format!("the target is empty where {wanted} is needed")));
+        return Err(fail("XUDY0027", format!("the target is an empty sequence; expected {wanted}")));
     }
     match value.single() {
         Some(Item::Node(node)) if accepts(node.kind()) => Ok(node),
-        _ => Err(fail(code, format!("the target is not {wanted}"))),
+        _ => Err(fail(code, format!("the target must be {wanted}"))),
     }
 }
 
@@ -72,7 +72,10 @@ impl Evaluator {
             UpdatePlan::Transform(input, modify) => return self.transform(input, modify, context, env),
             UpdatePlan::Invoke(function, args) => {
                 let Some(Item::Function(function)) = self.eval(function, env)?.single() else {
-                    return Err(fail("XPTY0004", "what is called is not one function"));
+                    return Err(fail(
+                        "XPTY0004",
+                        "the target of a dynamic function call must be a single function item",
+                    ));
                 };
                 let args = args.iter().map(|arg| self.eval(arg, env)).collect::<Result<Vec<_>>>()?;
                 return self.call(&function, args);
@@ -84,23 +87,23 @@ impl Evaluator {
     fn insert(&mut self, insertion: Insertion, position: InsertPosition, target: &Sequence) -> Result<()> {
         let Insertion { attributes, content, late } = insertion;
         if let Some(name) = late {
-            return Err(fail("XUTY0004", format!("attribute {name} comes behind other nodes")));
+            return Err(fail("XUTY0004", format!("attribute {name} must precede all other inserted nodes")));
         }
         let beside = matches!(position, InsertPosition::Before | InsertPosition::After);
         let (target, owner) = if beside {
-            let wanted = "one element, text, comment or processing instruction";
+            let wanted = "a single element, text, comment or processing instruction node";
             let target = single(target, "XUTY0006", wanted, is_leaf_or_element)?;
             let parent = target.parent().ok_or_else(|| fail("XUDY0029", "the target has no parent"))?;
             (target, parent)
         } else {
             let holds = |kind| matches!(kind, NodeKind::Element | NodeKind::Document);
-            let target = single(target, "XUTY0005", "one element or document", holds)?;
+            let target = single(target, "XUTY0005", "a single element or document node", holds)?;
             (target.clone(), target)
         };
         if !attributes.is_empty() {
             if owner.kind() != NodeKind::Element {
                 let code = if beside { "XUDY0030" } else { "XUTY0022" };
-                return Err(fail(code, "a document has no attributes"));
+                return Err(fail(code, "attributes cannot be inserted into a document node"));
             }
             check_attribute_names(&owner, attributes.iter().map(|attribute| &attribute.name))?;
             self.pending.push(owner, Update::InsertAttributes(attributes));
@@ -121,17 +124,17 @@ impl Evaluator {
     fn replace_node(&mut self, insertion: Insertion, target: &Sequence) -> Result<()> {
         let Insertion { attributes, content, .. } = insertion;
         let not_document = |kind| kind != NodeKind::Document;
-        let target = single(target, "XUTY0008", "one node that is no document", not_document)?;
-        let parent = target.parent().ok_or_else(|| fail("XUDY0009", "a node without parent cannot be replaced"))?;
+        let target = single(target, "XUTY0008", "a single node other than a document node", not_document)?;
+        let parent = target.parent().ok_or_else(|| fail("XUDY0009", "a node without a parent cannot be replaced"))?;
         let update = if target.kind() == NodeKind::Attribute {
             if !content.is_empty() {
-                return Err(fail("XUTY0011", "an attribute can be replaced by attributes only"));
+                return Err(fail("XUTY0011", "an attribute can be replaced only by attributes"));
             }
             check_attribute_names(&parent, attributes.iter().map(|attribute| &attribute.name))?;
             Update::ReplaceAttribute(attributes)
         } else {
             if let Some(attribute) = attributes.first() {
-                let message = format!("attribute {} cannot take the place of a child", attribute.name);
+                let message = format!("attribute {} cannot replace a child node", attribute.name);
                 return Err(fail("XUTY0010", message));
             }
             Update::ReplaceNode(content)
@@ -150,7 +153,7 @@ impl Evaluator {
         let value = self.joined(&value)?;
         let not_document = |kind| kind != NodeKind::Document;
         let target = self.eval(target, env)?;
-        let target = single(&target, "XUTY0008", "one node that is no document", not_document)?;
+        let target = single(&target, "XUTY0008", "a single node other than a document node", not_document)?;
         let update = match target.kind() {
             NodeKind::Element => Update::ReplaceElementContent { text: value, json_type },
             NodeKind::Comment if value.contains("--") || value.ends_with('-') => {
@@ -168,7 +171,7 @@ impl Evaluator {
     fn rename(&mut self, target: &Plan, name: &Plan, context: &Arc<StaticContext>, env: &mut Env) -> Result<()> {
         let named = |kind| matches!(kind, NodeKind::Element | NodeKind::Attribute | NodeKind::ProcessingInstruction);
         let target = self.eval(target, env)?;
-        let target = single(&target, "XUTY0012", "one element, attribute or processing instruction", named)?;
+        let target = single(&target, "XUTY0012", "a single element, attribute or processing instruction node", named)?;
         let name = Naming::Computed(Box::new(name.clone()));
         let name = match target.kind() {
             NodeKind::Element => {
@@ -186,7 +189,7 @@ impl Evaluator {
             _ => {
                 let name = self.ncname(&name, env, "XQDY0041", "the target of a processing instruction")?;
                 if name.eq_ignore_ascii_case("xml") {
-                    return Err(fail("XQDY0064", "a processing instruction cannot be called \"xml\""));
+                    return Err(fail("XQDY0064", "the target of a processing instruction must not be \"xml\""));
                 }
                 QName::local(name)
             }
@@ -198,7 +201,7 @@ impl Evaluator {
     /// Copies a single node. Error: XUTY0013.
     fn copy(&mut self, source: &Sequence, context: &StaticContext) -> Result<Arc<Tree>> {
         let Some(Item::Node(node)) = source.single() else {
-            return Err(fail("XUTY0013", "what is copied is one node"));
+            return Err(fail("XUTY0013", "the source of a copy clause must be a single node"));
         };
         self.charge(node.tree.size(node.pre) as usize)?;
         let mut tree = None;
@@ -222,10 +225,13 @@ impl Evaluator {
         evaluated?;
         for primitive in pending.primitives() {
             if matches!(primitive.update, Update::Put(_)) {
-                return Err(fail("XUDY0037", "a copy cannot be stored while it is modified"));
+                return Err(fail("XUDY0037", "fn:put is not allowed in a modify clause"));
             }
             if !copies.iter().any(|copy| Arc::ptr_eq(copy, &primitive.target.tree)) {
-                return Err(fail("XUDY0014", "a node is modified that is none of the copies"));
+                return Err(fail(
+                    "XUDY0014",
+                    "the modify clause targets a node that was not created by the copy clause",
+                ));
             }
         }
         let touched =

@@ -26,7 +26,7 @@ impl Evaluator {
             };
             if let Some(value) = value {
                 if let Some(other) = declared.item_types.iter().find(|wanted| !wanted.matches(&value)) {
-                    return Err(fail("XPTY0004", format!("the context item is not of type {other}")));
+                    return Err(fail("XPTY0004", format!("the context item does not match the type {other}")));
                 }
                 self.initial = value.single().map(as_focus);
             }
@@ -59,7 +59,7 @@ impl Evaluator {
                 {
                     return Err(fail(
                         "XPTY0004",
-                        format!("the value given for ${} is not of type {wanted}", global.name),
+                        format!("the value supplied for ${} does not match the type {wanted}", global.name),
                     ));
                 }
                 value
@@ -72,7 +72,7 @@ impl Evaluator {
                 self.globals[index] = GlobalState::Unset;
                 value.map_err(|error| self.placed(error, global.module))?
             }
-            (None, None) => return Err(fail("XPDY0002", format!("no value was given for ${}", global.name))),
+            (None, None) => return Err(fail("XPDY0002", format!("no value was supplied for ${}", global.name))),
         };
         self.globals[index] = GlobalState::Set(value.clone());
         Ok(value)

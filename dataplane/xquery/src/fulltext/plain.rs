@@ -27,7 +27,7 @@ pub fn parse(text: &str) -> Result<(Selection, Vec<Vec<String>>)> {
     let selection = reader.any_of()?;
     match reader.next() {
         Token::End => Ok((selection, reader.values)),
-        _ => Err(reader.wrong("a parenthesis is closed that was not opened")),
+        _ => Err(reader.wrong("unmatched closing parenthesis")),
     }
 }
 
@@ -46,7 +46,7 @@ enum Token<'a> {
 
 impl<'a> Reader<'a> {
     fn wrong(&self, why: &str) -> Box<phoenixmldb_xdm::Error> {
-        fail("FTST0001", format!("the search {:?} cannot be read: {why}", self.whole))
+        fail("FTST0001", format!("invalid search string {:?}: {why}", self.whole))
     }
 
     /// The next token, and what follows it.
@@ -110,7 +110,7 @@ impl<'a> Reader<'a> {
             Token::Open => {
                 self.depth += 1;
                 if self.depth > DEPTH_MAX {
-                    return Err(self.wrong("it has too many parentheses"));
+                    return Err(self.wrong("too many parentheses"));
                 }
                 let inside = self.any_of()?;
                 self.depth -= 1;
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
                 }
                 None => Ok(self.words(word.to_owned(), MatchOptions::default())),
             },
-            Token::Unclosed => Err(self.wrong("a quotation mark has no partner")),
+            Token::Unclosed => Err(self.wrong("unmatched quotation mark")),
             Token::And | Token::Or | Token::Close | Token::End => Err(self.wrong("a word is missing")),
         }
     }
@@ -170,8 +170,8 @@ mod tests {
             ("", "a word is missing"),
             ("a AND", "a word is missing"),
             ("(a", "not closed"),
-            ("a)", "not opened"),
-            ("\"a", "no partner"),
+            ("a)", "unmatched closing parenthesis"),
+            ("\"a", "unmatched quotation mark"),
             (&"(".repeat(1_000), "too many"),
         ] {
             let error = parse(search).unwrap_err().to_string();

@@ -114,7 +114,7 @@ fn phrase(texts: Vec<&str>, options: &MatchOptions) -> Result<Phrase> {
 /// The regular expression for a word with wildcards: `.` is any character, and `?`, `*`, `+` or `{n,m}` behind it says how many.
 /// A backslash before a character takes it as it is.
 fn pattern(word: &str, form: &Form) -> Result<Regex> {
-    let wrong = |why: &str| fail("FTDY0020", format!("{word:?} has wrong wildcards: {why}"));
+    let wrong = |why: &str| fail("FTDY0020", format!("invalid wildcard syntax in {word:?}: {why}"));
     let (mut pattern, mut plain) = ("^(?s:".to_owned(), String::new());
     let mut chars = word.chars().peekable();
     let end_plain = |pattern: &mut String, plain: &mut String| {
@@ -124,7 +124,7 @@ fn pattern(word: &str, form: &Form) -> Result<Regex> {
     };
     while let Some(next) = chars.next() {
         match next {
-            '\\' => plain.push(chars.next().ok_or_else(|| wrong("nothing follows the last backslash"))?),
+            '\\' => plain.push(chars.next().ok_or_else(|| wrong("trailing backslash"))?),
             '.' => {
                 end_plain(&mut pattern, &mut plain);
                 pattern.push('.');
@@ -137,7 +137,7 @@ fn pattern(word: &str, form: &Form) -> Result<Regex> {
                                 .split(',')
                                 .all(|end| !end.is_empty() && end.bytes().all(|b| b.is_ascii_digit()));
                         if !is_range {
-                            return Err(wrong("a range is written as .{2,5}"));
+                            return Err(wrong("a range must have the form .{2,5}"));
                         }
                         pattern.push_str(&range);
                         pattern.push('}');
@@ -151,7 +151,7 @@ fn pattern(word: &str, form: &Form) -> Result<Regex> {
     end_plain(&mut pattern, &mut plain);
     pattern.push_str(")$");
     let built = regex::RegexBuilder::new(&pattern).size_limit(WILDCARD_BYTES_MAX).build();
-    built.map_err(|_| wrong("it stands for too many words"))
+    built.map_err(|_| wrong("the pattern is too complex"))
 }
 
 /// A text that is searched, with its words in the forms that were asked for.

@@ -43,7 +43,10 @@ fn numbers(sequence: &Sequence) -> Result<Vec<Atomic>> {
 }
 
 fn not_of_one_kind(function: &str, value: &Atomic) -> Box<Error> {
-    fail("FORG0006", format!("fn:{function} over values of different kinds, among them {}", value.type_of()))
+    fail(
+        "FORG0006",
+        format!("fn:{function} was applied to values of incompatible types, including {}", value.type_of()),
+    )
 }
 
 /// Checks that values can be added to each other: all are numbers, or durations of one type.

@@ -66,7 +66,7 @@ impl Args {
         match self.atomic(at)? {
             None => Ok(None),
             Some(Atomic::Integer(value, _)) => Ok(Some(value)),
-            Some(other) => Err(fail("XPTY0004", format!("{} where xs:integer is needed", other.type_of()))),
+            Some(other) => Err(fail("XPTY0004", format!("expected xs:integer, found {}", other.type_of()))),
         }
     }
 
@@ -80,28 +80,28 @@ impl Args {
         match self.get(at).first() {
             None => Ok(None),
             Some(Item::Node(node)) => Ok(Some(node)),
-            Some(_) => Err(fail("XPTY0004", "a node is needed")),
+            Some(_) => Err(fail("XPTY0004", "expected a node")),
         }
     }
 
     pub(super) fn function(&self, at: usize) -> Result<Function> {
         match self.get(at).first() {
             Some(Item::Function(function)) => Ok(function),
-            _ => Err(fail("XPTY0004", "a function is needed")),
+            _ => Err(fail("XPTY0004", "expected a function")),
         }
     }
 
     pub(super) fn map(&self, at: usize) -> Result<Arc<Map>> {
         match self.get(at).first() {
             Some(Item::Function(Function::Map(map))) => Ok(map),
-            _ => Err(fail("XPTY0004", "a map is needed")),
+            _ => Err(fail("XPTY0004", "expected a map")),
         }
     }
 
     pub(super) fn array(&self, at: usize) -> Result<Arc<Array>> {
         match self.get(at).first() {
             Some(Item::Function(Function::Array(array))) => Ok(array),
-            _ => Err(fail("XPTY0004", "an array is needed")),
+            _ => Err(fail("XPTY0004", "expected an array")),
         }
     }
 }
@@ -156,7 +156,7 @@ pub(super) fn to_double(atomic: &Atomic) -> Result<f64> {
         Atomic::Float(value) => f64::from(*value),
         Atomic::Integer(value, _) => value.to_f64(),
         Atomic::Decimal(value) => value.to_f64(),
-        other => return Err(fail("XPTY0004", format!("{} where a number is needed", other.type_of()))),
+        other => return Err(fail("XPTY0004", format!("expected a number, found {}", other.type_of()))),
     })
 }
 

@@ -52,7 +52,7 @@ fn made(members: Vec<Sequence>) -> Result<Sequence> {
 }
 
 fn outside(position: i128, length: usize) -> Box<Error> {
-    fail("FOAY0001", format!("position {position} is outside of an array of {length} members"))
+    fail("FOAY0001", format!("array index {position} is out of bounds for an array of size {length}"))
 }
 
 /// Converts a position from 1 to an index from 0. Error: FOAY0001 for positions beyond `last`.
@@ -163,7 +163,7 @@ fn reverse(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 fn join(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let mut joined = Array::default();
     for item in &args[0] {
-        let Item::Function(Function::Array(array)) = item else { return Err(fail("XPTY0004", "an array is needed")) };
+        let Item::Function(Function::Array(array)) = item else { return Err(fail("XPTY0004", "expected an array")) };
         joined.append(&array);
     }
     changed(joined)

@@ -53,7 +53,7 @@ impl Collation {
             None if resolved == ASCII => Ok(Self::AsciiCaseInsensitive),
             None if resolved == UCA => uca(""),
             Some((UCA, parameters)) => uca(parameters),
-            _ => Err(fail("FOCH0002", format!("there is no collation {resolved}"))),
+            _ => Err(fail("FOCH0002", format!("unknown collation {resolved}"))),
         }
     }
 

@@ -134,7 +134,7 @@ fn date_time(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let (Some(date), Some(time)) = (args.atomic(0)?, args.atomic(1)?) else { return Ok(Sequence::Empty) };
     let (Some(date), Some(time)) = (moment_of(&date), moment_of(&time)) else { return Ok(Sequence::Empty) };
     if date.zone.is_some() && time.zone.is_some() && date.zone != time.zone {
-        return Err(fail("FORG0008", "date and time are in different time zones"));
+        return Err(fail("FORG0008", "the date and the time have different timezones"));
     }
     let both = Moment { nanos: time.nanos, zone: date.zone.or(time.zone), ..date };
     Ok(Atomic::DateTime(both, AtomicType::DateTime).into())
@@ -148,19 +148,19 @@ fn adjust(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         (_, Some(Atomic::DayTimeDuration(offset))) => {
             let minutes = offset.seconds / 60;
             if offset.nanos != 0 || offset.seconds % 60 != 0 || minutes.abs() > 14 * 60 {
-                return Err(fail("FODT0003", "a time zone is whole minutes, 14 hours at most"));
+                return Err(fail("FODT0003", "a timezone must be a whole number of minutes and at most 14 hours"));
             }
             i16::try_from(minutes).ok()
         }
         _ => None,
     };
-    let late = || fail("FODT0001", "a date is out of range");
+    let late = || fail("FODT0001", "date/time overflow");
     let adjusted = |moment: &Moment| moment.adjusted(zone).ok_or_else(late);
     Ok(Sequence::from(match &value {
         Atomic::DateTime(moment, _) => Atomic::DateTime(adjusted(moment)?, AtomicType::DateTime),
         Atomic::Date(moment) => Atomic::Date(adjusted(moment)?.cast(MomentKind::Date)),
         Atomic::Time(moment) => Atomic::Time(adjusted(moment)?.cast(MomentKind::Time)),
-        other => return Err(fail("XPTY0004", format!("{} has no time zone", other.type_of()))),
+        other => return Err(fail("XPTY0004", format!("{} has no timezone", other.type_of()))),
     }))
 }
 
@@ -192,7 +192,7 @@ fn formatted(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
                 manner.foreign_calendar = plain != "AD" && plain != "ISO";
             }
             _ if calendar.starts_with("Q{") && plain == "other" => manner.foreign_calendar = true,
-            _ => return Err(fail("FOFD1340", format!("there is no calendar {calendar}"))),
+            _ => return Err(fail("FOFD1340", format!("unknown calendar {calendar}"))),
         }
     }
     let has_date = !matches!(value, Atomic::Time(_));
@@ -249,7 +249,8 @@ const ZONES: [(&str, i16); 11] = [
 /// `fn:parse-ietf-date` (§9.9).
 fn parse_ietf_date(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let Some(text) = Args::new(args).text(0)? else { return Ok(Sequence::Empty) };
-    let wrong = || fail("FORG0010", format!("{} is not a date of RFC 2616, RFC 822 or asctime", quoted(&text)));
+    let wrong =
+        || fail("FORG0010", format!("{} is not a valid date in RFC 2616, RFC 822 or asctime format", quoted(&text)));
     let lower = text.to_lowercase();
     let moment = ietf(&lower).ok_or_else(wrong)?;
     Ok(Atomic::DateTime(moment, AtomicType::DateTime).into())

@@ -26,7 +26,7 @@ pub fn sequences(a: &Sequence, b: &Sequence, how: &Comparison) -> Result<bool> {
         pair.next += 1;
         let same = match (&a, &b) {
             (Item::Function(Function::Callable(_)), _) | (_, Item::Function(Function::Callable(_))) => {
-                return Err(fail("FOTY0015", "functions cannot be compared"));
+                return Err(fail("FOTY0015", "function items cannot be compared"));
             }
             (Item::Atomic(a), Item::Atomic(b)) => compare::deep_equal(a, b, how),
             (Item::Node(a), Item::Node(b)) => nodes(a, b, how),

@@ -41,9 +41,9 @@ const PUT: &[&str] =
 
 fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let node = args.node(0)?.ok_or_else(|| fail("XPTY0004", "a node is needed"))?;
+    let node = args.node(0)?.ok_or_else(|| fail("XPTY0004", "expected a node"))?;
     if !matches!(node.kind(), NodeKind::Document | NodeKind::Element) {
-        return Err(fail("FOUP0001", "only documents and elements can be stored"));
+        return Err(fail("FOUP0001", "only document and element nodes can be stored"));
     }
     let uri = absolute(ctx, &args.text_or_empty(1)?, "FOUP0002")?;
     ctx.dynamic().resolver.accepts_put(&uri)?;
@@ -55,7 +55,7 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 fn absolute(ctx: &CallContext<'_>, text: &str, code: &'static str) -> Result<String> {
     if !uri::is_reference(text) {
         let named = ctx.dynamic().resolver.uri_of_name(text);
-        return named.ok_or_else(|| fail(code, format!("{} is not a URI", quoted(text))));
+        return named.ok_or_else(|| fail(code, format!("{} is not a valid URI", quoted(text))));
     }
     let base = ctx.static_context.base_uri.as_deref();
     match uri::resolve(text, base.map(|base| base as &str)) {
@@ -72,7 +72,10 @@ fn doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let Some(text) = Args::new(args).text(0)? else { return Ok(Sequence::Empty) };
     let uri = absolute(ctx, &text, "FODC0005")?;
     if uri.contains('#') {
-        return Err(fail("FODC0005", format!("{uri} has a fragment; without it: replace(@href, '#.*', '')")));
+        return Err(fail(
+            "FODC0005",
+            format!("{uri} has a fragment identifier; remove it with replace(@href, '#.*', '')"),
+        ));
     }
     Ok(Sequence::from(ctx.dynamic().resolver.document(&uri)?))
 }
@@ -106,7 +109,7 @@ fn uri_collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequ
 pub(super) fn text_at(ctx: &CallContext<'_>, href: &str, encoding: Option<&str>) -> Result<String> {
     let text = raw_text_at(ctx, href, encoding)?;
     match text.chars().find(|c| !is_xml_char(*c)) {
-        Some(c) => Err(fail("FOUT1190", format!("{href} contains {c:?}, which is not an XML character"))),
+        Some(c) => Err(fail("FOUT1190", format!("{href} contains {c:?}, which is not a valid XML character"))),
         None => Ok(text),
     }
 }
@@ -115,7 +118,7 @@ pub(super) fn text_at(ctx: &CallContext<'_>, href: &str, encoding: Option<&str>)
 pub(super) fn raw_text_at(ctx: &CallContext<'_>, href: &str, encoding: Option<&str>) -> Result<String> {
     let uri = absolute(ctx, href, "FOUT1170")?;
     if uri.contains('#') {
-        return Err(fail("FOUT1170", format!("{uri} has a fragment")));
+        return Err(fail("FOUT1170", format!("{uri} has a fragment identifier")));
     }
     let text = ctx.dynamic().resolver.text(&uri, encoding)?;
     Ok(text.strip_prefix('\u{FEFF}').map_or(text.clone(), str::to_owned))

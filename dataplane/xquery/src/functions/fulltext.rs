@@ -121,7 +121,7 @@ fn tokenize(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 
 fn language(args: &Args, at: usize) -> Result<Language> {
     let Some(tag) = args.text(at)? else { return Ok(Language::ENGLISH) };
-    let message = || format!("there is no language {:?}; known are {}", &*tag, Language::codes());
+    let message = || format!("unknown language {:?}; supported languages are {}", &*tag, Language::codes());
     Language::find(&tag).ok_or_else(|| fail("FTST0009", message()))
 }
 

@@ -38,10 +38,10 @@ pub(super) fn truth(sequence: &Sequence) -> Result<bool> {
             let cast = values.first().map(|value| value.cast_as(phoenixmldb_xdm::AtomicType::Boolean, &|_| None));
             match cast.transpose()? {
                 Some(Atomic::Boolean(value)) => Ok(value),
-                _ => Err(fail("XPTY0004", "a predicate function returns one xs:boolean")),
+                _ => Err(fail("XPTY0004", "a predicate function must return a single xs:boolean")),
             }
         }
-        _ => Err(fail("XPTY0004", "a predicate function returns one xs:boolean")),
+        _ => Err(fail("XPTY0004", "a predicate function must return a single xs:boolean")),
     }
 }
 
@@ -152,7 +152,7 @@ fn apply(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let (function, array) = (args.function(0)?, args.array(1)?);
     if function.arity() != array.len() {
         let (has, given) = (function.arity(), array.len());
-        return Err(fail("FOAP0001", format!("a function of {has} parameters was applied to {given} arguments")));
+        return Err(fail("FOAP0001", format!("a function of arity {has} was applied to an array of size {given}")));
     }
     ctx.call(&function, array.iter().cloned().collect())
 }

@@ -14,7 +14,7 @@ pub(super) const TABLE: &[FunctionEntry] =
 
 fn function_lookup(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let Some(Atomic::QName(name)) = args.atomic(0)? else { return Err(fail("XPTY0004", "a function has a name")) };
+    let Some(Atomic::QName(name)) = args.atomic(0)? else { return Err(fail("XPTY0004", "expected a function name")) };
     let arity = args.integer(1)?.and_then(|arity| usize::try_from(arity).ok());
     let found = arity.and_then(|arity| ctx.function_lookup(&name, arity));
     Ok(Sequence::from(found.map(Item::Function)))

@@ -32,20 +32,20 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 ];
 
 fn key(args: &Args, at: usize) -> Result<Atomic> {
-    args.atomic(at)?.ok_or_else(|| fail("XPTY0004", "a key is one atomic value"))
+    args.atomic(at)?.ok_or_else(|| fail("XPTY0004", "a key must be a single atomic value"))
 }
 
 /// An option whose value is one string. Error: `code` when it is none of the `known` values.
 pub(super) fn option(options: &Map, name: &str, known: &[&str], code: &'static str) -> Result<Option<String>> {
     let Some(value) = options.get(&Atomic::string(name)) else { return Ok(None) };
-    let wrong = || -> Box<Error> { fail(code, format!("option {name} is one of {}", known.join(", "))) };
+    let wrong = || -> Box<Error> { fail(code, format!("option {name} must be one of {}", known.join(", "))) };
     match value.single() {
         Some(Item::Atomic(Atomic::String(text, _) | Atomic::Untyped(text))) if known.contains(&text.as_str()) => {
             Ok(Some(text.to_string()))
         }
         Some(Item::Atomic(Atomic::String(..) | Atomic::Untyped(_))) => Err(wrong()),
         Some(Item::Node(node)) if known.contains(&node.string_value()) => Ok(Some(node.string_value().to_owned())),
-        _ => Err(fail("XPTY0004", format!("option {name} is one string"))),
+        _ => Err(fail("XPTY0004", format!("option {name} must be a single string"))),
     }
 }
 
@@ -59,7 +59,7 @@ fn merge(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let duplicates = duplicates.unwrap_or_else(|| "use-first".to_owned());
     let mut merged = Map::new();
     for item in args.get(0) {
-        let Item::Function(Function::Map(map)) = item else { return Err(fail("XPTY0004", "a map is needed")) };
+        let Item::Function(Function::Map(map)) = item else { return Err(fail("XPTY0004", "expected a map")) };
         if merged.is_empty() {
             merged = (*map).clone();
             continue;
@@ -70,7 +70,7 @@ fn merge(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
                     merged.put(key.clone(), value.clone());
                 }
                 (Some(_), "reject") => {
-                    return Err(fail("FOJS0003", format!("key {} comes twice", quoted(&key.to_str()))));
+                    return Err(fail("FOJS0003", format!("duplicate key {}", quoted(&key.to_str()))));
                 }
                 (Some(before), "combine") => {
                     let both = ctx.evaluator.concat(vec![before.clone(), value.clone()])?;

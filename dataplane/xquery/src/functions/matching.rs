@@ -115,8 +115,12 @@ enum Part {
 
 /// Parses a replacement string (§5.6.4) with `$N`, `\$` and `\\`. Error: FORX0004.
 fn replacement(text: &str, groups: usize) -> Result<Vec<Part>> {
-    let wrong =
-        || fail("FORX0004", format!("replacement {}: $ stands before a digit, \\ before $ or \\", quoted(text)));
+    let wrong = || {
+        fail(
+            "FORX0004",
+            format!("invalid replacement string {}: $ must be followed by a digit, and \\ by $ or \\", quoted(text)),
+        )
+    };
     let mut parts = Vec::new();
     let mut plain = String::new();
     let mut chars = text.chars().peekable();

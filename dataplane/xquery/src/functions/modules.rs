@@ -15,7 +15,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
         .depends(Depends::Outside)
         .depends(Depends::Documents),
     fun("transform", &["map(*)"], "map(*)", |_, _| {
-        Err(fail("FOXT0004", "there is no XSLT processor; write the transformation in XQuery"))
+        Err(fail("FOXT0004", "XSLT is not supported; write the transformation in XQuery"))
     })
     .depends(Depends::Outside),
 ];
@@ -25,7 +25,7 @@ fn texts(options: &Map, name: &str) -> Result<Vec<Str>> {
     let values = options.get(&Atomic::string(name)).cloned().unwrap_or_default().atomize()?;
     let text = |value: &Atomic| match value {
         Atomic::String(text, _) | Atomic::Untyped(text) | Atomic::AnyUri(text) => Ok(text.clone()),
-        other => Err(fail("XPTY0004", format!("option {name} is a string, not {}", other.type_of()))),
+        other => Err(fail("XPTY0004", format!("option {name} must be a string, not {}", other.type_of()))),
     };
     values.iter().map(text).collect()
 }
@@ -34,7 +34,7 @@ fn load_xquery_module(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<
     let args = Args::new(args);
     let uri = args.text_or_empty(0)?;
     if uri.is_empty() {
-        return Err(fail("FOQM0001", "a module has a namespace, which is not empty"));
+        return Err(fail("FOQM0001", "the module namespace must not be empty"));
     }
     let options = match args.get(1).first() {
         Some(Item::Function(Function::Map(map))) => Map::clone(&map),
@@ -43,15 +43,15 @@ fn load_xquery_module(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<
     if let Some(version) = options.get(&Atomic::string("xquery-version")) {
         let number = match &version.atomize()?[..] {
             [number @ (Atomic::Decimal(_) | Atomic::Integer(..))] => number.to_double().unwrap_or(f64::NAN),
-            _ => return Err(fail("XPTY0004", "option xquery-version is one xs:decimal")),
+            _ => return Err(fail("XPTY0004", "option xquery-version must be a single xs:decimal")),
         };
         if !(1.0..=3.1).contains(&number) {
-            return Err(fail("FOQM0006", "only XQuery up to version 3.1 is there"));
+            return Err(fail("FOQM0006", "XQuery versions above 3.1 are not supported"));
         }
     }
     let context_item = options.get(&Atomic::string("context-item")).cloned().unwrap_or_default();
     if context_item.len() > 1 {
-        return Err(fail("FOQM0005", "the context item is one item"));
+        return Err(fail("FOQM0005", "the context item must be a single item"));
     }
     let mut variables = HashMap::new();
     match options.get(&Atomic::string("variables")).map(Sequence::single) {
@@ -59,19 +59,19 @@ fn load_xquery_module(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<
         Some(Some(Item::Function(Function::Map(map)))) => {
             for (name, value) in map.iter() {
                 let Atomic::QName(name) = name else {
-                    return Err(fail("XPTY0004", "variables are given by their names, which are xs:QName"));
+                    return Err(fail("XPTY0004", "variable names must be of type xs:QName"));
                 };
                 variables.insert(phoenixmldb_xdm::QName::clone(name), value.clone());
             }
         }
-        Some(_) => return Err(fail("XPTY0004", "option variables is a map")),
+        Some(_) => return Err(fail("XPTY0004", "option variables must be a map")),
     }
     match options.get(&Atomic::string("vendor-options")).map(Sequence::single) {
         None => {}
         // This engine has no vendor options, so only the form is checked.
         Some(Some(Item::Function(Function::Map(map))))
             if map.iter().all(|(key, _)| matches!(key, Atomic::QName(_))) => {}
-        Some(_) => return Err(fail("XPTY0004", "option vendor-options is a map whose keys are xs:QName")),
+        Some(_) => return Err(fail("XPTY0004", "option vendor-options must be a map with xs:QName keys")),
     }
     let request = ModuleRequest {
         uri,

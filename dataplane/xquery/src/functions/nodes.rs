@@ -219,7 +219,7 @@ fn outermost(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 
 /// The document in which IDs are searched. Errors: XPDY0002, XPTY0004, FODC0001.
 fn id_document(ctx: &CallContext<'_>, args: &Args) -> Result<Node> {
-    let node = node_or_context(ctx, args, 1)?.ok_or_else(|| fail("XPTY0004", "a node is needed"))?;
+    let node = node_or_context(ctx, args, 1)?.ok_or_else(|| fail("XPTY0004", "expected a node"))?;
     let root = Node::root_of(&node.tree);
     if root.kind() != NodeKind::Document {
         return Err(fail("FODC0001", "the tree has no document node"));

@@ -65,7 +65,7 @@ fn map_number(args: &[Sequence], apply: fn(&Atomic) -> Result<Atomic>) -> Result
 }
 
 fn not_a_number(value: &Atomic) -> Box<Error> {
-    fail("XPTY0004", format!("{} where a number is needed", value.type_of()))
+    fail("XPTY0004", format!("expected a number, found {}", value.type_of()))
 }
 
 fn overflow() -> Box<Error> {
@@ -174,7 +174,7 @@ fn format_integer(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
 
 /// The name of a decimal format: a QName or an EQName. Error: FODF1280.
 fn format_name(ctx: &CallContext<'_>, text: &str) -> Result<QName> {
-    let unknown = || fail("FODF1280", format!("{} is no name of a decimal format", quoted(text)));
+    let unknown = || fail("FODF1280", format!("{} is not a valid decimal format name", quoted(text)));
     let text = text.trim();
     if let Some((uri, local)) = text.strip_prefix("Q{").and_then(|rest| rest.split_once('}')) {
         return if is_ncname(local) { Ok(QName::new("", uri, local)) } else { Err(unknown()) };
@@ -193,7 +193,7 @@ fn format_number(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seque
     let args = Args::new(args);
     let name = args.text(2)?.map(|text| format_name(ctx, &text)).transpose()?;
     let format = ctx.static_context.decimal_formats.get(&name);
-    let format = format.ok_or_else(|| fail("FODF1280", "there is no decimal format of this name"))?;
+    let format = format.ok_or_else(|| fail("FODF1280", "no decimal format with this name is declared"))?;
     let number = match args.atomic(0)? {
         None => Number::NaN,
         Some(Atomic::Double(value)) if !value.is_finite() => special(value),

@@ -87,12 +87,15 @@ fn parse_fragment(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequ
         let document = format!("<?xml{version}{declared}?><w/>");
         parse_xml(document.as_bytes(), &ParseOptions::default()).map_err(|error| wrong(error.to_string()))?;
         if !declared.contains("encoding") || declared.contains("standalone") {
-            return Err(wrong("the declaration of a fragment says its encoding, and nothing of standalone".to_owned()));
+            return Err(wrong(
+                "the text declaration of a fragment must specify an encoding and must not specify standalone"
+                    .to_owned(),
+            ));
         }
         content = &text["<?xml?>".len() + declared.len()..];
     }
     if content.trim_start().starts_with("<!DOCTYPE") {
-        return Err(wrong("a fragment has no document type".to_owned()));
+        return Err(wrong("a fragment must not contain a document type declaration".to_owned()));
     }
     // One tree for the wrapped text, and one for its content.
     ctx.fits(2 * tree_bytes(content))?;
@@ -101,7 +104,7 @@ fn parse_fragment(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequ
     let mut rows = Vec::new();
     step(&tree, 1, Axis::Child, NodeTest::Any, &mut rows);
     if tree.size(0) != tree.size(1) + 1 {
-        return Err(wrong("the fragment ends an element it did not begin".to_owned()));
+        return Err(wrong("the fragment has an end tag without a matching start tag".to_owned()));
     }
     let mut builder = TreeBuilder::new(None).with_base_uri(ctx.static_context.base_uri.clone());
     let build = || {
@@ -121,7 +124,7 @@ fn serialize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
         None => Parameters::default(),
         Some(Item::Function(Function::Map(map))) => of_map(&map)?,
         Some(Item::Node(node)) => of_element(&node)?,
-        Some(_) => return Err(fail("XPTY0004", "serialization parameters are a map or an element")),
+        Some(_) => return Err(fail("XPTY0004", "serialization parameters must be a map or an element")),
     };
     Ok(Sequence::string(serialize::sequence_within(args.get(0), &parameters, &ctx.evaluator.dynamic.budget)?))
 }
@@ -154,7 +157,7 @@ pub fn has_parameter_document(context: &StaticContext) -> bool {
 fn declared_over(mut parameters: Parameters, context: &StaticContext, resolver: &dyn Resolver) -> Result<Parameters> {
     let document = context.serialization.iter().find(|(name, _)| name.local == "parameter-document");
     if let Some((_, href)) = document {
-        let wrong = || fail("XQST0119", format!("{href} is no document of serialization parameters"));
+        let wrong = || fail("XQST0119", format!("{href} is not a serialization parameter document"));
         let unread = |error: Box<phoenixmldb_xdm::Error>| {
             fail("XQST0119", format!("the serialization parameters in {href} cannot be read: {}", error.message))
         };
@@ -214,7 +217,7 @@ fn of_map(map: &Map) -> Result<Parameters> {
         if value.is_empty() {
             continue;
         }
-        let wrong = || fail("XPTY0004", format!("serialization parameter {name} has a value of another type"));
+        let wrong = || fail("XPTY0004", format!("serialization parameter {name} has a value of the wrong type"));
         let values = if name == "use-character-maps" { Vec::new() } else { value.atomize()? };
         match (name.as_str(), &values[..]) {
             ("use-character-maps", _) => {
@@ -225,7 +228,7 @@ fn of_map(map: &Map) -> Result<Parameters> {
                     };
                     let mut chars = from.chars();
                     let (Some(from), None) = (chars.next(), chars.next()) else {
-                        return Err(fail("SEPM0016", "a character map maps single characters"));
+                        return Err(fail("SEPM0016", "the keys of a character map must be single characters"));
                     };
                     parameters.character_map.insert(from, to.clone());
                 }
@@ -273,17 +276,20 @@ fn of_element_over(mut parameters: Parameters, node: &Node) -> Result<Parameters
     let named =
         |node: &Node, local: &str| node.name().is_some_and(|name| name.uri == OUTPUT_NAMESPACE && name.local == local);
     if node.kind() != NodeKind::Element || !named(node, "serialization-parameters") {
-        return Err(fail("XPTY0004", "serialization parameters are an output:serialization-parameters element"));
+        return Err(fail("XPTY0004", "serialization parameters must be an output:serialization-parameters element"));
     }
     only_attributes(node, &[])?;
     let mut seen = hashbrown::HashSet::new();
     for child in elements(node) {
         let Some(name) = child.name().cloned() else { continue };
         if !seen.insert(name.clone()) {
-            return Err(fail("SEPM0019", format!("serialization parameter {} comes twice", name.local)));
+            return Err(fail(
+                "SEPM0019",
+                format!("serialization parameter {} is specified more than once", name.local),
+            ));
         }
         if name.uri.is_empty() {
-            return Err(fail("SEPM0017", format!("{} is in no namespace", name.local)));
+            return Err(fail("SEPM0017", format!("{} must be in a namespace", name.local)));
         }
         if name.uri != OUTPUT_NAMESPACE {
             continue;
@@ -292,19 +298,22 @@ fn of_element_over(mut parameters: Parameters, node: &Node) -> Result<Parameters
             only_attributes(&child, &[])?;
             for entry in elements(&child) {
                 if !named(&entry, "character-map") {
-                    return Err(fail("SEPM0017", "a character map holds character-map elements only"));
+                    return Err(fail("SEPM0017", "a character map may contain only character-map elements"));
                 }
                 only_attributes(&entry, &["character", "map-string"])?;
                 let (from, to) = (attribute(&entry, "character"), attribute(&entry, "map-string"));
                 let (Some(from), Some(to)) = (from, to) else {
-                    return Err(fail("SEPM0017", "a character map has character and map-string"));
+                    return Err(fail(
+                        "SEPM0017",
+                        "a character-map element requires the attributes character and map-string",
+                    ));
                 };
                 let mut chars = from.chars();
                 let (Some(c), None) = (chars.next(), chars.next()) else {
-                    return Err(fail("SEPM0017", "a character map maps single characters"));
+                    return Err(fail("SEPM0017", "the keys of a character map must be single characters"));
                 };
                 if parameters.character_map.insert(c, to).is_some() {
-                    return Err(fail("SEPM0018", format!("character {c:?} is mapped twice")));
+                    return Err(fail("SEPM0018", format!("character {c:?} is mapped more than once")));
                 }
             }
             continue;

@@ -33,7 +33,7 @@ fn name(args: &[Sequence]) -> Result<Option<Arc<QName>>> {
     match args[0].atomize()?.pop() {
         None => Ok(None),
         Some(Atomic::QName(name)) => Ok(Some(name)),
-        Some(other) => Err(fail("XPTY0004", format!("{} where xs:QName is needed", other.type_of()))),
+        Some(other) => Err(fail("XPTY0004", format!("expected xs:QName, found {}", other.type_of()))),
     }
 }
 
@@ -44,7 +44,7 @@ fn lexical(text: &str) -> Result<(&str, &str)> {
     if is_prefix && is_ncname(local) {
         Ok((prefix, local))
     } else {
-        Err(fail("FOCA0002", format!("{} is not a QName", quoted(text))))
+        Err(fail("FOCA0002", format!("{} is not a valid QName", quoted(text))))
     }
 }
 
@@ -53,13 +53,13 @@ fn qname(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let (uri, text) = (args.text_or_empty(0)?, args.text_or_empty(1)?);
     let (prefix, local) = lexical(&text)?;
     if uri.is_empty() && !prefix.is_empty() {
-        return Err(fail("FOCA0002", format!("{text} has a prefix and no namespace")));
+        return Err(fail("FOCA0002", format!("{text} has a prefix but no namespace URI")));
     }
     Ok(Sequence::from(Atomic::from(QName::new(prefix, uri, local))))
 }
 
 fn element(args: &Args, at: usize) -> Result<Node> {
-    args.node(at)?.ok_or_else(|| fail("XPTY0004", "an element is needed"))
+    args.node(at)?.ok_or_else(|| fail("XPTY0004", "expected an element"))
 }
 
 fn resolve_qname(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
@@ -70,7 +70,7 @@ fn resolve_qname(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequenc
     let uri = match element.tree.namespace_of(element.pre, prefix) {
         Some(uri) => uri,
         None if prefix.is_empty() => Str::new(),
-        None => return Err(fail("FONS0004", format!("prefix {prefix} is not bound at the element"))),
+        None => return Err(fail("FONS0004", format!("prefix {prefix} is not in scope for the element"))),
     };
     Ok(Sequence::from(Atomic::from(QName::new(prefix, uri, local))))
 }

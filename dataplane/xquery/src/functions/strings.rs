@@ -71,11 +71,11 @@ fn codepoints_to_string(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
     for item in &args[0] {
         ctx.charge(1)?;
         let Some(Atomic::Integer(value, _)) = item.as_atomic() else {
-            return Err(fail("XPTY0004", "codepoints are integers"));
+            return Err(fail("XPTY0004", "codepoints must be integers"));
         };
         let value = value.saturated();
         let c = u32::try_from(value).ok().and_then(char::from_u32).filter(|c| is_xml_char(*c));
-        text.push(c.ok_or_else(|| fail("FOCH0001", format!("codepoint {value} is not an XML character")))?);
+        text.push(c.ok_or_else(|| fail("FOCH0001", format!("codepoint {value} is not a valid XML character")))?);
     }
     Ok(Sequence::string(text))
 }

@@ -62,18 +62,21 @@ fn resolve_uri(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequenc
     let any_uri = |text: String| Ok(Sequence::from(Atomic::AnyUri(Str::from(text))));
     if !is_reference(relative) {
         let is_percent = is_reference(&relative.replace('%', "%25"));
-        let hint = if is_percent { ": a \"%\" that stands for itself is written \"%25\"" } else { "" };
-        return Err(fail("FORG0002", format!("{} is not a URI{hint}", quoted(relative))));
+        let hint = if is_percent { ": write a literal \"%\" as \"%25\"" } else { "" };
+        return Err(fail("FORG0002", format!("{} is not a valid URI{hint}", quoted(relative))));
     }
     if let Some(absolute) = resolve(relative, None) {
         return any_uri(absolute);
     }
     let base = match args.text(1)? {
         Some(base) => base,
-        None => ctx.static_context.base_uri.clone().ok_or_else(|| fail("FONS0005", "there is no static base URI"))?,
+        None => ctx.static_context.base_uri.clone().ok_or_else(|| fail("FONS0005", "the static base URI is absent"))?,
     };
     if resolve(&base, None).is_none() || base.contains('#') {
-        return Err(fail("FORG0002", format!("{} is not an absolute URI without fragment", quoted(&base))));
+        return Err(fail(
+            "FORG0002",
+            format!("{} is not an absolute URI without a fragment identifier", quoted(&base)),
+        ));
     }
     let resolved = resolve(relative, Some(&base));
     any_uri(resolved.ok_or_else(|| {

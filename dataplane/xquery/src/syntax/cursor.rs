@@ -113,7 +113,7 @@ impl<'a> Cursor<'a> {
         self.height += 1;
         if self.height > limits::QUERY_CHAIN_MAX {
             let max = limits::QUERY_CHAIN_MAX;
-            return Err(self.error("XPST0003", format!("more than {max} operators, calls or clauses in a row")));
+            return Err(self.error("XPST0003", format!("more than {max} consecutive operators, calls or clauses")));
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl<'a> Cursor<'a> {
                 }
                 (0, _) if self.at_end() => {
                     self.pos = start;
-                    return Err(self.error("XPST0003", "the comment is not closed"));
+                    return Err(self.error("XPST0003", "unterminated comment"));
                 }
                 _ => self.pos += 1,
             }
@@ -285,7 +285,7 @@ impl<'a> Cursor<'a> {
         self.pos += 1;
         let uri = collapse(&uri);
         if uri == phoenixmldb_xdm::names::XMLNS_NAMESPACE {
-            return Err(self.error("XQST0070", "no name can be in the namespace of xmlns"));
+            return Err(self.error("XQST0070", "a name must not be in the xmlns namespace"));
         }
         Ok(uri.into())
     }
@@ -316,13 +316,15 @@ impl<'a> Cursor<'a> {
             (None, Some(number)) => {
                 let (digits, radix) = number.strip_prefix('x').map_or((number, 10), |digits| (digits, 16));
                 if digits.is_empty() || !digits.chars().all(|c| c.is_digit(radix)) {
-                    return Err(self.error("XPST0003", format!("\"&{name};\" is no character reference")));
+                    return Err(self.error("XPST0003", format!("\"&{name};\" is not a valid character reference")));
                 }
                 let value = u32::from_str_radix(digits, radix).ok().and_then(char::from_u32);
                 let value = value.filter(|&c| is_xml_char(c));
-                value.ok_or_else(|| self.error("XQST0090", format!("\"&{name};\" is no character of XML")))?
+                value.ok_or_else(|| self.error("XQST0090", format!("\"&{name};\" is not a valid XML character")))?
             }
-            (None, None) => return Err(self.error("XPST0003", format!("\"&{name};\" is no predefined entity"))),
+            (None, None) => {
+                return Err(self.error("XPST0003", format!("\"&{name};\" is not a predefined entity reference")));
+            }
         };
         self.pos += end + 1;
         Ok(found.to_string())
@@ -342,7 +344,7 @@ impl<'a> Cursor<'a> {
             let rest = self.rest();
             let Some(stop) = rest.bytes().position(|b| b == quote || b == b'&') else {
                 self.pos = start;
-                return Err(self.error("XPST0003", "the string is not closed"));
+                return Err(self.error("XPST0003", "unterminated string literal"));
             };
             value.push_str(&rest[..stop]);
             self.pos += stop;

@@ -130,7 +130,7 @@ fn deep_nesting_is_an_error_and_no_overflow() {
 
 #[test]
 fn a_text_without_a_query_is_refused_with_what_it_is() {
-    for (text, why) in [("", "the text is empty"), (" (: later :)\n", "only white space and comments")] {
+    for (text, why) in [("", "the input is empty"), (" (: later :)\n", "only whitespace and comments")] {
         let error = parse_module(text, None).expect_err(text);
         assert!(&*error.code.local == "XPST0003" && error.message.contains(why), "{text:?}: {error}");
     }

@@ -11,7 +11,7 @@ impl Rewriter {
     pub(super) fn fold_constants(&mut self, plan: &mut Plan) {
         bottom_up(plan, &mut |plan| {
             if let Some(value) = folded(&plan.op) {
-                self.note("a constant expression was calculated");
+                self.note("a constant expression was folded");
                 plan.op = value;
             } else if let Some(test) = text_test(&plan.op)
                 && let Op::CallBuiltin(_, args, _) = &mut plan.op

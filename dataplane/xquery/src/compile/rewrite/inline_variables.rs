@@ -63,13 +63,13 @@ impl Rewriter {
         }
         match reads(body, slot) {
             (0, _) if found.pure => {
-                self.note("a variable that is never read was dropped");
+                self.note("an unused variable was removed");
                 true
             }
             (1, true) => {
                 let mut value = Some(std::mem::replace(value, Plan::from(Op::Position)));
                 replace(body, slot, &mut value);
-                self.note("a variable that is read once was replaced by its value");
+                self.note("a variable that is used once was inlined");
                 true
             }
             _ => false,

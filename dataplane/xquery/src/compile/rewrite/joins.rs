@@ -68,7 +68,7 @@ impl Rewriter {
         let id = self.done.joins;
         self.done.joins += 1;
         let how = if op == compare::Op::Eq { "a hash table" } else { "sorted keys" };
-        self.note(format!("a loop with a comparison became a join by {how}"));
+        self.note(format!("a loop with a comparison was rewritten as a join using {how}"));
         let (probe, key) = (probe.clone(), key.clone());
         Some((Join { id, slot: *slot, input: input.clone(), key, probe, op, general, condition: first.clone() }, rest))
     }

@@ -40,7 +40,7 @@ impl Rewriter {
             if stays {
                 let id = self.done.memos;
                 self.done.memos += 1;
-                self.note("an expression that stays the same in a loop is remembered");
+                self.note("a loop-invariant expression is cached");
                 let op = std::mem::replace(&mut plan.op, Op::Position);
                 let inner = Plan { op, span: plan.span };
                 plan.op = Op::Memo(id, found.free.into_iter().collect(), found.focus, Box::new(inner));

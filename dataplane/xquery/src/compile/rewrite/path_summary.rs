@@ -51,7 +51,7 @@ impl Rewriter {
             return;
         }
         if pending.len() > 1 {
-            self.note(format!("{} steps became one route through the path summary", pending.len()));
+            self.note(format!("{} steps were merged into one route through the path summary", pending.len()));
         }
         routed.push(Step::Route(self.route(std::mem::take(pending)), predicates));
     }
@@ -65,7 +65,7 @@ impl Rewriter {
     fn lookup(&mut self, predicate: Predicate) -> Predicate {
         let Predicate::Condition(condition) = predicate else { return predicate };
         let Some((steps, value)) = looked_up(&condition) else { return Predicate::Condition(condition) };
-        self.note("a comparison in a predicate became a lookup by value");
+        self.note("a comparison in a predicate was rewritten as a lookup by value");
         Predicate::Lookup { route: self.route(steps), value, condition }
     }
 }

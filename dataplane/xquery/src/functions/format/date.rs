@@ -79,7 +79,7 @@ pub(crate) fn format(components: &Components, picture: &str, manner: Manner) -> 
             }
             ']' => {
                 if chars.next() != Some(']') {
-                    return Err(error(picture, "] is written ]]"));
+                    return Err(error(picture, "a literal ] must be written as ]]"));
                 }
                 text.push(']');
             }
@@ -104,7 +104,7 @@ fn marker<'a>(text: &'a str, default: &'a str, picture: &str) -> Result<Marker<'
         Some(at) if is_width(&text[at + 1..]) => (&text[..at], Some(&text[at + 1..])),
         Some(_) if text.ends_with(',') => return Err(error(picture, "a width is missing")),
         Some(at) if text[at + 1..].contains(['*', '-']) || !text[at + 1..].contains(char::is_numeric) => {
-            return Err(error(picture, "a width is neither a number nor *"));
+            return Err(error(picture, "a width must be a number or *"));
         }
         _ => (text, None),
     };
@@ -122,7 +122,7 @@ fn marker<'a>(text: &'a str, default: &'a str, picture: &str) -> Result<Marker<'
         match part {
             "*" => Ok(None),
             part => {
-                part.parse().ok().filter(|n| *n > 0).map(Some).ok_or_else(|| error(picture, "a width is not positive"))
+                part.parse().ok().filter(|n| *n > 0).map(Some).ok_or_else(|| error(picture, "a width must be positive"))
             }
         }
     };
@@ -134,7 +134,7 @@ fn marker<'a>(text: &'a str, default: &'a str, picture: &str) -> Result<Marker<'
         return Err(error(picture, "a component is wider than 4,096 characters"));
     }
     if width_min.zip(width_max).is_some_and(|(min, max)| max < min) {
-        return Err(error(picture, "the widths are reversed"));
+        return Err(error(picture, "the minimum width exceeds the maximum width"));
     }
     let presentation = if presentation.is_empty() { default } else { presentation };
     Ok(Marker { presentation, ordinal, traditional, width_min, width_max })
@@ -159,7 +159,7 @@ fn component(of: &Components, text: &str, picture: &str, manner: Manner) -> Resu
         _ => "1",
     };
     if !"YMDdFWwHhPmsfZzCE".contains(specifier) {
-        return Err(error(picture, &format!("there is no component {specifier}")));
+        return Err(error(picture, &format!("unknown component specifier {specifier}")));
     }
     let marker = marker(chars.as_str(), default, picture)?;
     let missing = || {
@@ -284,7 +284,7 @@ fn fraction(digits: &str, marker: &Marker<'_>, picture: &str) -> Result<String, 
     let zero = presentation.chars().find_map(zero_of);
     let Some(zero) = zero else { return number(digits.parse().unwrap_or(0), marker, picture) };
     if presentation.starts_with('#') && !presentation.trim_start_matches('#').is_empty() {
-        return Err(error(picture, "# stands before a digit of a fraction"));
+        return Err(error(picture, "# must not precede a digit in fractional seconds"));
     }
     let mandatory = presentation.chars().filter(|c| zero_of(*c).is_some()).count();
     let places = presentation.chars().filter(|c| *c == '#' || zero_of(*c).is_some()).count();

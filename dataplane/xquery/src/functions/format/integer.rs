@@ -44,7 +44,7 @@ impl Picture {
             None => (picture, ""),
         };
         if primary.is_empty() {
-            return Err(error("there is no primary format"));
+            return Err(error("the primary format token is missing"));
         }
         let modifier_is_valid = {
             let rest = modifier.strip_prefix(['c', 'o']);
@@ -60,7 +60,7 @@ impl Picture {
             matches!(rest, "" | "a" | "t")
         };
         if !modifier_is_valid {
-            return Err(error("the modifier after ; is not c or o with a or t"));
+            return Err(error("the format modifier after ; must be c or o, optionally followed by a or t"));
         }
         let primary = Primary::read(primary).map_err(|reason| error(&reason))?;
         Ok(Self { primary, ordinal: modifier.starts_with('o') })
@@ -144,7 +144,7 @@ impl Primary {
 
     fn digits(text: &str) -> Result<Self, String> {
         if text.chars().count() > PICTURE_WIDTH_MAX {
-            return Err("it has more than 4,096 digits and separators".to_owned());
+            return Err("more than 4,096 digits and separators".to_owned());
         }
         let mut zero = None;
         let mut digits_min = 0;
@@ -156,27 +156,27 @@ impl Primary {
                 match zero_of(c) {
                     Some(family) => {
                         if *zero.get_or_insert(family) != family {
-                            return Err("digits of two families are mixed".to_owned());
+                            return Err("digits from different digit families are mixed".to_owned());
                         }
                         digits_min += 1;
                     }
-                    None if digits_min > 0 => return Err("# stands behind a digit".to_owned()),
+                    None if digits_min > 0 => return Err("# must not follow a digit".to_owned()),
                     None => {}
                 }
                 places += 1;
                 after_separator = false;
             } else if c.is_alphanumeric() {
-                return Err(format!("{c:?} is neither digit nor separator"));
+                return Err(format!("{c:?} is neither a digit nor a grouping separator"));
             } else {
                 if after_separator {
-                    return Err("a separator stands at the start or beside another".to_owned());
+                    return Err("a grouping separator is at the start or adjacent to another".to_owned());
                 }
                 marks.push((places, c));
                 after_separator = true;
             }
         }
         if after_separator {
-            return Err("a separator stands at the end".to_owned());
+            return Err("a grouping separator is at the end".to_owned());
         }
         let separators: Vec<(usize, char)> = marks.into_iter().map(|(before, c)| (places - before, c)).rev().collect();
         let regular = regular(&separators, places);

@@ -144,7 +144,7 @@ fn read(half: &str, format: &DecimalFormat) -> Result<Pattern, &'static str> {
     }
     let active = &chars[first..=last];
     if active.len() > PICTURE_WIDTH_MAX {
-        return Err("it has more than 4,096 digits and separators");
+        return Err("more than 4,096 digits and separators");
     }
     let exponents: Vec<usize> = (0..active.len()).filter(|at| active[*at] == format.exponent_separator).collect();
     if exponents.len() > 1 {
@@ -154,16 +154,16 @@ fn read(half: &str, format: &DecimalFormat) -> Result<Pattern, &'static str> {
     if let Some(at) = exponents.first() {
         let exponent = &active[at + 1..];
         if exponent.is_empty() || exponent.iter().any(|c| value_of(format, *c).is_none()) {
-            return Err("the exponent is not digits alone");
+            return Err("the exponent must contain only digits");
         }
         if pattern.percent || pattern.per_mille {
-            return Err("an exponent together with percent or per-mille");
+            return Err("an exponent cannot be combined with a percent or per-mille sign");
         }
         pattern.exponent_min = exponent.len();
         mantissa = &active[..*at];
     }
     if mantissa.iter().any(|c| !is_active(format, *c)) {
-        return Err("a passive character stands between active ones");
+        return Err("a passive character appears between active characters");
     }
     let at = mantissa.iter().position(|c| *c == format.decimal_separator);
     let (whole, fraction) = at.map_or((mantissa, &[][..]), |at| (&mantissa[..at], &mantissa[at + 1..]));
@@ -177,18 +177,18 @@ fn read(half: &str, format: &DecimalFormat) -> Result<Pattern, &'static str> {
             || pair[1] == grouping && pair[0] == format.decimal_separator
     });
     if adjacent || whole.last() == Some(&grouping) || fraction.last() == Some(&grouping) && exponents.is_empty() {
-        return Err("a grouping separator stands beside another separator or at the end");
+        return Err("a grouping separator is adjacent to another separator or at the end");
     }
     if fraction.last() == Some(&grouping) {
-        return Err("a grouping separator stands at the end");
+        return Err("a grouping separator is at the end");
     }
     let mandatory = |part: &[char]| part.iter().filter(|c| value_of(format, **c).is_some()).count();
     let after_mandatory = whole.iter().skip_while(|c| value_of(format, **c).is_none());
     if after_mandatory.clone().any(|c| *c == format.digit) {
-        return Err("an optional digit stands behind a mandatory one");
+        return Err("an optional digit follows a mandatory digit");
     }
     if fraction.iter().skip_while(|c| **c != format.digit).any(|c| value_of(format, *c).is_some()) {
-        return Err("a mandatory digit stands behind an optional one");
+        return Err("a mandatory digit follows an optional digit");
     }
     for (at, c) in whole.iter().enumerate() {
         if *c == grouping {

@@ -23,9 +23,9 @@ pub(super) fn xml_to_json(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
         NodeKind::Element => node,
         NodeKind::Document => match &children(&node)?[..] {
             [only] => only.clone(),
-            _ => return Err(not_json("a document of JSON has one element")),
+            _ => return Err(not_json("the XML representation of JSON must have a single root element")),
         },
-        _ => return Err(not_json("a document or an element is needed")),
+        _ => return Err(not_json("expected a document or element node")),
     };
     let mut out = String::new();
     write_element(&mut out, &element)?;
@@ -73,7 +73,7 @@ fn children(node: &Node) -> Result<Vec<Node>> {
         match child.kind() {
             NodeKind::Element => found.push(child),
             NodeKind::Text if !child.string_value().trim().is_empty() => {
-                return Err(not_json("text stands between elements"));
+                return Err(not_json("text is not allowed between elements"));
             }
             _ => {}
         }
@@ -103,7 +103,7 @@ fn is_true(attributes: &[(Str, Str)], name: &str) -> Result<bool> {
     match attributes.iter().find(|(known, _)| known == name).map(|(_, value)| value.trim()) {
         None | Some("false" | "0") => Ok(false),
         Some("true" | "1") => Ok(true),
-        Some(other) => Err(not_json(format!("{name} is a boolean, not {}", quoted(other)))),
+        Some(other) => Err(not_json(format!("{name} must be a boolean, not {}", quoted(other)))),
     }
 }
 
@@ -126,7 +126,7 @@ fn write_element(out: &mut String, element: &Node) -> Result<()> {
 
 fn write_one(out: &mut String, element: &Node, in_map: bool, todo: &mut Vec<Todo>) -> Result<()> {
     let name = element.name().filter(|name| name.uri == FN_NAMESPACE);
-    let local = name.map(|name| name.local.clone()).ok_or_else(|| not_json("an element of another namespace"))?;
+    let local = name.map(|name| name.local.clone()).ok_or_else(|| not_json("an element is in the wrong namespace"))?;
     let known: &[&str] = match local.as_str() {
         "string" => &["key", "escaped-key", "escaped"],
         _ if in_map => &["key", "escaped-key"],
@@ -139,26 +139,26 @@ fn write_one(out: &mut String, element: &Node, in_map: bool, todo: &mut Vec<Todo
         if children(element).is_ok_and(|children| children.is_empty()) || !element_children(element) {
             Ok(element.string_value())
         } else {
-            Err(not_json(format!("{local} has child elements")))
+            Err(not_json(format!("{local} must not have child elements")))
         }
     };
     match local.as_str() {
         "null" => {
             if !only_text()?.is_empty() {
-                return Err(not_json("null is empty"));
+                return Err(not_json("a null element must be empty"));
             }
             out.push_str("null");
         }
         "boolean" => match only_text()?.trim() {
             "true" | "1" => out.push_str("true"),
             "false" | "0" => out.push_str("false"),
-            other => return Err(not_json(format!("{} is no boolean", quoted(other)))),
+            other => return Err(not_json(format!("{} is not a valid boolean", quoted(other)))),
         },
         "number" => {
             let text = Atomic::string(only_text()?);
             let number = text.cast_as(AtomicType::Double, &|_| None).map_err(|_| not_json("not a number"))?;
             if !number.to_double().is_some_and(f64::is_finite) {
-                return Err(not_json("JSON has no such number"));
+                return Err(not_json("the number cannot be represented in JSON"));
             }
             out.push_str(&number.to_str());
         }
@@ -180,7 +180,7 @@ fn write_one(out: &mut String, element: &Node, in_map: bool, todo: &mut Vec<Todo
             for (at, child) in children(element)?.into_iter().enumerate().rev() {
                 let of_child = self::attributes(&child, &["key", "escaped-key", "escaped"])?;
                 let key = of_child.iter().find(|(name, _)| name == "key").map(|(_, value)| value.clone());
-                let key = key.ok_or_else(|| not_json("a member of a map has no key"))?;
+                let key = key.ok_or_else(|| not_json("a map entry has no key"))?;
                 let mut text = String::from(if at > 0 { "," } else { "" });
                 let mut written = String::new();
                 write_string(&mut written, &key, is_true(&of_child, "escaped-key")?)?;
@@ -189,7 +189,7 @@ fn write_one(out: &mut String, element: &Node, in_map: bool, todo: &mut Vec<Todo
                     _ => Vec::new(),
                 };
                 if !keys.insert(meaning) {
-                    return Err(not_json(format!("key {} comes twice in a map", quoted(&key))));
+                    return Err(not_json(format!("duplicate key {} in a map", quoted(&key))));
                 }
                 text.push_str(&written);
                 text.push(':');
@@ -197,7 +197,7 @@ fn write_one(out: &mut String, element: &Node, in_map: bool, todo: &mut Vec<Todo
                 todo.push(Todo::Text(text));
             }
         }
-        other => return Err(not_json(format!("{other} is no element of JSON"))),
+        other => return Err(not_json(format!("{other} is not an element of the XML representation of JSON"))),
     }
     Ok(())
 }
@@ -215,7 +215,7 @@ fn write_string(out: &mut String, text: &str, escaped: bool) -> Result<()> {
     while let Some(c) = chars.next() {
         match c {
             '\\' if escaped => {
-                let wrong = || fail("FOJS0007", format!("{} has an escape that JSON does not have", quoted(text)));
+                let wrong = || fail("FOJS0007", format!("{} contains an invalid JSON escape sequence", quoted(text)));
                 out.push('\\');
                 let c = chars.next().ok_or_else(wrong)?;
                 out.push(c);

@@ -39,7 +39,7 @@ fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
             Atomic::Boolean(value) => Ok(Some(value)),
             _ => Ok(None),
         },
-        _ => Err(fail("XPTY0004", format!("option {name} is one xs:boolean"))),
+        _ => Err(fail("XPTY0004", format!("option {name} must be a single xs:boolean"))),
     }
 }
 
@@ -55,20 +55,20 @@ fn options(args: &Args, duplicates: &[&str]) -> Result<Options> {
     found.escape = flag(&map, "escape")?.unwrap_or(false);
     let is_validated = duplicates.contains(&"retain") && flag(&map, "validate")?.unwrap_or(false);
     if is_validated {
-        return Err(fail("FOJS0004", "validation needs a schema, and this engine has none"));
+        return Err(fail("FOJS0004", "schema validation is not supported"));
     }
     if let Some(value) = option(&map, "duplicates", duplicates, "FOJS0005")? {
         found.duplicates = value;
     }
     if let Some(value) = map.get(&Atomic::string("fallback")) {
         let Some(Item::Function(function)) = value.single() else {
-            return Err(fail("XPTY0004", "option fallback is one function"));
+            return Err(fail("XPTY0004", "option fallback must be a single function"));
         };
         if function.arity() != 1 {
-            return Err(fail("XPTY0004", "option fallback is a function of one argument"));
+            return Err(fail("XPTY0004", "option fallback must be a function of arity 1"));
         }
         if found.escape {
-            return Err(fail("FOJS0005", "options escape and fallback exclude each other"));
+            return Err(fail("FOJS0005", "options escape and fallback are mutually exclusive"));
         }
         found.fallback = Some(function);
     }
@@ -87,14 +87,14 @@ fn string(ctx: &mut CallContext<'_>, text: Text<'_>, options: &Options) -> Resul
             let result = ctx.call(function, vec![escape])?.atomize()?;
             match &result[..] {
                 [Atomic::String(value, _) | Atomic::Untyped(value) | Atomic::AnyUri(value)] => Ok(value.to_string()),
-                _ => Err(fail("XPTY0004", "the fallback function returns one string")),
+                _ => Err(fail("XPTY0004", "the fallback function must return a single string")),
             }
         }
     })
 }
 
 fn duplicate(key: &str) -> Box<Error> {
-    fail("FOJS0003", format!("JSON: key {} comes twice in an object", quoted(key)))
+    fail("FOJS0003", format!("JSON: duplicate key {} in an object", quoted(key)))
 }
 
 /// An object or array whose members are being read.

@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
     pub(super) fn next(&mut self) -> Result<Option<Event<'a>>> {
         self.space();
         if self.open.is_empty() && matches!(self.expected, Expected::Value) && self.at == self.text.len() {
-            return Err(fail("FOJS0001", "JSON: the text is empty"));
+            return Err(fail("FOJS0001", "JSON: the input is empty"));
         }
         let is_object = self.open.last().copied();
         let end = if is_object == Some(true) { '}' } else { ']' };
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
             }
             (Expected::Next, Some(_)) => {
                 if !self.eat(',') {
-                    return Err(wrong(self.at, "a comma or the end of the object or array is missing"));
+                    return Err(wrong(self.at, "expected a comma or the end of the object or array"));
                 }
                 self.space();
             }
@@ -101,12 +101,12 @@ impl<'a> Reader<'a> {
 
     fn key(&mut self) -> Result<Event<'a>> {
         if !self.eat('"') {
-            return Err(wrong(self.at, "a name in quotes is missing"));
+            return Err(wrong(self.at, "expected a quoted key"));
         }
         let key = self.string()?;
         self.space();
         if !self.eat(':') {
-            return Err(wrong(self.at, "a colon is missing"));
+            return Err(wrong(self.at, "expected a colon"));
         }
         self.expected = Expected::Value;
         Ok(Event::Key(key))
@@ -146,17 +146,17 @@ impl<'a> Reader<'a> {
         let zero = self.rest().starts_with('0');
         let whole = self.digits();
         if whole == 0 || zero && whole > 1 {
-            return Err(wrong(start, "a value is missing"));
+            return Err(wrong(start, "expected a value"));
         }
         if self.eat('.') && self.digits() == 0 {
-            return Err(wrong(self.at, "a digit is missing"));
+            return Err(wrong(self.at, "expected a digit"));
         }
         if self.eat('e') || self.eat('E') {
             if !self.eat('+') {
                 self.eat('-');
             }
             if self.digits() == 0 {
-                return Err(wrong(self.at, "a digit is missing"));
+                return Err(wrong(self.at, "expected a digit"));
             }
         }
         Ok(&self.text[start..self.at])
@@ -172,19 +172,19 @@ impl<'a> Reader<'a> {
                 return Ok(Text(&self.text[start..self.at - 1]));
             }
             if self.at == self.text.len() {
-                return Err(wrong(self.at, "a string is not closed"));
+                return Err(wrong(self.at, "unterminated string"));
             }
             if !self.eat('\\') {
-                return Err(wrong(self.at, "a control character in a string is escaped"));
+                return Err(wrong(self.at, "unescaped control character in a string"));
             }
-            let escape = self.rest().chars().next().ok_or_else(|| wrong(self.at, "a string is not closed"))?;
+            let escape = self.rest().chars().next().ok_or_else(|| wrong(self.at, "unterminated string"))?;
             if !r#""\/bfnrtu"#.contains(escape) {
-                return Err(wrong(self.at, "there is no such escape"));
+                return Err(wrong(self.at, "invalid escape sequence"));
             }
             self.at += 1;
             if escape == 'u' {
                 let digits = self.rest().get(..4).filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()));
-                digits.ok_or_else(|| wrong(self.at, "\\u needs four hexadecimal digits"))?;
+                digits.ok_or_else(|| wrong(self.at, "\\u must be followed by four hexadecimal digits"))?;
                 self.at += 4;
             }
         }

@@ -42,7 +42,12 @@ impl Flags {
                 'i' => flags.ignore_case = true,
                 'x' => flags.ignore_space = true,
                 'q' => flags.literal = true,
-                c => return Err(RegexError { code: "FORX0001", message: format!("{c:?} is no flag; smixq are") }),
+                c => {
+                    return Err(RegexError {
+                        code: "FORX0001",
+                        message: format!("invalid flag {c:?}; the valid flags are s, m, i, x and q"),
+                    });
+                }
             }
         }
         Ok(flags)
@@ -164,7 +169,7 @@ impl Parser<'_> {
     /// Runs `f` one nesting level deeper. Error: groups or subtractions nest too deeply.
     fn deeper<T>(&mut self, f: impl FnOnce(&mut Self) -> Result<T, RegexError>) -> Result<T, RegexError> {
         if self.depth >= REGEX_NESTING_MAX {
-            return Err(self.error(&format!("it nests more than {REGEX_NESTING_MAX} levels deep")));
+            return Err(self.error(&format!("nested more than {REGEX_NESTING_MAX} levels deep")));
         }
         self.depth += 1;
         let result = stacker::maybe_grow(STACK_RED_ZONE_BYTES, STACK_SEGMENT_BYTES, || f(self));
@@ -248,7 +253,7 @@ impl Parser<'_> {
     }
 
     fn bounds(&mut self) -> Result<(u32, Option<u32>), RegexError> {
-        let min = self.number()?.ok_or_else(|| self.error("a quantifier needs a number after {"))?;
+        let min = self.number()?.ok_or_else(|| self.error("a quantifier requires a number after {"))?;
         let max = if self.eat(',') { self.number()? } else { Some(min) };
         if !self.eat('}') {
             return Err(self.error("a quantifier is not closed by }"));
@@ -269,7 +274,7 @@ impl Parser<'_> {
             '(' => self.group(),
             '[' => Ok(Node::Class(self.class()?)),
             '\\' => self.escape(),
-            c @ ('?' | '*' | '+' | '{' | '}' | ']' | ')') => Err(self.error(&format!("{c} stands alone"))),
+            c @ ('?' | '*' | '+' | '{' | '}' | ']' | ')') => Err(self.error(&format!("unexpected {c}"))),
             c => Ok(Node::Char(c)),
         }
     }
@@ -277,7 +282,7 @@ impl Parser<'_> {
     fn group(&mut self) -> Result<Node, RegexError> {
         let number = if self.eat('?') {
             if !self.eat(':') {
-                return Err(self.error("only (?: may follow (?"));
+                return Err(self.error("(? must be followed by :"));
             }
             None
         } else {
@@ -298,7 +303,7 @@ impl Parser<'_> {
     }
 
     fn escape(&mut self) -> Result<Node, RegexError> {
-        let c = self.peek().ok_or_else(|| self.error("\\ at the end"))?;
+        let c = self.peek().ok_or_else(|| self.error("trailing \\"))?;
         if c.is_ascii_digit() {
             return self.reference();
         }
@@ -320,7 +325,7 @@ impl Parser<'_> {
             self.at += 1;
         }
         if number == 0 || !self.closed.get(number).copied().unwrap_or(false) {
-            return Err(self.error("a back-reference names no group that is closed before it"));
+            return Err(self.error("a back-reference must refer to a group that is closed before it"));
         }
         self.has_references = true;
         Ok(Node::Reference(number))
@@ -330,7 +335,7 @@ impl Parser<'_> {
     fn class_escape(&mut self) -> Result<Part, RegexError> {
         let single = |c| Part::Range(c, c);
         let set = |text: &str| Part::Escape(text.to_owned());
-        Ok(match self.next("\\ at the end")? {
+        Ok(match self.next("trailing \\")? {
             'n' => single('\n'),
             'r' => single('\r'),
             't' => single('\t'),
@@ -347,13 +352,13 @@ impl Parser<'_> {
             'C' => set(&format!("[^{}]", blocks::NAME_CHAR)),
             'p' => self.property(false)?,
             'P' => self.property(true)?,
-            c => return Err(self.error(&format!("\\{c} is no escape"))),
+            c => return Err(self.error(&format!("invalid escape sequence \\{c}"))),
         })
     }
 
     fn property(&mut self, negated: bool) -> Result<Part, RegexError> {
         if !self.eat('{') {
-            return Err(self.error("\\p needs {"));
+            return Err(self.error("\\p must be followed by {"));
         }
         let name: String = self.chars[self.at..].iter().take_while(|c| **c != '}').collect();
         self.at += name.chars().count();
@@ -362,12 +367,12 @@ impl Parser<'_> {
         }
         let hat = if negated { "^" } else { "" };
         if let Some(block) = name.strip_prefix("Is") {
-            let ranges = blocks::block(block).ok_or_else(|| self.error(&format!("there is no block {block}")))?;
+            let ranges = blocks::block(block).ok_or_else(|| self.error(&format!("unknown Unicode block {block}")))?;
             let ranges: String = ranges.iter().map(|(from, to)| format!(r"\x{{{from:X}}}-\x{{{to:X}}}")).collect();
             return Ok(Part::Escape(format!("[{hat}{ranges}]")));
         }
         if !blocks::is_category(&name) {
-            return Err(self.error(&format!("there is no category {name}")));
+            return Err(self.error(&format!("unknown Unicode category {name}")));
         }
         Ok(Part::Escape(format!(r"[{hat}\p{{{name}}}]")))
     }
@@ -390,7 +395,7 @@ impl Parser<'_> {
                     self.at += 2;
                     class.minus = Some(Box::new(self.deeper(Self::class)?));
                     if !self.eat(']') {
-                        return Err(self.error("a subtraction ends its class"));
+                        return Err(self.error("a subtraction must be the last part of a character class"));
                     }
                     return Ok(class);
                 }
@@ -414,13 +419,13 @@ impl Parser<'_> {
                 Part::Range(c, _) => c,
                 escape @ Part::Escape(_) => return Ok(escape),
             },
-            '[' => return Err(self.error("[ in a class is written \\[")),
+            '[' => return Err(self.error("[ in a character class must be escaped as \\[")),
             // A hyphen at either end of the class stands for itself.
             '-' if !may_hyphen
                 && self.peek() != Some(']')
                 && !(self.peek() == Some('-') && self.peek_after() == Some('[')) =>
             {
-                return Err(self.error("- in a class is written \\-"));
+                return Err(self.error("- in a character class must be escaped as \\-"));
             }
             c => c,
         };
@@ -431,7 +436,7 @@ impl Parser<'_> {
         let to = match self.next("[ is not closed")? {
             '\\' => match self.class_escape()? {
                 Part::Range(c, _) => c,
-                Part::Escape(_) => return Err(self.error("a range ends in a set")),
+                Part::Escape(_) => return Err(self.error("a character range must end with a single character")),
             },
             c => c,
         };

@@ -35,7 +35,7 @@ impl Cursor<'_> {
         let text = &rest[..end];
         if let Some(at) = text.find(|c| !is_xml_char(c)) {
             self.pos += at;
-            return Err(self.error("XPST0003", "this is no character of XML"));
+            return Err(self.error("XPST0003", "invalid XML character"));
         }
         self.pos += end + mark.len();
         Ok(text.to_owned())
@@ -44,12 +44,12 @@ impl Cursor<'_> {
     fn direct_pi(&mut self) -> Result<ExprKind> {
         let target = self.ncname_here().ok_or_else(|| self.expected("the target of a processing instruction"))?;
         if target.eq_ignore_ascii_case("xml") {
-            return Err(self.error("XPST0003", "a processing instruction cannot be called \"xml\""));
+            return Err(self.error("XPST0003", "the target of a processing instruction must not be \"xml\""));
         }
         let text = self.until("?>")?;
         let data = text.trim_start_matches([' ', '\t', '\n']);
         if data.len() == text.len() && !data.is_empty() {
-            return Err(self.error("XPST0003", "white space is missing after the target"));
+            return Err(self.error("XPST0003", "expected whitespace after the processing instruction target"));
         }
         Ok(ExprKind::DirectPi { target: target.into(), data: data.into() })
     }
@@ -66,7 +66,7 @@ impl Cursor<'_> {
     /// Reads a QName of XML, which has no `Q{uri}` form.
     fn xml_name(&mut self) -> Result<Name> {
         if self.rest().starts_with("Q{") {
-            return Err(self.expected("a name as in XML"));
+            return Err(self.expected("a lexical QName"));
         }
         match self.name_here()? {
             Some(name) => Ok(name),
@@ -89,7 +89,7 @@ impl Cursor<'_> {
                 break;
             }
             if !spaced {
-                return Err(self.expected("white space, \">\" or \"/>\""));
+                return Err(self.expected("whitespace, \">\" or \"/>\""));
             }
             self.attribute(&mut element)?;
         }
@@ -98,7 +98,7 @@ impl Cursor<'_> {
         let end = self.xml_name()?;
         if end != element.name {
             self.pos = close;
-            return Err(self.error("XQST0118", format!("<{}> is closed by </{end}>", element.name)));
+            return Err(self.error("XQST0118", format!("start tag <{}> does not match end tag </{end}>", element.name)));
         }
         self.xml_space();
         if self.byte() != b'>' {
@@ -130,7 +130,12 @@ impl Cursor<'_> {
         let uri = match &value[..] {
             [] => String::new(),
             [AttributePart::Text(text)] => collapse(text),
-            _ => return Err(self.error("XQST0022", "a namespace is declared by characters, not by an expression")),
+            _ => {
+                return Err(self.error(
+                    "XQST0022",
+                    "the value of a namespace declaration attribute must be a literal, not an enclosed expression",
+                ));
+            }
         };
         let misused = match prefix.as_deref() {
             Some("xml") => uri != XML_NAMESPACE,
@@ -138,15 +143,16 @@ impl Cursor<'_> {
             _ => uri == XML_NAMESPACE,
         };
         if misused || uri == XMLNS_NAMESPACE {
-            return Err(
-                self.error("XQST0070", "xml and xmlns, and their namespaces, belong together and to nothing else")
-            );
+            return Err(self.error(
+                "XQST0070",
+                "the prefixes xml and xmlns and their namespaces are reserved and cannot be rebound",
+            ));
         }
         if prefix.is_some() && uri.is_empty() {
             return Err(self.error("XQST0085", "a prefix cannot be undeclared"));
         }
         if element.namespaces.iter().any(|other| other.prefix == prefix) {
-            return Err(self.error("XQST0071", "the prefix is declared twice"));
+            return Err(self.error("XQST0071", "the prefix is declared more than once"));
         }
         element.namespaces.push(DirectNamespace { prefix, uri: uri.into(), span });
         Ok(())
@@ -188,7 +194,7 @@ impl Cursor<'_> {
                     text.push(c);
                     self.pos += c.len_utf8();
                 }
-                _ => return Err(self.error("XPST0003", "this is no character of XML")),
+                _ => return Err(self.error("XPST0003", "invalid XML character")),
             }
         }
         if !text.is_empty() {
@@ -246,7 +252,7 @@ impl Cursor<'_> {
                     text.push(c);
                     self.pos += c.len_utf8();
                 }
-                _ => return Err(self.error("XPST0003", "this is no character of XML")),
+                _ => return Err(self.error("XPST0003", "invalid XML character")),
             }
         }
     }

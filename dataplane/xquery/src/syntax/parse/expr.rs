@@ -116,7 +116,7 @@ impl Cursor<'_> {
             }
             if is_search && op.level() >= CONTAINS_LEVEL {
                 self.pos = before;
-                return Err(self.expected("a comparison after a full-text search; use parentheses"));
+                return Err(self.expected("parentheses around a full-text search that is used in a comparison"));
             }
             if op.stands_alone() && last.is_some_and(|last| last.level() == op.level()) {
                 self.pos = before;
@@ -320,7 +320,7 @@ impl Cursor<'_> {
             let end = rest.find("#)").ok_or_else(|| self.expected("\"#)\" after a pragma"))?;
             let content = rest[..end].trim_start();
             if !content.is_empty() && !spaced {
-                return Err(self.expected("white space after the name of a pragma"));
+                return Err(self.expected("whitespace after the pragma name"));
             }
             pragmas.push(Pragma { name, content: content.into() });
             self.pos += end + 2;

@@ -278,7 +278,7 @@ impl Cursor<'_> {
             let mut errors: Vec<NameTest> = Vec::new();
             loop {
                 self.space()?;
-                errors.push(self.name_test()?.ok_or_else(|| self.expected("the name of an error"))?);
+                errors.push(self.name_test()?.ok_or_else(|| self.expected("an error name"))?);
                 if !self.eat("|")? {
                     break;
                 }

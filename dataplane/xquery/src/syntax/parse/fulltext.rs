@@ -140,7 +140,7 @@ impl Cursor<'_> {
                 let text = self.string()?;
                 Expr::new(ExprKind::String(text), self.span(begin))
             }
-            _ => return Err(self.expected("a text, or an expression in braces")),
+            _ => return Err(self.expected("a string or an enclosed expression")),
         };
         texts.0.push((value, begin, self.pos));
         let which = if self.eat_word("any")? {
@@ -176,7 +176,7 @@ impl Cursor<'_> {
             } else if self.eat_word("language")? {
                 let tag = self.string()?;
                 let known = Language::find(&tag);
-                let message = || format!("there is no language {tag:?}; known are {}", Language::codes());
+                let message = || format!("unknown language {tag:?}; supported languages are {}", Language::codes());
                 options.language = Some(known.ok_or_else(|| self.error("FTST0009", message()))?);
             } else if self.eat_word("case")? {
                 options.case_sensitive = Some(self.sensitive()?);
@@ -238,7 +238,7 @@ impl Cursor<'_> {
     }
 
     fn unsupported(&self, what: &str, instead: &str) -> Box<phoenixmldb_xdm::Error> {
-        let instead = if instead.is_empty() { String::new() } else { format!("; write {instead:?}") };
+        let instead = if instead.is_empty() { String::new() } else { format!("; use {instead:?}") };
         self.error("XPST0003", format!("{what} is not supported in full-text searches{instead}"))
     }
 }

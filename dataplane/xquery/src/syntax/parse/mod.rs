@@ -32,7 +32,7 @@ pub fn parse_module(text: &str, uri: Option<&Str>) -> Result<Module> {
     let text = normalize_lines(text);
     if text.len() > limits::QUERY_BYTES_MAX {
         let max = limits::QUERY_BYTES_MAX;
-        return Err(fail("XPST0003", format!("the module has {} bytes; {max} is the bound", text.len())));
+        return Err(fail("XPST0003", format!("the module is {} bytes, which exceeds the limit of {max}", text.len())));
     }
     let mut cursor = Cursor::new(&text);
     for_tree(|| cursor.module()).map_err(|error| placed(error, &text, uri))

@@ -103,7 +103,7 @@ impl Cursor<'_> {
         if let Some(test) = self.kind_test()? {
             let axis = match test {
                 KindTest::Attribute(_) | KindTest::SchemaAttribute(_) => Axis::Attribute,
-                KindTest::NamespaceNode => return Err(self.error("XQST0134", "there is no namespace axis")),
+                KindTest::NamespaceNode => return Err(self.error("XQST0134", "the namespace axis is not supported")),
                 KindTest::Node
                 | KindTest::Document(_)
                 | KindTest::Element(_)
@@ -152,11 +152,11 @@ impl Cursor<'_> {
             "ancestor-or-self" => Axis::AncestorOrSelf,
             "namespace" => {
                 self.pos = start;
-                return Err(self.error("XQST0134", "XQuery has no namespace axis"));
+                return Err(self.error("XQST0134", "XQuery does not support the namespace axis"));
             }
             other => {
                 self.pos = start;
-                return Err(self.error("XPST0003", format!("{other:?} is no axis")));
+                return Err(self.error("XPST0003", format!("unknown axis {other:?}")));
             }
         };
         self.expect("::")?;

@@ -123,7 +123,7 @@ impl Cursor<'_> {
             }
         }
         if self.char().is_some_and(is_name_start) {
-            return Err(self.error("XPST0003", "a number must not run into a name"));
+            return Err(self.error("XPST0003", "a numeric literal must be separated from a following name"));
         }
         let text = self.text[start..self.pos].into();
         Ok(match (is_double, is_integer) {
@@ -222,7 +222,7 @@ impl Cursor<'_> {
         let name = self.name()?;
         if name.qualifier == Qualifier::None && RESERVED.contains(&&*name.local) {
             self.pos = start;
-            return Err(self.error("XPST0003", format!("{:?} is reserved and names no function", &*name.local)));
+            return Err(self.error("XPST0003", format!("{:?} is a reserved function name", &*name.local)));
         }
         Ok(name)
     }
@@ -280,7 +280,7 @@ impl Cursor<'_> {
         }
         let name = self.name()?;
         if !qualified && name.qualifier != Qualifier::None {
-            return Err(self.error("XPST0003", format!("{name} has a namespace, which this constructor takes none of")));
+            return Err(self.error("XPST0003", format!("{name} must not have a namespace in this constructor")));
         }
         Ok(ComputedName::Name(name))
     }

@@ -23,8 +23,9 @@ impl Cursor<'_> {
         let version = self.version()?;
         self.space()?;
         if self.at_end() && version.is_none() {
-            let found = if self.pos == 0 { "the text is empty" } else { "the text has only white space and comments" };
-            return Err(self.error("XPST0003", format!("there is neither a query nor a module: {found}")));
+            let found =
+                if self.pos == 0 { "the input is empty" } else { "the input contains only whitespace and comments" };
+            return Err(self.error("XPST0003", format!("expected a query or a module: {found}")));
         }
         let start = self.pos;
         if self.eat_words(&["module", "namespace"])? {
@@ -34,7 +35,7 @@ impl Cursor<'_> {
             self.expect(";")?;
             let span = self.span(start);
             if uri.is_empty() {
-                return Err(self.error("XQST0088", "a library module needs a namespace"));
+                return Err(self.error("XQST0088", "a library module requires a target namespace"));
             }
             self.check_binding(&prefix, &uri)?;
             let prolog = self.prolog()?;
@@ -63,7 +64,10 @@ impl Cursor<'_> {
             }
             let version = self.string()?;
             if !matches!(&*version, "1.0" | "3.0" | "3.1") {
-                return Err(self.error("XQST0031", format!("XQuery {version} is not supported; 1.0, 3.0 and 3.1 are")));
+                return Err(self.error(
+                    "XQST0031",
+                    format!("XQuery {version} is not supported; the supported versions are 1.0, 3.0 and 3.1"),
+                ));
             }
             declared.version = Some(version);
         }
@@ -73,7 +77,7 @@ impl Cursor<'_> {
             let good = bytes.next().is_some_and(|b| b.is_ascii_alphabetic())
                 && bytes.all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'));
             if !good {
-                return Err(self.error("XQST0087", format!("{encoding:?} is no name of an encoding")));
+                return Err(self.error("XQST0087", format!("{encoding:?} is not a valid encoding name")));
             }
             declared.encoding = Some(encoding);
         }
@@ -101,7 +105,8 @@ impl Cursor<'_> {
             let in_second = matches!(kind, D::Variable(_) | D::Function(_) | D::Option { .. } | D::ContextItem(_));
             if second_part && !in_second {
                 self.pos = start;
-                let message = "setters, namespaces and imports precede variables, functions and options";
+                let message = "setters, namespace declarations and imports must precede variable, function and option \
+                     declarations";
                 return Err(self.error("XPST0003", message));
             }
             second_part |= in_second;
@@ -113,7 +118,7 @@ impl Cursor<'_> {
             if let Some((what, code)) = once {
                 if seen.contains(&what) {
                     self.pos = start;
-                    return Err(self.error(code, format!("{what} is declared twice")));
+                    return Err(self.error(code, format!("{what} is declared more than once")));
                 }
                 seen.push(what);
             }
@@ -230,7 +235,7 @@ impl Cursor<'_> {
     /// Checks a namespace declaration: the prefixes and namespaces that XML reserves cannot be bound.
     fn check_binding(&mut self, prefix: &str, uri: &str) -> Result<()> {
         if matches!(prefix, "xml" | "xmlns") || matches!(uri, XML_NAMESPACE | XMLNS_NAMESPACE) {
-            return Err(self.error("XQST0070", "xml and xmlns and their namespaces cannot be declared"));
+            return Err(self.error("XQST0070", "the prefixes xml and xmlns and their namespaces cannot be declared"));
         }
         Ok(())
     }
@@ -248,7 +253,7 @@ impl Cursor<'_> {
                 self.expect_word("namespace")?;
                 let uri = self.uri()?;
                 if uri == XML_NAMESPACE || uri == XMLNS_NAMESPACE {
-                    return Err(self.error("XQST0070", "the namespaces of xml and xmlns cannot be defaults"));
+                    return Err(self.error("XQST0070", "the xml and xmlns namespaces cannot be default namespaces"));
                 }
                 if word == "element" {
                     (D::DefaultElementNamespace(uri), Some(("default element namespace", "XQST0066")))
@@ -269,11 +274,11 @@ impl Cursor<'_> {
             let known = DecimalFormatProperty::ALL.into_iter().find(|property| property.keyword() == word);
             let Some(property) = known else {
                 self.pos = start;
-                return Err(self.expected("a property of a decimal format"));
+                return Err(self.expected("a decimal format property"));
             };
             self.expect("=")?;
             if properties.iter().any(|(other, _)| *other == property) {
-                return Err(self.error("XQST0114", format!("{word} is given twice")));
+                return Err(self.error("XQST0114", format!("{word} is specified more than once")));
             }
             properties.push((property, self.string()?));
         }
@@ -301,7 +306,7 @@ impl Cursor<'_> {
         };
         let uri = self.uri()?;
         if uri.is_empty() {
-            return Err(self.error("XQST0088", "a module is imported by its namespace"));
+            return Err(self.error("XQST0088", "the target namespace of a module import must not be empty"));
         }
         if let Some(prefix) = &prefix {
             self.check_binding(prefix, &uri)?;
@@ -321,7 +326,7 @@ impl Cursor<'_> {
         };
         let uri = self.uri()?;
         if uri.is_empty() && matches!(prefix, SchemaPrefix::Prefix(_)) {
-            return Err(self.error("XQST0057", "a prefix cannot be bound to no namespace"));
+            return Err(self.error("XQST0057", "a prefix cannot be bound to an empty namespace URI"));
         }
         Ok(D::ImportSchema(SchemaImport { prefix, uri, locations: self.locations()? }))
     }

@@ -166,7 +166,9 @@ impl Cursor<'_> {
             _ if matches!(self.byte(), b'"' | b'\'') => {
                 let target = collapse(&self.string()?);
                 if !is_ncname(&target) {
-                    return Err(self.error("XPTY0004", format!("{target:?} is no name of a processing instruction")));
+                    return Err(
+                        self.error("XPTY0004", format!("{target:?} is not a valid processing instruction target"))
+                    );
                 }
                 KindTest::Pi(Some(target.into()))
             }
