@@ -307,10 +307,10 @@ mod tests {
         cluster.operations[0].steps.push(step);
         cluster.operations[0].waits_for = "shard 7: node5 does not answer".into();
         let expected = "\
-ID            STATE    AGE  DONE            DETAILS
-remove-node4  waiting  12s  9 of 16 copies  shard 7: node5 does not answer
+ID            STATE    AGE  DONE              DETAILS
+remove-node4  waiting  12s  9 of 16 replicas  shard 7: node5 does not answer
   shard 7 node4 -> node5 41%: node5 does not answer
-rebalance     running  12s  9 of 16 copies  -
+rebalance     running  12s  9 of 16 replicas  -
 ";
         assert_eq!(rows(&cluster, true), expected);
         assert_eq!(rows(&cluster, false).lines().count(), 3);

@@ -37,7 +37,9 @@ const CONTAINER: &str = "orders";
 const CONTEXT: &str = "demo";
 const QUERY: &str = "for $order in collection('orders')//order where $order/total > 1000 return $order";
 
-/// Start a local cluster, load documents, kill a node and verify that no write is lost
+/// Run a demo cluster on this machine
+///
+/// Starts a local cluster, loads documents, kills a node and verifies that no write is lost.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
