@@ -1,4 +1,4 @@
-//! Calls about who may use the cluster: users, roles, keys.
+//! Authentication and authorization: users, roles and API keys.
 
 use crate::encryption::refuse;
 use crate::sign_in::Channel;
@@ -17,20 +17,20 @@ fn access(channel: Channel) -> AccessServiceClient<Channel> {
     AccessServiceClient::new(channel)
 }
 
-/// Nodes that did not hear of a change in time, and still go by what held before. Mostly none.
+/// Nodes that did not receive a change in time and still apply the previous state. Usually empty.
 pub type MissingNodes = Vec<String>;
 
-/// The authority that signs the nodes of a cluster, as a node has told it.
+/// The certificate authority (CA) that signs the cluster's node certificates, as reported by a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Authority {
-    /// Its certificate in PEM form, for [`Tls::ca`](crate::Tls::ca).
+    /// The CA certificate in PEM format, for [`Tls::ca`](crate::Tls::ca).
     pub certificate: String,
-    /// The SHA-256 of that certificate, in hexadecimal digits, as `phoenixmldb-cluster secure` shows it.
+    /// The certificate's SHA-256 fingerprint in hexadecimal, as shown by `phoenixmldb-cluster secure`.
     pub fingerprint: String,
 }
 
 impl Client {
-    /// Who this client is to the cluster, and what it may do.
+    /// Returns the identity and permissions of this client.
     pub async fn who_am_i(&self) -> Result<WhoAmIResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(WhoAmIRequest {});
@@ -39,9 +39,10 @@ impl Client {
         .await
     }
 
-    /// Gives the user of this client another password. The client itself goes on with the old one, so make a new client.
+    /// Changes the password of this client's user. The client keeps sending the old password, so create a new client
+    /// afterwards.
     ///
-    /// Refusals: `UNAUTHENTICATED`, when the old password is wrong; `INVALID_ARGUMENT`, when the new one is too short.
+    /// Errors: `UNAUTHENTICATED` if the old password is wrong; `INVALID_ARGUMENT` if the new one is too short.
     pub async fn change_password(&self, old: &str, new: &str) -> Result<MissingNodes, ClientError> {
         let message = ChangePasswordRequest { old_password: old.to_owned(), new_password: new.to_owned() };
         self.run_once(None, |channel| {
@@ -51,7 +52,7 @@ impl Client {
         .await
     }
 
-    /// All users.
+    /// Lists all users.
     pub async fn list_users(&self) -> Result<Vec<UserInfo>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListUsersRequest {});
@@ -60,9 +61,10 @@ impl Client {
         .await
     }
 
-    /// Adds a user. Without a password the user signs in with keys only. The first user has to have the role `admin`.
+    /// Creates a user. A user without a password cannot use password authentication. The first user must have the
+    /// `admin` role.
     ///
-    /// Refusals: `REFUSED`, when there is a user of this name; `INVALID_ARGUMENT`, when there is no such role.
+    /// Errors: `REFUSED` if the user already exists; `INVALID_ARGUMENT` if a role does not exist.
     pub async fn add_user(
         &self,
         name: &str,
@@ -77,7 +79,7 @@ impl Client {
         .await
     }
 
-    /// Gives a user another password, other roles, or both. Without roles they stay.
+    /// Changes a user's password, roles, or both. If no roles are given, the roles are unchanged.
     pub async fn set_user(
         &self,
         name: &str,
@@ -92,7 +94,7 @@ impl Client {
         .await
     }
 
-    /// Removes a user with all keys.
+    /// Removes a user and all of the user's API keys.
     pub async fn remove_user(&self, name: &str) -> Result<MissingNodes, ClientError> {
         let message = RemoveUserRequest { name: name.to_owned() };
         self.run(None, |channel| {
@@ -102,7 +104,7 @@ impl Client {
         .await
     }
 
-    /// All roles, with what they allow.
+    /// Lists all roles and their permissions.
     pub async fn list_roles(&self) -> Result<Vec<RoleInfo>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListRolesRequest {});
@@ -111,7 +113,7 @@ impl Client {
         .await
     }
 
-    /// Gives a role these grants, and no others: `put,query:orders*`. A new role is created.
+    /// Replaces a role's grants, such as `put,query:orders*`. Creates the role if it does not exist.
     pub async fn set_role(&self, name: &str, grants: Vec<String>) -> Result<MissingNodes, ClientError> {
         let message = SetRoleRequest { name: name.to_owned(), grants };
         self.run(None, |channel| {
@@ -121,7 +123,7 @@ impl Client {
         .await
     }
 
-    /// Removes a role that no user has.
+    /// Removes a role. The role must not be assigned to any user.
     pub async fn remove_role(&self, name: &str) -> Result<MissingNodes, ClientError> {
         let message = RemoveRoleRequest { name: name.to_owned() };
         self.run(None, |channel| {
@@ -131,7 +133,7 @@ impl Client {
         .await
     }
 
-    /// All keys, without what is secret in them.
+    /// Lists all API keys, without their secrets.
     pub async fn list_keys(&self) -> Result<Vec<KeyInfo>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListKeysRequest {});
@@ -140,7 +142,7 @@ impl Client {
         .await
     }
 
-    /// Makes a key, with which programs sign in as a user. Only this answer has the key.
+    /// Creates an API key that authenticates as `user`. The key is returned only once, in this response.
     pub async fn create_key(&self, user: &str, valid: Option<Duration>) -> Result<CreateKeyResponse, ClientError> {
         let valid_ms = valid.map(|valid| u64::try_from(valid.as_millis()).unwrap_or(u64::MAX));
         let message = CreateKeyRequest { user: user.to_owned(), valid_ms };
@@ -151,10 +153,11 @@ impl Client {
         .await
     }
 
-    /// Makes a certificate, with which programs sign in as a user instead of a key. It holds for a year, and as long as there is
-    /// the user. Returns it with its key, in PEM form, as [`Tls`](crate::Tls) takes both. The key never leaves this process.
+    /// Creates a client certificate that authenticates as `user`, as an alternative to an API key. The certificate is
+    /// valid for one year, provided that the user still exists. Returns the certificate and its private key in PEM
+    /// format, for use with [`Tls`](crate::Tls). The private key never leaves this process.
     ///
-    /// Refusal: `REFUSED`, while nodes do not encrypt what they send each other.
+    /// Errors: `REFUSED` if TLS between nodes is not enabled.
     pub async fn create_certificate(&self, user: &str) -> Result<String, ClientError> {
         let (key, public) = new_key().map_err(|error| ClientError::Options(refuse(error)))?;
         let message = CreateCertificateRequest { user: user.to_owned(), key: public.into() };
@@ -165,7 +168,7 @@ impl Client {
         Ok(certificate.await? + &key)
     }
 
-    /// Removes a key, by the part of it that is no secret.
+    /// Revokes an API key by its public ID.
     pub async fn remove_key(&self, id: &str) -> Result<MissingNodes, ClientError> {
         let message = RemoveKeyRequest { id: id.to_owned() };
         self.run(None, |channel| {
@@ -175,7 +178,7 @@ impl Client {
         .await
     }
 
-    /// Refuses callers without a login from now on, or lets them in again. Only a client that has signed in may refuse them.
+    /// Enables or disables mandatory authentication. Only an authenticated client can enable it.
     pub async fn require_login(&self, required: bool) -> Result<MissingNodes, ClientError> {
         self.run(None, |channel| {
             let request = self.request(RequireLoginRequest { required });
@@ -184,9 +187,10 @@ impl Client {
         .await
     }
 
-    /// All users, roles and keys, for [`Client::import_access`]. The hashes of passwords are in it: keep it as a secret.
+    /// Exports all users, roles and API keys for [`Client::import_access`]. The export contains password hashes, so
+    /// keep it secret.
     ///
-    /// Refusal: `REFUSED`, over a connection that others can read.
+    /// Errors: `REFUSED` over an insecure connection.
     pub async fn export_access(&self) -> Result<Vec<u8>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ExportAccessRequest {});
@@ -195,10 +199,11 @@ impl Client {
         .await
     }
 
-    /// Adds what [`Client::export_access`] gave, all or nothing. Users that the cluster has stay as they are, and logins are
-    /// required afterwards if they were then. With `dry_run` it is only checked.
+    /// Atomically imports the output of [`Client::export_access`]. Existing users are unchanged. If authentication was
+    /// required at the time of the export, it is required afterwards. With `dry_run`, the import is only validated.
     ///
-    /// Refusals: `REFUSED`, when a role allows something else here; `INVALID_ARGUMENT`, when the bytes are no such export.
+    /// Errors: `REFUSED` if a role exists with different permissions; `INVALID_ARGUMENT` if the data is not a valid
+    /// export.
     pub async fn import_access(&self, exported: &[u8], dry_run: bool) -> Result<ImportAccessResponse, ClientError> {
         let message = ImportAccessRequest { access: exported.to_vec().into(), dry_run };
         self.run(None, |channel| {
@@ -208,8 +213,8 @@ impl Client {
         .await
     }
 
-    /// The newest authority of the cluster; `None`: it has none. It needs no login. Over a connection that was not verified anybody
-    /// may have answered: compare the fingerprint before you trust it.
+    /// Returns the cluster's newest CA, or `None` if it has none. Requires no authentication. Over an unverified
+    /// connection the response can be forged, so check the fingerprint before you trust it.
     pub async fn get_authority(&self) -> Result<Option<Authority>, ClientError> {
         const ENDS: &str = "-----END CERTIFICATE-----";
         let all = self.run(None, |channel| {

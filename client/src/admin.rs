@@ -1,5 +1,4 @@
-//! Calls for operators: the state of the cluster, its events, checks of its copies, and changes of leadership and
-//! membership.
+//! Cluster administration: status, events, replica consistency checks, leadership and membership.
 
 use crate::documents::ReadOptions;
 use crate::leader_cache::{cluster, topology};
@@ -61,9 +60,9 @@ impl Client {
         request
     }
 
-    /// The cluster as one node sees it. [`ClusterSnapshot::view_age_ms`] is the age of that view, and
-    /// [`ClusterSnapshot::quorum`] is false when the node cannot reach a majority of the controllers.
-    /// [`Client::get_confirmed_cluster`] also asks other nodes then.
+    /// Returns one node's view of the cluster. [`ClusterSnapshot::view_age_ms`] is the age of that view, and
+    /// [`ClusterSnapshot::quorum`] is false if the node cannot reach a majority of the controllers. Use
+    /// [`Client::get_confirmed_cluster`] to fall back to other nodes in that case.
     pub async fn get_cluster(&self) -> Result<ClusterSnapshot, ClientError> {
         self.run(None, |channel| {
             let request = self.request(GetClusterRequest {});
@@ -72,9 +71,9 @@ impl Client {
         .await
     }
 
-    /// Streams the cluster as one node sees it: a snapshot at once, and one after every change, at most one in
-    /// `interval_ms` milliseconds. The stream has no deadline. When it ends or fails, call again: another node takes
-    /// over.
+    /// Streams one node's view of the cluster: an initial snapshot, then one after every change, at most once per
+    /// `interval_ms` milliseconds. The stream has no deadline. If it ends or fails, call this method again to fail over
+    /// to another node.
     pub async fn watch_cluster(&self, interval_ms: u32) -> Result<Streaming<WatchClusterResponse>, ClientError> {
         self.run(None, |channel| {
             let request = tonic::Request::new(WatchClusterRequest { interval_ms });
@@ -83,8 +82,8 @@ impl Client {
         .await
     }
 
-    /// Whether a node is ready to serve documents, as its `/ready` page says. To ask one certain node, use a client
-    /// with this node alone and with [`crate::ClusterClientOptions::no_discovery`].
+    /// Returns whether a node is ready to serve documents, like its `/ready` endpoint. To check a specific node, use a
+    /// client configured with only that node and [`crate::ClusterClientOptions::no_discovery`].
     pub async fn is_ready(&self) -> Result<bool, ClientError> {
         let status = self.run(None, |channel| {
             let request = self.request(HealthCheckRequest::default());
@@ -93,8 +92,8 @@ impl Client {
         Ok(status.await? == ServingStatus::Serving)
     }
 
-    /// The nodes of the cluster, its shards, and who leads them. Unless [`crate::ClusterClientOptions::no_discovery`]
-    /// is set, the client calls these nodes from now on, too.
+    /// Returns the cluster's nodes, shards and shard leaders. Unless [`crate::ClusterClientOptions::no_discovery`] is
+    /// set, the client also adds these nodes to its connection pool.
     pub async fn get_topology(&self) -> Result<Topology, ClientError> {
         let topology = self.run(None, topology).await?;
         if !self.options().no_discovery {
@@ -103,10 +102,10 @@ impl Client {
         Ok(topology)
     }
 
-    /// The shard of a document, and the nodes that hold the shard. In a container without a shard key path the document
-    /// need not exist.
+    /// Returns a document's shard and the nodes that hold its replicas. In a container without a shard key path, the
+    /// document need not exist.
     ///
-    /// Refusals: `INVALID_ARGUMENT` for an invalid name; `DOCUMENT_NOT_FOUND` in a container with a shard key path.
+    /// Errors: `INVALID_ARGUMENT` for an invalid name; `DOCUMENT_NOT_FOUND` in a container with a shard key path.
     pub async fn locate(&self, container: &str, name: &str) -> Result<LocateResponse, ClientError> {
         let located = self.locate_key(container, name).await?;
         if located.shard_key_path.is_empty() {
@@ -119,7 +118,7 @@ impl Client {
             None => {
                 let path = located.shard_key_path;
                 let message =
-                    format!("document {container}/{name} does not exist: its value at {path} decides its shard");
+                    format!("document {container}/{name} does not exist, and its shard depends on its value at {path}");
                 let error = PublicError::new(Code::DocumentNotFound, message);
                 let error = error.help(format!("phoenixmldb-cluster locate {container} --shard-key KEY"));
                 let node = found.read.unwrap_or_default().node;
@@ -128,8 +127,10 @@ impl Client {
         }
     }
 
-    /// The shard of the documents with this shard key, and the nodes that hold the shard. In a container without a
-    /// shard key path, `key` is the name of a document. Refusal: `INVALID_ARGUMENT` for an invalid name.
+    /// Returns the shard for a shard key and the nodes that hold its replicas. In a container without a shard key path,
+    /// `key` is a document name.
+    ///
+    /// Errors: `INVALID_ARGUMENT` for an invalid name.
     pub async fn locate_key(&self, container: &str, key: &str) -> Result<LocateResponse, ClientError> {
         self.locate_any(container, key, None).await
     }
@@ -143,8 +144,8 @@ impl Client {
         .await
     }
 
-    /// Events with ids above `after_id`, oldest first. `limit` is the largest number of events, up to 1,000; 0 stands
-    /// for 1,000.
+    /// Lists events with IDs greater than `after_id`, oldest first. `limit` is the maximum number of events, up to
+    /// 1,000; 0 means 1,000.
     pub async fn list_events(&self, after_id: u64, limit: u32) -> Result<Vec<Event>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListEventsRequest { after_id, limit });
@@ -153,8 +154,8 @@ impl Client {
         .await
     }
 
-    /// Compares the content of all copies of these shards, or of all shards when the list is empty. Copies of a large
-    /// shard take long to read: one call for each shard gives each of them the whole
+    /// Compares the content of all replicas of the given shards, or of every shard if the list is empty. Large shards
+    /// take a long time to read; check one shard per call to give each the full
     /// [`crate::ClusterClientOptions::request_timeout`].
     pub async fn check_shards(&self, shards: Vec<u32>) -> Result<Vec<ShardCheck>, ClientError> {
         let message = CheckShardsRequest { shards };
@@ -165,7 +166,7 @@ impl Client {
         .await
     }
 
-    /// How closed the cluster is, and which nodes have certificates.
+    /// Returns the cluster's security level and the certificate status of its nodes.
     pub async fn get_security(&self) -> Result<SecurityView, ClientError> {
         self.run(None, |channel| {
             let request = self.request(GetSecurityRequest {});
@@ -174,34 +175,35 @@ impl Client {
         .await
     }
 
-    /// Closes the cluster or opens it again: `open`, `tls`, `peers` or `clients`. At `tls` nodes get certificates by themselves, which
-    /// takes a moment after the answer.
+    /// Sets the security level: `open`, `tls`, `peers` or `clients`. At level `tls`, nodes obtain certificates
+    /// automatically, shortly after this call returns.
     ///
-    /// Refusal: `REFUSED`, with the nodes or clients that would be shut out.
+    /// Errors: `REFUSED`, listing the nodes or clients that would be locked out.
     pub async fn set_security_level(&self, level: &str) -> Result<SecurityView, ClientError> {
         self.close(level, false).await
     }
 
-    /// Refuses clients without encryption from now on, also those that have called lately. [`Client::set_security_level`] with
-    /// `clients` does not shut out anybody who has called within the last hour.
+    /// Rejects unencrypted clients from now on, including recently active ones. In contrast,
+    /// [`Client::set_security_level`] with `clients` does not lock out a client that was active within the last hour.
     ///
-    /// Refusal: `REFUSED`, with the nodes that would be shut out.
+    /// Errors: `REFUSED`, listing the nodes that would be locked out.
     pub async fn shut_out_plain_clients(&self) -> Result<SecurityView, ClientError> {
         self.close("clients", true).await
     }
 
-    /// Makes new authorities for certificates, in place of the present ones. Nodes get new certificates by themselves. Who
-    /// trusts only the authority before the new one accepts them; after a second change it has to learn the new one.
+    /// Rotates the cluster's certificate authorities. Nodes obtain new certificates automatically. Clients that trust
+    /// only the previous CA accept the new certificates, but must be given the new CA before a second rotation.
     ///
-    /// Refusal: `REFUSED`, when the cluster has none.
+    /// Errors: `REFUSED` if the cluster has no CA.
     pub async fn replace_authorities(&self) -> Result<SecurityView, ClientError> {
         self.secure(SetSecurityLevelRequest { new_authority: true, ..SetSecurityLevelRequest::default() }).await
     }
 
-    /// Has nodes show clients what another authority, such as that of a company, has made of [`SecurityView::signing_request`],
-    /// with the certificates that lead towards its root, in PEM form. An empty text takes them away.
+    /// Installs a certificate chain for nodes to present to clients. `chain` contains, in PEM format, the certificate
+    /// that an external CA issued for [`SecurityView::signing_request`] and the intermediates up to its root. An empty
+    /// string removes the chain.
     ///
-    /// Refusals: `INVALID_ARGUMENT`, when clients could not follow it; `REFUSED`, when the cluster has no authority.
+    /// Errors: `INVALID_ARGUMENT` if clients could not verify the chain; `REFUSED` if the cluster has no CA.
     pub async fn set_chain(&self, chain: &str) -> Result<SecurityView, ClientError> {
         self.secure(SetSecurityLevelRequest { chain: Some(chain.to_owned()), ..SetSecurityLevelRequest::default() })
             .await
@@ -223,10 +225,10 @@ impl Client {
         .await
     }
 
-    /// Makes a token with which one node can join a cluster at level `peers`, within an hour. Who has the text can join under
-    /// that name, so it is only sent over an encrypted connection, or to the node's own machine.
+    /// Creates a token that lets one node join a cluster at level `peers`. The token is valid for one hour. Anyone who
+    /// holds it can join under that node name, so it is sent only over an encrypted or local connection.
     ///
-    /// Refusal: `REFUSED`, when nodes need no token.
+    /// Errors: `REFUSED` if the cluster does not require join tokens.
     pub async fn create_join_token(&self, node: &str) -> Result<String, ClientError> {
         self.run(None, |channel| {
             let request = self.signed(CreateJoinTokenRequest { node: node.to_owned() });
@@ -235,27 +237,25 @@ impl Client {
         .await
     }
 
-    /// Removes a node from the cluster. First its copies of shards move to other nodes:
-    /// [`RemoveNodeResponse::copies_left`] says how many are left. When the node is out, [`Client::get_cluster`] does
-    /// not list it any more.
+    /// Decommissions a node. Its replicas first move to other nodes; [`RemoveNodeResponse::copies_left`] is the number
+    /// remaining. Removal is complete when [`Client::get_cluster`] no longer lists the node.
     ///
-    /// Refusals: `NODE_NOT_FOUND`; `REFUSED`, when the other nodes have no room for the copies, or while the node has a
-    /// vote in the control group.
+    /// Errors: `NODE_NOT_FOUND`; `REFUSED` if the other nodes cannot take the replicas, or while the node is a voter in
+    /// the control group.
     pub async fn remove_node(&self, node: &str) -> Result<RemoveNodeResponse, ClientError> {
         self.ask_to_remove(RemoveNodeRequest { node: node.to_owned(), cancel: false }).await
     }
 
-    /// Cancels [`Client::remove_node`] while the node still has copies. Copies that have moved do not come back by this
-    /// call.
+    /// Cancels [`Client::remove_node`] while the node still holds replicas. This call does not move replicas back.
     pub async fn keep_node(&self, node: &str) -> Result<(), ClientError> {
         self.ask_to_remove(RemoveNodeRequest { node: node.to_owned(), cancel: true }).await.map(drop)
     }
 
-    /// Gives up the disk of a node, which is lost or damaged. Its copies are made again from the others, and the node may come
-    /// back under its name with an empty folder. Until all copies are made, [`Client::get_cluster`] lists the lost disk as
-    /// the node [`RebuildNodeResponse::former`].
+    /// Declares a node's disk lost or corrupt. Its replicas are rebuilt from the surviving ones, and the node can
+    /// rejoin under the same name with an empty data directory. Until re-replication completes, [`Client::get_cluster`]
+    /// lists the lost disk as the node [`RebuildNodeResponse::former`].
     ///
-    /// Refusals: `NODE_NOT_FOUND`; `REFUSED`, while the node runs, or when a shard has no quorum without it.
+    /// Errors: `NODE_NOT_FOUND`; `REFUSED` while the node is running, or if a shard has no quorum without it.
     pub async fn rebuild_node(&self, node: &str) -> Result<RebuildNodeResponse, ClientError> {
         let message = RebuildNodeRequest { node: node.to_owned() };
         self.run(None, |channel| {
@@ -265,10 +265,11 @@ impl Client {
         .await
     }
 
-    /// Lets shards go on whose majority is lost for good. Each goes on with one copy, and what only the others had is lost; one
-    /// without any copy begins again without documents. Returns where each of them is now.
+    /// Recovers shards that have permanently lost their quorum. Each shard restarts from one surviving replica, and
+    /// writes that reached only the other replicas are lost. A shard with no surviving replica restarts empty. Returns
+    /// the new location of each shard.
     ///
-    /// Refusals: `INVALID_ARGUMENT`, when there is no such shard; `REFUSED`, when a shard has a majority, or may get it back.
+    /// Errors: `INVALID_ARGUMENT` if a shard does not exist; `REFUSED` if a shard has a quorum or may regain it.
     pub async fn accept_data_loss(&self, shards: Vec<u32>) -> Result<Vec<ShardLeft>, ClientError> {
         let message = AcceptDataLossRequest { shards };
         self.run(None, |channel| {
@@ -278,10 +279,11 @@ impl Client {
         .await
     }
 
-    /// Changes settings of the running cluster, all of them or none, and returns all settings. Keys and values are written as
-    /// in the configuration file: `sharding.repairAfter` and `10min`. Without changes it only returns them.
+    /// Atomically changes settings of the running cluster and returns all settings. Keys and values use the syntax of
+    /// the configuration file, such as `sharding.repairAfter` and `10min`. With no changes, it only returns the
+    /// settings.
     ///
-    /// Refusals: `INVALID_ARGUMENT`, for an unknown key or a value that breaks a rule.
+    /// Errors: `INVALID_ARGUMENT` for an unknown key or an invalid value.
     pub async fn change_settings(
         &self,
         changes: impl IntoIterator<Item = (String, String)>,
@@ -302,11 +304,11 @@ impl Client {
         .await
     }
 
-    /// Moves copies and leaderships until the nodes are even. Returns at once what is left to do;
-    /// [`ClusterSnapshot::balance`] shows when it has ended. The request can also ask for the plan alone, or pause and
-    /// resume balancing.
+    /// Starts rebalancing replicas and leaders across nodes, and returns the remaining work immediately.
+    /// [`ClusterSnapshot::balance`] reports completion. The request can instead ask for the plan only, or pause or
+    /// resume rebalancing.
     ///
-    /// Refusals: `REFUSED`, while it is paused, a copy is missing, or a node is being removed.
+    /// Errors: `REFUSED` while rebalancing is paused, a replica is missing, or a node is being removed.
     pub async fn rebalance(&self, request: RebalanceRequest) -> Result<BalanceView, ClientError> {
         self.run(None, |channel| {
             let request = self.signed(request);
@@ -315,9 +317,9 @@ impl Client {
         .await
     }
 
-    /// Makes a node the leader of the control group. Returns the name of the leader when the node is seen to lead.
+    /// Transfers leadership of the control group to a node. Returns the leader's name once the transfer is confirmed.
     ///
-    /// Refusals: `NODE_NOT_FOUND`; `UNSUPPORTED`, when the node has no vote.
+    /// Errors: `NODE_NOT_FOUND`; `UNSUPPORTED` if the node is not a voter.
     pub async fn transfer_leadership(&self, to: &str) -> Result<String, ClientError> {
         let message = TransferLeadershipRequest { to: to.to_owned(), ..TransferLeadershipRequest::default() };
         self.run(None, |channel| {
@@ -327,14 +329,14 @@ impl Client {
         .await
     }
 
-    /// Makes a node the leader of these shards, or of all shards with a copy on the node when the list is empty.
-    /// Returns the numbers of the shards at once. Each shard follows when its copy there is complete:
-    /// [`Client::get_cluster`] shows who leads. For ten minutes balancing leaves these shards there.
+    /// Transfers leadership of the given shards to a node, or of all shards with a replica on that node if the list is
+    /// empty. Returns the shard IDs immediately. Each transfer happens once the node's replica has caught up;
+    /// [`Client::get_cluster`] shows the current leaders. Rebalancing leaves these leaders in place for ten minutes.
     pub async fn transfer_shards(&self, to: &str, shards: Vec<u32>) -> Result<Vec<u32>, ClientError> {
         self.ask_to_lead(to, shards, None).await
     }
 
-    /// The same as [`Client::transfer_shards`], but balancing leaves the shards there for `pin`.
+    /// Like [`Client::transfer_shards`], but pins the leaders for the duration `pin`.
     pub async fn transfer_shards_for(
         &self,
         to: &str,
@@ -344,16 +346,17 @@ impl Client {
         self.ask_to_lead(to, shards, Some(pin)).await
     }
 
-    /// Takes nodes out of service for a while. Others lead what they led; they go on following, and may be stopped and started.
-    /// Returns at once: an operation in [`ClusterSnapshot::operations`] is `ready` when a node leads nothing any more.
-    /// [`Client::end_maintenance`] ends it.
+    /// Puts nodes into maintenance. They hand over leadership, continue as followers, and can be stopped and restarted.
+    /// Returns immediately; a node's entry in [`ClusterSnapshot::operations`] becomes `ready` when it no longer leads
+    /// any group. Call [`Client::end_maintenance`] afterwards.
     ///
-    /// Refusals: `NODE_NOT_FOUND`; `REFUSED`, when nobody else could lead a shard, the clock group or the control group.
+    /// Errors: `NODE_NOT_FOUND`; `REFUSED` if no other node could lead a shard, the timestamp oracle or the control
+    /// group.
     pub async fn begin_maintenance(&self, nodes: Vec<String>) -> Result<(), ClientError> {
         self.set_maintenance(SetMaintenanceRequest { nodes, begins: true }).await
     }
 
-    /// Ends [`Client::begin_maintenance`]. The nodes get their share of leaderships again.
+    /// Ends maintenance started by [`Client::begin_maintenance`]. Leaders are rebalanced onto the nodes.
     pub async fn end_maintenance(&self, nodes: Vec<String>) -> Result<(), ClientError> {
         self.set_maintenance(SetMaintenanceRequest { nodes, begins: false }).await
     }
@@ -366,7 +369,7 @@ impl Client {
         .await
     }
 
-    /// Tells the cluster that a backup of all its containers is whole. [`ClusterSnapshot::last_backup`] is the newest one.
+    /// Records a completed backup of all containers. [`ClusterSnapshot::last_backup`] reports the most recent one.
     pub async fn record_backup(&self, backup: LastBackup) -> Result<(), ClientError> {
         self.run(None, |channel| {
             let request = self.request(RecordBackupRequest { backup: Some(backup) });

@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Request;
 
-/// A connection to a cluster. Cloning is cheap: all clones share their connections and their session.
+/// A client for a cluster. Cloning is cheap: clones share connections and a session.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
@@ -62,9 +62,9 @@ enum Effect {
 }
 
 impl Client {
-    /// Checks the options, and reads the files that they name. The first call connects.
+    /// Validates the options and reads the files they refer to. The client connects on the first request.
     ///
-    /// Error: [`ClientError::Options`], naming the field and the rule that it breaks.
+    /// Errors: [`ClientError::Options`], which identifies the invalid field.
     pub fn new(options: ClusterClientOptions) -> Result<Self, ClientError> {
         options.check().map_err(ClientError::Options)?;
         let connector = options.tls.as_ref().map(connector).transpose().map_err(ClientError::Options)?;
@@ -72,14 +72,14 @@ impl Client {
         Ok(Self { inner: Arc::new(Inner { options, pool, session, leaders }) })
     }
 
-    /// The options that the client was made with.
+    /// Returns the options that the client was created with.
     #[must_use]
     pub fn options(&self) -> &ClusterClientOptions {
         &self.inner.options
     }
 
-    /// Client addresses, `host:port`, of all nodes that the client knows: first those of the options, then those it has
-    /// learned.
+    /// Returns the client addresses (`host:port`) of all known nodes: the configured ones first, then the discovered
+    /// ones.
     #[must_use]
     pub fn nodes(&self) -> Vec<String> {
         self.inner.pool.addresses()
@@ -99,7 +99,7 @@ impl Client {
         Ok(self.attempt_erased(preferred, Effect::None, call).await?.0)
     }
 
-    /// As [`Client::run`]. Also returns the address of the node that has answered.
+    /// Like [`Client::run`]. Also returns the address of the node that has answered.
     pub(crate) async fn run_on<T, F, Fut>(&self, call: F) -> Result<(T, String), ClientError>
     where
         T: Send + 'static,
@@ -109,7 +109,7 @@ impl Client {
         self.attempt_erased(None, Effect::None, call).await
     }
 
-    /// As [`Client::run`], for a write with a number.
+    /// Like [`Client::run`], for a write with a number.
     ///
     /// Refusal: `OUTCOME_UNKNOWN`, when an earlier attempt may have been applied, and the last answer does not tell.
     pub(crate) async fn run_write<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
@@ -121,7 +121,7 @@ impl Client {
         Ok(self.attempt_erased(preferred, Effect::Once, call).await?.0)
     }
 
-    /// As [`Client::run_write`], for a stream.
+    /// Like [`Client::run_write`], for a stream.
     pub(crate) async fn run_upload<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
     where
         F: Fn(Channel) -> Fut,
@@ -135,7 +135,7 @@ impl Client {
         Duration::from_millis(REQUEST_DEADLINE_MS_MAX)
     }
 
-    /// As [`Client::run_write`], for a call that creates or deletes a container.
+    /// Like [`Client::run_write`], for a call that creates or deletes a container.
     pub(crate) async fn run_on_container<T, F, Fut>(&self, call: F) -> Result<T, ClientError>
     where
         T: Send + 'static,
@@ -145,7 +145,7 @@ impl Client {
         Ok(self.attempt_erased(None, Effect::OnceToContainer, call).await?.0)
     }
 
-    /// As [`Client::run`], for a call that must not be applied twice. It is sent again only after a refusal which
+    /// Like [`Client::run`], for a call that must not be applied twice. It is sent again only after a refusal which
     /// proves that nothing has happened.
     pub(crate) async fn run_once<T, F, Fut>(&self, preferred: Option<&str>, call: F) -> Result<T, ClientError>
     where
@@ -156,7 +156,7 @@ impl Client {
         Ok(self.attempt_erased(preferred, Effect::Unknown, call).await?.0)
     }
 
-    /// As [`Client::attempt`], with the types of the call erased. Otherwise the retry loop would be compiled once per
+    /// Like [`Client::attempt`], with the types of the call erased. Otherwise the retry loop would be compiled once per
     /// RPC, in every crate that awaits one. Uploads cannot use this, because their readers need not be `Send`.
     async fn attempt_erased<T, F, Fut>(
         &self,

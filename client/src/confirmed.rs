@@ -37,11 +37,11 @@ fn attempts(view: &View) -> usize {
 }
 
 impl Client {
-    /// The cluster as a majority of its controllers sees it. All nodes of [`ClusterClientOptions::nodes`] are asked
-    /// until one can reach a majority. If none can, the youngest of their views is returned, in which
-    /// [`ClusterSnapshot::quorum`] is false.
+    /// Returns a view of the cluster confirmed by a majority of its controllers. Queries the nodes in
+    /// [`ClusterClientOptions::nodes`] until one can reach a majority. If none can, returns the most recent view, with
+    /// [`ClusterSnapshot::quorum`] set to false.
     ///
-    /// Errors: those of [`Client::get_cluster`], when no node has answered.
+    /// Errors: as for [`Client::get_cluster`], if no node responds.
     pub async fn get_confirmed_cluster(&self) -> Result<ClusterSnapshot, ClientError> {
         let mut asked: FuturesUnordered<BoxFuture<'_, View>> = FuturesUnordered::new();
         asked.push(self.get_cluster().boxed());

@@ -16,7 +16,7 @@ fn yes_or_no(key: &str, value: &str) -> Result<bool, OptionsError> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "yes" | "1" => Ok(true),
         "false" | "no" | "0" => Ok(false),
-        _ => Err(refuse(format!("{key}={value:?} is neither true nor false"))),
+        _ => Err(refuse(format!("{key}={value:?} must be true or false"))),
     }
 }
 
@@ -44,20 +44,20 @@ fn credentials(
         (None, None, None) => Ok(None),
         (Some(user), Some(password), None) => Ok(Some(Credentials::Password { user, password })),
         (None, None, Some(key)) => Ok(Some(Credentials::Key(key))),
-        _ => Err(refuse("Username and Password belong together, and ApiKey stands alone".to_owned())),
+        _ => Err(refuse("Username and Password must be used together, and cannot be combined with ApiKey".to_owned())),
     }
 }
 
-/// Reads a connection string: pairs of key and value with semicolons between them. The case of keys does not matter, nor do
-/// spaces in and around them.
+/// Parses a connection string: `key=value` pairs separated by semicolons. Keys are case-insensitive, and spaces in and
+/// around them are ignored.
 ///
-/// | key | means |
+/// | Key | Meaning |
 /// |---|---|
-/// | `Host`, `Server` | one host or several with commas, each with or without its own port |
-/// | `Port` | the port of hosts without one; 5432 by default |
+/// | `Host`, `Server` | comma-separated hosts, each with an optional port |
+/// | `Port` | the port for hosts that do not specify one; 5432 by default |
 /// | `Username`, `Password` | [`Credentials::Password`] |
 /// | `ApiKey` | [`Credentials::Key`] |
-/// | `UseTls` | whether connections are encrypted; a key below implies it |
+/// | `UseTls` | whether to use TLS; implied by the `Tls*` keys |
 /// | `TlsCa` | [`Tls::ca`] |
 /// | `TlsCertificate`, `TlsKey` | [`Tls::certificate`], [`Tls::key`] |
 /// | `TlsSkipVerify` | [`Tls::skip_verify`] |
@@ -72,11 +72,13 @@ impl FromStr for ClusterClientOptions {
         let mut allow_plain_passwords = false;
         for part in pairs(text) {
             let (key, value) =
-                part.split_once('=').ok_or_else(|| refuse("a part has no value: KEY=VALUE".to_owned()))?;
+                part.split_once('=').ok_or_else(|| refuse("a setting has no value; expected KEY=VALUE".to_owned()))?;
             let (key, value) = (key.trim(), value.trim().trim_matches('"').trim());
             match key.replace(' ', "").to_ascii_lowercase().as_str() {
                 "host" | "hosts" | "server" => hosts.extend(value.split(',').map(str::trim).map(str::to_owned)),
-                "port" => port = value.parse().map_err(|_| refuse(format!("Port={value:?} is not from 1 to 65535")))?,
+                "port" => {
+                    port = value.parse().map_err(|_| refuse(format!("Port={value:?} must be between 1 and 65535")))?
+                }
                 "username" | "user" | "userid" => user = Some(value.to_owned()),
                 "password" | "pwd" => password = Some(value.to_owned()),
                 "apikey" => api_key = Some(value.to_owned()),
@@ -86,7 +88,7 @@ impl FromStr for ClusterClientOptions {
                 "tlskey" => tls.key = Some(PathBuf::from(value)),
                 "tlsskipverify" => tls.skip_verify = yes_or_no(key, value)?,
                 "allowplainpasswords" => allow_plain_passwords = yes_or_no(key, value)?,
-                _ => return Err(refuse(format!("there is no key {key:?}; there are: {KEYS}"))),
+                _ => return Err(refuse(format!("unknown key {key:?}; valid keys: {KEYS}"))),
             }
         }
         let has_port = |host: &str| match host.rsplit_once(']') {
@@ -129,12 +131,12 @@ mod tests {
     fn a_wrong_connection_string_names_what_is_wrong() {
         for (text, rule) in [
             ("", "at least one host:port"),
-            ("Host", "a part has no value"),
-            ("Host=a;Username=anna", "belong together"),
-            ("Host=a;Username=anna;Password=b;ApiKey=c", "belong together"),
-            ("Host=a;Port=x", "Port=\"x\" is not from 1 to 65535"),
-            ("Host=a;UseTls=maybe", "neither true nor false"),
-            ("Host=a;Database=b", "no key \"Database\"; there are: Host, Port, Username"),
+            ("Host", "a setting has no value"),
+            ("Host=a;Username=anna", "must be used together"),
+            ("Host=a;Username=anna;Password=b;ApiKey=c", "must be used together"),
+            ("Host=a;Port=x", "Port=\"x\" must be between 1 and 65535"),
+            ("Host=a;UseTls=maybe", "must be true or false"),
+            ("Host=a;Database=b", "unknown key \"Database\"; valid keys: Host, Port, Username"),
         ] {
             let error = text.parse::<ClusterClientOptions>().unwrap_err().to_string();
             assert!(error.contains(rule), "{text}: {error}");

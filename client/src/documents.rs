@@ -1,4 +1,4 @@
-//! Calls for containers and documents. Each call has the same name in every layer, down to the shard.
+//! Container and document operations.
 
 use crate::leader_cache::topology;
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -20,14 +20,14 @@ use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX}
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Under which condition a document is stored, and with which metadata.
+/// Preconditions and metadata for storing a document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PutOptions {
-    /// Refuse with `DOCUMENT_EXISTS` if the document exists.
+    /// Fail with `DOCUMENT_EXISTS` if the document exists.
     pub no_overwrite: bool,
-    /// Refuse with `VERSION_CONFLICT` unless the document has this version. 0: unless it does not exist.
+    /// Fail with `VERSION_CONFLICT` unless the document has this version. 0 requires that the document does not exist.
     pub if_version: Option<u64>,
-    /// Metadata by key, which replaces all that the document has. `None` leaves it as it is.
+    /// Replaces all of the document's metadata. `None` leaves the metadata unchanged.
     pub metadata: Option<BTreeMap<String, String>>,
 }
 
@@ -48,54 +48,54 @@ impl PutOptions {
 /// A document for [`Client::put_documents`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewDocument {
-    /// Its name in the container.
+    /// The document's name in the container.
     pub name: String,
-    /// Its text, XML or JSON.
+    /// The XML or JSON content.
     pub content: Bytes,
-    /// Metadata by key, which replaces all that the document has. `None` leaves it as it is.
+    /// Replaces all of the document's metadata. `None` leaves the metadata unchanged.
     pub metadata: Option<BTreeMap<String, String>>,
 }
 
-/// A change of a document's metadata. Values are removed first, and then set.
+/// A change to a document's metadata. Removals are applied before new values are set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataChange {
     /// Remove all values.
     pub replace: bool,
-    /// Remove the values of these keys. A key without a value is no error.
+    /// Keys to remove. Missing keys are ignored.
     pub remove: Vec<String>,
-    /// Set these values. A key is a word, or a word in a namespace: `status`, `billing:status`.
+    /// Values to set. A key is a name with an optional namespace, such as `status` or `billing:status`.
     pub set: BTreeMap<String, String>,
 }
 
-/// How a document is read. By default: its newest version, strongly while the shard has a quorum, in the format in
-/// which it was put.
+/// Options for reading a document. By default, a read returns the latest version in its original format, and is
+/// linearizable while the shard has a quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// What is read while the shard has no quorum. Unspecified: the last replicated state, and the answer says so.
+    /// Read consistency. If unspecified, a shard without a quorum returns its last replicated state and marks the
+    /// response as stale.
     pub consistency: Consistency,
-    /// Read the document as it was at this timestamp, at most 20 minutes back. An older one is refused with
+    /// Read the document as of this timestamp, at most 20 minutes in the past. Older timestamps fail with
     /// `TIMESTAMP_TOO_OLD`.
     pub at_timestamp: Option<u64>,
-    /// The document's shard key, in a container with a path to one. The read then goes to the shard without looking the
-    /// name up first.
+    /// The document's shard key, for a container with a shard key path. It routes the read directly to the shard,
+    /// avoiding a name lookup.
     pub shard_key: Option<String>,
-    /// XML or JSON. JSON is refused for a document that was put as XML.
+    /// The output format, XML or JSON. A document stored as XML cannot be read as JSON.
     pub format: DocumentFormat,
 }
 
-/// Which documents a page lists. By default: the first 1,000 of the container.
+/// Options for listing documents. The default lists the first 1,000 documents in the container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListOptions {
-    /// Only documents whose names begin with this text.
+    /// List only documents whose names start with this prefix.
     pub prefix: String,
-    /// Largest number of documents in the page, from 1 to 10,000. 0 stands for 1,000.
+    /// Maximum number of documents per page, from 1 to 10,000. 0 means 1,000.
     pub page_size: u32,
-    /// The `next_page_token` of the page before. Empty: the first page. All pages show the documents at the timestamp
-    /// of the first.
+    /// The `next_page_token` of the previous page, or empty for the first page. All pages read the same snapshot.
     pub page_token: String,
-    /// What is read while a shard has no quorum, as in [`ReadOptions`].
+    /// Read consistency, as in [`ReadOptions`].
     pub consistency: Consistency,
-    /// List the documents as they were at this timestamp, at most 20 minutes back.
+    /// List the documents as of this timestamp, at most 20 minutes in the past.
     pub at_timestamp: Option<u64>,
 }
 
@@ -105,8 +105,8 @@ pub(crate) fn within_bound(content: impl Into<Bytes>, bytes_max: usize) -> Resul
     if content.len() <= bytes_max {
         return Ok(content);
     }
-    let message = format!("the document has {} bytes; {bytes_max} is the bound", content.len());
-    let error = Box::new(PublicError::new(Code::TooLarge, message).help("divide it"));
+    let message = format!("the document has {} bytes; the limit is {bytes_max}", content.len());
+    let error = Box::new(PublicError::new(Code::TooLarge, message).help("split the document"));
     Err(ClientError::Refused { error, node: String::new(), attempts: 0 })
 }
 
@@ -126,10 +126,10 @@ pub(crate) fn call_id() -> Option<Bytes> {
 }
 
 impl Client {
-    /// Creates a container. Like [`Client::put_document_with`] the call is applied at most once.
+    /// Creates a container. Like [`Client::put_document_with`], the request is applied at most once. With
+    /// `if_not_exists`, it succeeds if a container with the same options already exists.
     ///
-    /// With `if_not_exists` an existing container with the same options is no error. Refusals: `CONTAINER_EXISTS`;
-    /// `INVALID_ARGUMENT` for an invalid shard key path, with the position in it.
+    /// Errors: `CONTAINER_EXISTS`; `INVALID_ARGUMENT` for an invalid shard key path, with the position of the error.
     pub async fn create_container(
         &self,
         name: &str,
@@ -145,7 +145,9 @@ impl Client {
         .await
     }
 
-    /// The options of a container, and how many documents and bytes are in it. Refusal: `CONTAINER_NOT_FOUND`.
+    /// Returns a container's options, document count and size in bytes.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn get_container(&self, name: &str) -> Result<ContainerInfo, ClientError> {
         let message = GetContainerRequest { name: name.to_owned() };
         self.run(None, |channel| {
@@ -155,8 +157,8 @@ impl Client {
         .await
     }
 
-    /// All containers, sorted by name. `with_counts` adds how many documents and bytes are in each. Only the leaders of
-    /// the shards know that: without a quorum the call is refused then, and succeeds without counts.
+    /// Lists all containers, sorted by name. `with_counts` adds document counts and sizes. These come from the shard
+    /// leaders, so a request with counts fails without a quorum, while a request without them succeeds.
     pub async fn list_containers(&self, with_counts: bool) -> Result<Vec<ContainerInfo>, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListContainersRequest { with_counts });
@@ -165,9 +167,10 @@ impl Client {
         .await
     }
 
-    /// Deletes a container and its documents. Like [`Client::put_document_with`] the call is applied at most once.
-    /// Returns false if `if_exists` is set and there was no such container. Refusal: `CONTAINER_NOT_FOUND` unless
-    /// `if_exists` is set.
+    /// Deletes a container and its documents. Like [`Client::put_document_with`], the request is applied at most once.
+    /// Returns false if `if_exists` is set and the container does not exist.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND` unless `if_exists` is set.
     pub async fn delete_container(&self, name: &str, if_exists: bool) -> Result<bool, ClientError> {
         let message = DeleteContainerRequest { name: name.to_owned(), if_exists, call_id: call_id() };
         self.run_on_container(|channel| {
@@ -199,8 +202,8 @@ impl Client {
         self.inner.leaders.leader(container, name).filter(|address| self.inner.pool.trusts(address))
     }
 
-    /// Stores a document, XML or JSON, and replaces the version that exists. As [`Client::put_document_with`] without a
-    /// condition.
+    /// Stores an XML or JSON document, replacing any existing version. Equivalent to [`Client::put_document_with`] with
+    /// no precondition.
     pub async fn put_document(
         &self,
         container: &str,
@@ -210,13 +213,14 @@ impl Client {
         self.put_document_with(container, name, content, PutOptions::default()).await
     }
 
-    /// Stores a document, XML or JSON, under a condition. The answer has the document's new version.
+    /// Stores an XML or JSON document, subject to a precondition, and returns its new version. Documents larger than 64
+    /// MiB are streamed as in [`Client::put_document_from`].
     ///
-    /// The write is applied at most once, however many attempts it takes. After an error [`ClientError::leaves_open`]
-    /// says whether it may have been applied.
+    /// The write is applied at most once, regardless of retries. After an error, [`ClientError::leaves_open`] reports
+    /// whether it may have been applied.
     ///
-    /// Refusals: `CONTAINER_NOT_FOUND`, `MALFORMED_DOCUMENT` with line and column, `TOO_LARGE` above 1 GiB, and those
-    /// of the condition. A document of more than 64 MiB is sent as in [`Client::put_document_from`].
+    /// Errors: `CONTAINER_NOT_FOUND`; `MALFORMED_DOCUMENT`, with line and column; `TOO_LARGE` above 1 GiB; the
+    /// precondition errors of [`PutOptions`].
     pub async fn put_document_with(
         &self,
         container: &str,
@@ -240,14 +244,16 @@ impl Client {
         .await
     }
 
-    /// Stores many documents, each of which replaces the one that exists, and returns what has become of each, in their order. One
-    /// call writes a shard's log once for all of its documents, so this is the fast way to load a container: up to
-    /// [`BATCH_DOCUMENTS_MAX`](phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX) documents with
-    /// [`BATCH_BYTES_MAX`](phoenixmldb_types::limits::BATCH_BYTES_MAX) bytes of text at a time.
+    /// Stores a batch of documents, replacing existing versions, and returns one result per document in input order. A
+    /// batch needs only one log write per shard, which makes it the fastest way to load a container. It can hold up to
+    /// [`BATCH_DOCUMENTS_MAX`](phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX) documents and
+    /// [`BATCH_BYTES_MAX`](phoenixmldb_types::limits::BATCH_BYTES_MAX) bytes of content.
     ///
-    /// Refusals of single documents: `MALFORMED_DOCUMENT`, `INVALID_ARGUMENT` for a name, `TXN_CONFLICT`. Refusals of the whole
-    /// call: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` for a container with a shard key path, whose documents are put
-    /// one by one. After an error some of the documents may be stored; the same call again is safe.
+    /// Errors for individual documents: `MALFORMED_DOCUMENT`; `INVALID_ARGUMENT` for an invalid name; `TXN_CONFLICT`.
+    ///
+    /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` for a container with a shard
+    /// key path, whose documents must be stored individually. A failed batch may be partially stored and is safe to
+    /// retry.
     pub async fn put_documents(
         &self,
         container: &str,
@@ -277,8 +283,9 @@ impl Client {
         Ok(answer.await?.results.into_iter().map(result).collect())
     }
 
-    /// Changes a document's metadata, in a transaction of its own, and returns all values after the change. Refusal:
-    /// `DOCUMENT_NOT_FOUND`.
+    /// Changes a document's metadata in its own transaction and returns the resulting metadata.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn set_metadata(
         &self,
         container: &str,
@@ -292,7 +299,9 @@ impl Client {
         .await
     }
 
-    /// Reads the newest version of a document. Refusal: `DOCUMENT_NOT_FOUND`.
+    /// Reads the latest version of a document.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn get_document(
         &self,
         container: &str,
@@ -303,7 +312,9 @@ impl Client {
         self.get_document_with(container, name, options).await
     }
 
-    /// Reads a document as it was at a timestamp. Refusal: `DOCUMENT_NOT_FOUND`.
+    /// Reads a document as of a timestamp.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn get_document_at(
         &self,
         container: &str,
@@ -315,8 +326,9 @@ impl Client {
         self.get_document_with(container, name, options).await
     }
 
-    /// Reads a document into memory; [`Client::read_document`] gives a large one piece by piece. Refusal:
-    /// `DOCUMENT_NOT_FOUND`, also for one whose shard key is not the one given.
+    /// Reads a document into memory. Use [`Client::read_document`] to stream a large document.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`, including when the document has a different shard key from the one given.
     pub async fn get_document_with(
         &self,
         container: &str,
@@ -326,13 +338,15 @@ impl Client {
         self.read_document(container, name, options).await?.whole().await
     }
 
-    /// Whether a document exists. A container that does not exist is refused with `CONTAINER_NOT_FOUND`.
+    /// Returns whether a document exists.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn document_exists(&self, container: &str, name: &str) -> Result<bool, ClientError> {
         Ok(self.document_exists_with(container, name, Consistency::Unspecified).await?.exists)
     }
 
-    /// As [`Client::document_exists`]. The answer also says whether it is strong or stale, and which version the
-    /// document has.
+    /// Like [`Client::document_exists`], but also returns the document's version and whether the read was linearizable
+    /// or stale.
     pub async fn document_exists_with(
         &self,
         container: &str,
@@ -343,7 +357,7 @@ impl Client {
         self.document_exists_with_options(container, name, options).await
     }
 
-    /// As [`Client::document_exists_with`], with a shard key. [`ReadOptions::at_timestamp`] and [`ReadOptions::format`]
+    /// Like [`Client::document_exists_with`], with a shard key. [`ReadOptions::at_timestamp`] and [`ReadOptions::format`]
     /// are ignored.
     pub async fn document_exists_with_options(
         &self,
@@ -365,8 +379,9 @@ impl Client {
         .await
     }
 
-    /// Deletes a document. Like [`Client::put_document_with`] the call is applied at most once. Refusal:
-    /// `DOCUMENT_NOT_FOUND` unless `if_exists` is set.
+    /// Deletes a document. Like [`Client::put_document_with`], the request is applied at most once.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND` unless `if_exists` is set.
     pub async fn delete_document(
         &self,
         container: &str,
@@ -390,10 +405,10 @@ impl Client {
         .await
     }
 
-    /// Lists one page of documents, sorted by name. The answer's `next_page_token` leads to the next page, and is empty
-    /// on the last one. All pages show the documents at the timestamp of the first page.
+    /// Lists one page of documents, sorted by name. The response's `next_page_token` selects the next page and is empty
+    /// on the last page. All pages read the same snapshot.
     ///
-    /// Refusal: `TIMESTAMP_TOO_OLD`, more than 20 minutes after the first page.
+    /// Errors: `TIMESTAMP_TOO_OLD` more than 20 minutes after the first page.
     pub async fn list_documents(
         &self,
         container: &str,
@@ -406,7 +421,7 @@ impl Client {
         self.list_documents_with(container, options).await
     }
 
-    /// As [`Client::list_documents`], with all options.
+    /// Like [`Client::list_documents`], with all options.
     pub async fn list_documents_with(
         &self,
         container: &str,
@@ -440,6 +455,6 @@ mod tests {
         let client = Client::new(options).unwrap();
         let error = client.put_document("c", "d", vec![0; STREAMED_DOCUMENT_BYTES_MAX + 1]).await.unwrap_err();
         assert_eq!(error.code(), Some(Code::TooLarge));
-        assert!(error.to_string().contains("1073741824 is the bound"), "{error}");
+        assert!(error.to_string().contains("the limit is 1073741824"), "{error}");
     }
 }

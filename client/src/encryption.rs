@@ -23,7 +23,7 @@ pub(crate) fn connector(tls: &Tls) -> Result<Connector, OptionsError> {
         (None, None) => None,
         (Some(certificate), Some(key)) => Some(Pair::read(certificate, key).map_err(refuse)?),
         _ => {
-            let rule = "a certificate of the client needs its key, and a key its certificate".to_owned();
+            let rule = "a client certificate and its private key must be specified together".to_owned();
             return Err(OptionsError::Tls { rule, help: String::new() });
         }
     };

@@ -1,4 +1,4 @@
-//! Why a call has failed.
+//! Client errors.
 
 use crate::options::OptionsError;
 use phoenixmldb_proto::{PublicError, call_outcome};
@@ -8,40 +8,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
-/// Why a call has failed after all attempts that its retry policy allows.
+/// The error returned when a request fails after all attempts allowed by the retry policy.
 ///
-/// [`ClientError::is_retryable`] says whether the same call may succeed later, and [`ClientError::leaves_open`] whether
-/// a write may have happened in spite of the error.
+/// [`ClientError::is_retryable`] reports whether the request may succeed later, and [`ClientError::leaves_open`]
+/// whether a write may have been applied despite the error.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The options break a rule. Nothing was sent.
+    /// The client options are invalid. No request was sent.
     #[error("{0}")]
     Options(OptionsError),
     /// No node could be reached.
     #[error("no node reachable: {}", attempts(tried))]
     Unreachable {
-        /// The address of each attempt with the reason for its failure, in order.
+        /// The address and failure reason of each attempt, in order.
         tried: Vec<(String, String)>,
     },
-    /// [`crate::ClusterClientOptions::request_timeout`] has passed, or all nodes were silent.
-    #[error("no answer within {} ms{}", after.as_millis(), if tried.is_empty() { String::new() } else { format!(": {}", attempts(tried)) })]
+    /// [`crate::ClusterClientOptions::request_timeout`] elapsed, or no node responded.
+    #[error("no response within {} ms{}", after.as_millis(), if tried.is_empty() { String::new() } else { format!(": {}", attempts(tried)) })]
     Timeout {
-        /// How long the call has waited.
+        /// How long the request waited.
         after: Duration,
-        /// The attempts that had failed by then, as in [`ClientError::Unreachable`].
+        /// The attempts that failed before the timeout, as in [`ClientError::Unreachable`].
         tried: Vec<(String, String)>,
     },
-    /// A node has refused the call.
+    /// The request was rejected.
     #[error("{}", error.message)]
     Refused {
-        /// The code, the message, and what to do next.
+        /// The error code, message and suggested next step.
         error: Box<PublicError>,
-        /// The address of the node. Empty: the call was refused here, before it was sent.
+        /// The node's address. Empty if the client rejected the request before sending it.
         node: String,
-        /// How many attempts were made, this one included.
+        /// The total number of attempts.
         attempts: usize,
     },
-    /// A reason of the caller's own, from [`ClientError::custom`].
+    /// An application error created with [`ClientError::custom`].
     #[error(transparent)]
     Custom(Arc<dyn Error + Send + Sync>),
 }
@@ -59,13 +59,13 @@ fn attempts(tried: &[(String, String)]) -> String {
 }
 
 impl ClientError {
-    /// Makes a text, or an error of any type, a reason to roll a transaction back. [`crate::Client::transaction`]
-    /// returns it as it is, and does not begin again.
+    /// Wraps a string or any error so that it can roll back a transaction. [`crate::Client::transaction`] returns it
+    /// unchanged and does not retry.
     pub fn custom(reason: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Custom(Arc::from(reason.into()))
     }
 
-    /// The code of a refusal. `None`: no node has refused the call.
+    /// Returns the error code, or `None` if the request was not rejected.
     #[must_use]
     pub fn code(&self) -> Option<Code> {
         match self {
@@ -74,8 +74,7 @@ impl ClientError {
         }
     }
 
-    /// Whether a write may have happened in spite of this error. Then look at the document before you send the write
-    /// again.
+    /// Returns whether a write may have been applied despite this error. If so, check the document before you retry.
     #[must_use]
     pub fn leaves_open(&self) -> bool {
         match self {
@@ -85,7 +84,8 @@ impl ClientError {
         }
     }
 
-    /// Whether the same call may succeed later. The client itself has repeated it as often as its options allow.
+    /// Returns whether the same request may succeed later. The client has already retried as often as its options
+    /// allow.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -98,8 +98,8 @@ impl ClientError {
 
 /// The refusal of a write that may have been applied by one attempt, while no later attempt could tell.
 pub(crate) fn unknown(tried: &[(String, String)]) -> PublicError {
-    let message = format!("it is not known whether this has happened: {}", attempts(tried));
-    PublicError::new(Code::OutcomeUnknown, message).help("look whether it has, before you send it again")
+    let message = format!("the outcome of the request is unknown: {}", attempts(tried));
+    PublicError::new(Code::OutcomeUnknown, message).help("check whether the request was applied before you retry it")
 }
 
 /// The innermost cause of a broken connection: "Connection refused", and not "transport error".

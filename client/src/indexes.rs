@@ -1,4 +1,4 @@
-//! Calls for the indexes of containers.
+//! Index management.
 
 use crate::documents::call_id;
 use crate::sign_in::Channel;
@@ -14,11 +14,12 @@ fn indexes(channel: Channel) -> IndexServiceClient<Channel> {
 }
 
 impl Client {
-    /// Adds an index to a container: `total`, `@status`, or several names as one index, `prices: total, @price`. Returns at once;
-    /// the cluster builds the index while it serves, and [`Client::list_indexes`] says when it is complete. Applied at most once.
+    /// Creates an index on a container. A definition is a name such as `total` or `@status`, or several names in one
+    /// index, such as `prices: total, @price`. Returns immediately; the index is built online, and
+    /// [`Client::list_indexes`] reports when it is complete. The request is applied at most once.
     ///
-    /// Refusals: `INDEX_EXISTS`, unless the index has the same definition and `if_not_exists` is set; `CONTAINER_NOT_FOUND`;
-    /// `INVALID_ARGUMENT` for an invalid definition; `REFUSED` while a node has a release that does not build indexes.
+    /// Errors: `INDEX_EXISTS`, unless `if_not_exists` is set and the definitions match; `CONTAINER_NOT_FOUND`;
+    /// `INVALID_ARGUMENT` for an invalid definition; `REFUSED` while any node runs a release that cannot build indexes.
     pub async fn create_index(
         &self,
         container: &str,
@@ -34,8 +35,10 @@ impl Client {
         .await
     }
 
-    /// Removes an index. Returns false if `if_exists` is set and there was none of this name. Applied at most once. Refusals:
-    /// `INDEX_NOT_FOUND` unless `if_exists` is set; `CONTAINER_NOT_FOUND`.
+    /// Drops an index. Returns false if `if_exists` is set and the index does not exist. The request is applied at most
+    /// once.
+    ///
+    /// Errors: `INDEX_NOT_FOUND` unless `if_exists` is set; `CONTAINER_NOT_FOUND`.
     pub async fn drop_index(&self, container: &str, name: &str, if_exists: bool) -> Result<bool, ClientError> {
         let (container, name) = (container.to_owned(), name.to_owned());
         let message = DropIndexRequest { container, name, if_exists, call_id: call_id() };
@@ -46,13 +49,15 @@ impl Client {
         .await
     }
 
-    /// The indexes of a container, in the order in which they were declared. Refusal: `CONTAINER_NOT_FOUND`.
+    /// Lists a container's indexes in declaration order.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn list_indexes(&self, container: &str) -> Result<Vec<IndexInfo>, ClientError> {
         self.list(ListIndexesRequest { container: container.to_owned(), with_counts: false }).await
     }
 
-    /// As [`Client::list_indexes`], with the numbers of documents that an index cannot tell apart. Only the leaders of the shards know
-    /// them: without a quorum the call is refused.
+    /// Like [`Client::list_indexes`], but also counts the documents that each index cannot filter. The counts come from
+    /// the shard leaders, so the request fails without a quorum.
     pub async fn list_indexes_with_counts(&self, container: &str) -> Result<Vec<IndexInfo>, ClientError> {
         self.list(ListIndexesRequest { container: container.to_owned(), with_counts: true }).await
     }
@@ -65,9 +70,10 @@ impl Client {
         .await
     }
 
-    /// Builds an index anew, or all of the container if `name` is `None`. Goes on where [`Client::cancel_index_build`] has
-    /// stopped. Returns the indexes that are being built now. Applied at most once. Refusals: `INDEX_NOT_FOUND`;
-    /// `CONTAINER_NOT_FOUND`.
+    /// Rebuilds an index, or all of the container's indexes if `name` is `None`. Resumes a build stopped by
+    /// [`Client::cancel_index_build`]. Returns the indexes now being built. The request is applied at most once.
+    ///
+    /// Errors: `INDEX_NOT_FOUND`; `CONTAINER_NOT_FOUND`.
     pub async fn rebuild_indexes(&self, container: &str, name: Option<&str>) -> Result<Vec<IndexInfo>, ClientError> {
         let (container, name) = (container.to_owned(), name.unwrap_or_default().to_owned());
         let message = RebuildIndexesRequest { container, name, call_id: call_id() };
@@ -78,8 +84,10 @@ impl Client {
         .await
     }
 
-    /// Stops the building of indexes of a container. Those that are not complete stay, and queries do not use them. Returns false
-    /// if nothing was being built. Refusal: `CONTAINER_NOT_FOUND`.
+    /// Cancels a container's index builds. Incomplete indexes remain defined, but queries do not use them. Returns
+    /// false if no build was running.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn cancel_index_build(&self, container: &str) -> Result<bool, ClientError> {
         let message = CancelIndexBuildRequest { container: container.to_owned() };
         self.run(None, |channel| {

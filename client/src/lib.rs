@@ -1,4 +1,5 @@
-//! The Rust client: connects to any node, learns the other nodes, and repeats failed calls safely.
+//! The Rust client for PhoenixmlDb Cluster. It connects to any node, discovers the others, and retries failed requests
+//! safely.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), phoenixmldb_client::ClientError> {
@@ -17,29 +18,31 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A write carries a session and a number, and the shard remembers its outcome: repeated after a lost answer, the write
-//! is applied once. Reads are repeated freely. A refusal that no repetition can change is returned at once.
+//! Writes are idempotent: each carries a session ID and a sequence number, and the shard records its outcome, so a
+//! write that is retried after a lost response is applied only once. Reads are retried freely. Non-retryable errors are
+//! returned immediately.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | the calls |
-//! | [`transaction`] | several documents, all or nothing |
-//! | [`streams`] | documents of up to 1 GiB, in little memory |
-//! | [`options`], `connection_string` | what a caller can choose, also as one text |
-//! | [`error`] | why a call has failed |
-//! | `client` | the client, and how a call becomes attempts |
-//! | `attempt` | one attempt, which also asks another node while the first one is silent |
-//! | [`retry`] | which failures are repeated, and after how long |
-//! | `encryption` | encrypted connections |
-//! | `packed_items` | items of a result whose texts travel side by side |
-//! | `pool` | a connection for each node, and which node is next |
-//! | `leader_cache` | which node leads the shard of a document |
-//! | `session` | numbers for writes |
-//! | `sign_in` | who the client is |
-//! | `confirmed` | the cluster as its majority has it, when some nodes are cut off |
-//! | [`peer`] | calls to the raft port, before a node joins |
+//! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | requests, by topic |
+//! | [`transaction`] | atomic changes to multiple documents |
+//! | [`streams`] | streaming for documents of up to 1 GiB |
+//! | [`options`], `connection_string` | configuration and connection strings |
+//! | [`error`] | error types |
+//! | `client` | the client and its retry loop |
+//! | `attempt` | a single attempt, hedged to another node if the first is unresponsive |
+//! | [`retry`] | retry classification and backoff |
+//! | `encryption` | TLS connections |
+//! | `packed_items` | decoding of packed result items |
+//! | `pool` | the connection pool and load balancing |
+//! | `leader_cache` | the cache of shard leaders |
+//! | `session` | sequence numbers for idempotent writes |
+//! | `sign_in` | authentication |
+//! | `confirmed` | the majority's view of the cluster during a partition |
+//! | [`peer`] | requests to the Raft port before a node joins |
 //!
-//! `docs/from-csharp.md` lists the names of the C# client beside those of this one.
+//! See `docs/develop/rust-client.md` for a guide, and `docs/develop/from-dotnet.md` for the equivalents of the .NET
+//! client API.
 
 pub mod access;
 pub mod admin;
@@ -77,9 +80,13 @@ pub use transaction::{Transaction, TransactionOptions};
 
 // Compiles the Rust code of these pages.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/from-csharp.md")]
-struct FromCsharp;
+#[doc = include_str!("../../docs/develop/from-dotnet.md")]
+struct FromDotnet;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/transactions.md")]
+#[doc = include_str!("../../docs/develop/transactions.md")]
 struct OfTransactions;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/develop/rust-client.md")]
+struct RustClient;

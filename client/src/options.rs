@@ -1,11 +1,11 @@
-//! The options of a client, under the names of the product's documentation.
+//! Client configuration.
 
 use crate::sign_in::Credentials;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Which of the healthy nodes gets the next call. Writes go to the leader of the document's shard in any case, if the
-/// client knows it.
+/// The strategy for choosing a healthy node for each request. Writes always go to the leader of the document's shard,
+/// if the client knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LoadBalancing {
     /// Each node in turn.
@@ -13,10 +13,10 @@ pub enum LoadBalancing {
     RoundRobin,
     /// A random node.
     Random,
-    /// The node with the shortest time to answer, averaged over its last calls.
+    /// The node with the lowest average latency over recent requests.
     Nearest,
-    /// The leader of the document's shard, also for reads. Calls that are not about one document go to the first node
-    /// of the list.
+    /// The leader of the document's shard, for reads as well as writes. Requests that do not address a single document
+    /// go to the first node in the list.
     Leader,
 }
 
@@ -34,19 +34,19 @@ impl std::str::FromStr for LoadBalancing {
     }
 }
 
-/// How often a failed attempt is repeated, and after how long. By default: three times, after 100, 200 and 400 ms.
+/// The number and timing of retries. The default is three retries, after 100, 200 and 400 ms.
 ///
-/// An election, or a cluster that is busy, is no failure. Unless [`RetryPolicy::max_retries`] is 0, the client waits
-/// until it is over, or until [`ClusterClientOptions::request_timeout`]. Nor is it counted when the node that the client
-/// remembers as a shard's leader has gone: the next attempt follows at once.
+/// Leader elections and a busy cluster do not count as failures: unless [`RetryPolicy::max_retries`] is 0, the client
+/// waits for them until [`ClusterClientOptions::request_timeout`] elapses. An attempt on a cached shard leader that is
+/// no longer available does not count either, and is retried immediately.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RetryPolicy {
-    /// Attempts after the first one. 0: a call is one attempt.
+    /// Maximum number of retries after the first attempt. 0 disables retries.
     pub max_retries: u32,
-    /// Wait before the second attempt. Every wait varies by up to 20 %, so that clients that fail together do not
-    /// return together.
+    /// Delay before the first retry. Every delay has up to 20% jitter, so that clients that fail together do not retry
+    /// together.
     pub retry_delay: Duration,
-    /// Whether the wait doubles after each attempt.
+    /// Whether the delay doubles after each attempt.
     pub exponential_backoff: bool,
 }
 
@@ -56,43 +56,43 @@ impl Default for RetryPolicy {
     }
 }
 
-/// How connections are encrypted. By default the certificate of a node has to be one that this machine trusts, for the host
-/// name that was called.
+/// TLS settings. By default, a node's certificate must be trusted by the system and match the requested host name.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Tls {
-    /// File with the certificates of the authorities to trust, in PEM form, such as `ca.crt` of the cluster. With that one,
-    /// host names do not matter: any node of the cluster is accepted, and nothing else. `None`: those of the system.
+    /// A PEM file of trusted CA certificates, such as the cluster's `ca.crt`. With the cluster CA, host names are not
+    /// checked: the client accepts any node of that cluster and no other server. `None` uses the system trust store.
     pub ca: Option<PathBuf>,
-    /// File with the certificate by which the client proves who it is. It needs [`Tls::key`].
+    /// The client certificate file, for certificate authentication. Requires [`Tls::key`].
     pub certificate: Option<PathBuf>,
-    /// File with the key of that certificate. Other users of the machine must not be able to read it.
+    /// The private key file for the client certificate. It must not be readable by other users.
     pub key: Option<PathBuf>,
-    /// Accept every certificate. Whoever stands between client and node can then read and change everything: for tests only.
+    /// Disables certificate verification. This allows man-in-the-middle attacks, so use it only for testing.
     pub skip_verify: bool,
 }
 
-/// How a client reaches its cluster. By default: the node on this machine. A connection string can be parsed into it:
-/// `"Host=node1,node2;UseTls=true".parse()`.
+/// Connection options. The default connects to the node on this machine. Options can also be parsed from a connection
+/// string: `"Host=node1,node2;UseTls=true".parse()`.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterClientOptions {
-    /// Addresses of client ports, `host:port`. The client learns the other nodes from the first that answers.
+    /// Client addresses of the seed nodes, as `host:port`. The client discovers the other nodes from the first that
+    /// responds.
     pub nodes: Vec<String>,
-    /// Which node gets the next call.
+    /// The strategy for choosing a node for each request.
     pub load_balancing: LoadBalancing,
-    /// How often a failed attempt is repeated.
+    /// The number and timing of retries.
     pub retry_policy: RetryPolicy,
-    /// Call only [`ClusterClientOptions::nodes`]. For port mappings and tunnels, behind which the nodes' own addresses
-    /// do not work.
+    /// Connect only to [`ClusterClientOptions::nodes`]. Use this with port mappings and tunnels, where the addresses
+    /// that nodes advertise are unreachable.
     pub no_discovery: bool,
-    /// Longest time to connect to one node; 500 ms by default.
+    /// Timeout for connecting to one node. The default is 500 ms.
     pub connect_timeout: Duration,
-    /// Longest time of a call with all its attempts, and of a query with all its items; 30 s by default.
+    /// Timeout for a request, including all retries and, for a query, all result items. The default is 30 s.
     pub request_timeout: Duration,
-    /// How connections are encrypted. `None`: they are not.
+    /// TLS settings. `None` disables encryption.
     pub tls: Option<Tls>,
-    /// Who the client is. `None`: it does not say.
+    /// Credentials for authentication. `None` connects anonymously.
     pub credentials: Option<Credentials>,
-    /// Send the credentials also where others on the way can read them. Nodes take them so only with `--allow-plain-passwords`.
+    /// Send credentials even over unencrypted connections. Nodes accept them only with `--allow-plain-passwords`.
     pub allow_plain_passwords: bool,
 }
 
@@ -112,42 +112,42 @@ impl Default for ClusterClientOptions {
     }
 }
 
-/// The rule that options break. [`ClusterClientOptions::check`] and [`crate::Client::new`] find it.
+/// A validation error from [`ClusterClientOptions::check`] or [`crate::Client::new`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum OptionsError {
     /// [`ClusterClientOptions::nodes`] is empty.
-    #[error("no node given: `nodes` needs at least one host:port")]
+    #[error("no nodes specified: `nodes` needs at least one host:port")]
     NoNodes,
     /// An address is not `host:port`.
     #[error("node {given:?} is not host:port: {rule}")]
     Node {
-        /// The address as it was given.
+        /// The invalid address.
         given: String,
-        /// What is wrong with it, in words.
+        /// Why the address is invalid.
         rule: &'static str,
     },
-    /// A text does not name a [`LoadBalancing`].
-    #[error("unknown load balancing strategy {given:?}: one of RoundRobin, Random, Nearest, Leader")]
+    /// A string does not name a [`LoadBalancing`] strategy.
+    #[error("unknown load balancing strategy {given:?}: expected one of RoundRobin, Random, Nearest, Leader")]
     Strategy {
-        /// The text as it was given.
+        /// The invalid string.
         given: String,
     },
-    /// A file of [`Tls`] cannot be used.
+    /// A file named in [`Tls`] cannot be used.
     #[error("{rule}")]
     Tls {
-        /// The file, and what is wrong with it.
+        /// The file and why it cannot be used.
         rule: String,
-        /// What to type next; may be empty.
+        /// A suggested next step. May be empty.
         help: String,
     },
-    /// A connection string cannot be read.
+    /// A connection string is invalid.
     #[error("connection string: {rule}")]
     ConnectionString {
-        /// What is wrong with it, in words.
+        /// Why the connection string is invalid.
         rule: String,
     },
-    /// A time limit is zero.
-    #[error("{field} must be longer than zero")]
+    /// A timeout is zero.
+    #[error("{field} must be greater than zero")]
     ZeroTime {
         /// The field of [`ClusterClientOptions`].
         field: &'static str,
@@ -155,7 +155,7 @@ pub enum OptionsError {
 }
 
 impl ClusterClientOptions {
-    /// Returns the first rule that the options break.
+    /// Validates the options and returns the first error.
     pub fn check(&self) -> Result<(), OptionsError> {
         if self.nodes.is_empty() {
             return Err(OptionsError::NoNodes);
@@ -171,7 +171,7 @@ impl ClusterClientOptions {
             if port.parse::<u16>().is_ok_and(|port| port != 0) {
                 continue;
             }
-            return refuse("the port is a number from 1 to 65535");
+            return refuse("the port must be a number from 1 to 65535");
         }
         for (field, time) in [("connect_timeout", self.connect_timeout), ("request_timeout", self.request_timeout)] {
             if time.is_zero() {

@@ -7,7 +7,7 @@ use tonic::Status;
 pub(crate) fn unpack(response: ExecuteResponse, items: &mut Vec<ResultItem>) -> Result<Option<QuerySummary>, Status> {
     items.extend(response.items);
     if let Some(packed) = response.packed {
-        let broken = || Status::internal("the node has sent packed items whose parts do not fit together");
+        let broken = || Status::internal("the node sent malformed packed items");
         unpack_items(packed, items).ok_or_else(broken)?;
     }
     Ok(response.summary)

@@ -1,4 +1,4 @@
-//! Calls to the raft port of a node, for a node that is about to join and has not started yet.
+//! Requests to a node's Raft port, used to prepare a new node for joining before it starts.
 
 use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -20,44 +20,44 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Largest number of nodes that are asked, one after another, to find the control leader.
 const HOPS_MAX: usize = 6;
 
-/// Why a call to a raft port has failed.
+/// An error from a request to a Raft port.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PeerError {
-    /// Nobody listens on the port, the name cannot be resolved, or no answer comes. A later call may succeed.
+    /// The connection was refused, the host name did not resolve, or the request timed out. A retry may succeed.
     #[error("{address}: {reason}")]
     Unreachable {
-        /// The address that was called.
+        /// The target address.
         address: String,
-        /// The innermost cause, such as "Connection refused".
+        /// The root cause, such as "Connection refused".
         reason: String,
     },
-    /// The address is the client port of a node. Call its raft port, which is 5433 by default.
+    /// The address is a node's client port. Use its Raft port, 5433 by default.
     #[error("{address}: that is the client port; use the raft port (5433)")]
     ClientPort {
-        /// The address that was called.
+        /// The target address.
         address: String,
     },
-    /// The program that listens on the port is not a node.
-    #[error("{address}: what answers there is no node of PhoenixmlDb: {reason}")]
+    /// The server on that port is not a PhoenixmlDb node.
+    #[error("{address}: the server is not a PhoenixmlDb node: {reason}")]
     Stranger {
-        /// The address that was called.
+        /// The target address.
         address: String,
-        /// What is wrong with the answer.
+        /// Why the response is invalid.
         reason: String,
     },
-    /// The node has refused the call. The code and the message say why.
+    /// The node rejected the request.
     #[error("{}", .0.message)]
     Refused(Box<PublicError>),
 }
 
-/// The node that listens on a raft port.
+/// The node listening on a Raft port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Peer {
     /// The name of the node.
     pub node: String,
-    /// The cluster that the node belongs to, or wants to form. `None`: it does not know one yet.
+    /// The cluster that the node belongs to or is bootstrapping, or `None` if it is not known yet.
     pub cluster_id: Option<String>,
-    /// Whether the cluster is formed. Only then other nodes can join it.
+    /// Whether bootstrapping is complete. Other nodes can join only after that.
     pub formed: bool,
 }
 
@@ -101,14 +101,13 @@ async fn within<T>(
     match tokio::time::timeout(ANSWER_LIMIT, answer).await {
         Ok(answer) => answer.map(tonic::Response::into_inner).map_err(|status| refused(address, &status)),
         Err(_) => {
-            let reason = format!("no answer within {} s", ANSWER_LIMIT.as_secs());
+            let reason = format!("no response within {} s", ANSWER_LIMIT.as_secs());
             Err(PeerError::Unreachable { address: address.to_owned(), reason })
         }
     }
 }
 
-/// Asks a node for its name and cluster. With a `cluster_id`, a node of another cluster refuses the call with
-/// `WRONG_CLUSTER`.
+/// Returns a node's name and cluster. If `cluster_id` is given, a node of another cluster fails with `WRONG_CLUSTER`.
 pub async fn greet(address: &str, cluster_id: Option<&ClusterId>) -> Result<Peer, PeerError> {
     let mut client = connect(address).await?;
     // The server only looks at the cluster id, because the caller is no node yet.
@@ -141,8 +140,9 @@ where
     }
 }
 
-/// Announces a node that will join, through the raft port of any member. Refusal: `IDENTITY_MISMATCH`, when a member
-/// has this name.
+/// Announces a joining node through the Raft port of any member.
+///
+/// Errors: `IDENTITY_MISMATCH` if a member already has this name.
 pub async fn announce(address: &str, cluster_id: &str, node: &NodeName) -> Result<(), PeerError> {
     let request =
         || AnnounceRequest { cluster_id: cluster_id.to_owned(), node: node.to_string(), ..AnnounceRequest::default() };
@@ -150,7 +150,7 @@ pub async fn announce(address: &str, cluster_id: &str, node: &NodeName) -> Resul
     Ok(())
 }
 
-/// The cluster as its control leader sees it, through the raft port of any member.
+/// Returns the control leader's view of the cluster, through the Raft port of any member.
 pub async fn look(address: &str, cluster_id: &str) -> Result<ClusterSnapshot, PeerError> {
     let request = || GetSnapshotRequest { cluster_id: cluster_id.to_owned(), ..GetSnapshotRequest::default() };
     let answer = ask_leader(address, |client| async move {

@@ -1,6 +1,6 @@
-//! Calls for queries. The result is returned as a whole, or as a stream of items. Operators list and end running ones.
+//! Query execution, with buffered or streamed results, and management of running queries.
 //!
-//! A stream is not started again once it has returned an item.
+//! A stream is not retried after it has returned an item.
 
 use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
@@ -15,16 +15,16 @@ use phoenixmldb_proto::v1::{
 };
 use tonic::Streaming;
 
-/// The whole result of a query.
+/// The complete result of a query.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QueryResult {
-    /// The items in the order of the result.
+    /// The result items, in order.
     pub items: Vec<ResultItem>,
-    /// Which shards were asked, at which timestamp, how long it took, and whether anything is missing.
+    /// The shards queried, the snapshot timestamp, the elapsed time, and whether the result is partial.
     pub summary: QuerySummary,
 }
 
-/// The items of a result, as they arrive. Dropping the stream cancels the query on every shard.
+/// A stream of result items. Dropping the stream cancels the query on every shard.
 pub struct QueryStream {
     node: String,
     ready: std::collections::VecDeque<ResultItem>,
@@ -33,9 +33,9 @@ pub struct QueryStream {
 }
 
 impl QueryStream {
-    /// The next item, or `None` after the last one. The future can be dropped and called again: no item is lost.
+    /// Returns the next item, or `None` at the end. This method is cancel safe: dropping the future loses no item.
     ///
-    /// Error: the query has failed, and the items so far are not the whole result.
+    /// An error means that the query failed and the items returned so far are incomplete.
     pub async fn next(&mut self) -> Result<Option<ResultItem>, ClientError> {
         loop {
             if let Some(item) = self.ready.pop_front() {
@@ -63,7 +63,7 @@ impl QueryStream {
         ClientError::Unreachable { tried: vec![(self.node.clone(), why)] }
     }
 
-    /// As [`QueryResult::summary`]. `None` until [`QueryStream::next`] has returned `None`.
+    /// Like [`QueryResult::summary`]. `None` until [`QueryStream::next`] has returned `None`.
     #[must_use]
     pub fn summary(&self) -> Option<&QuerySummary> {
         self.summary.as_ref()
@@ -75,16 +75,18 @@ fn queries(channel: Channel) -> QueryServiceClient<Channel> {
 }
 
 impl Client {
-    /// Runs a query with default options, and returns its whole result. Refusals: `QUERY_STATIC` and `QUERY_DYNAMIC`,
-    /// with the W3C code and the place in the query; `TOO_MANY_RESULTS` above 10,000 items.
+    /// Runs a query with default options and returns its complete result.
+    ///
+    /// Errors: `QUERY_STATIC` and `QUERY_DYNAMIC`, with the W3C error code and the position in the query;
+    /// `TOO_MANY_RESULTS` above 10,000 items.
     pub async fn query(&self, query: &str) -> Result<QueryResult, ClientError> {
         self.query_with(query, Vec::new(), QueryOptions::default()).await
     }
 
-    /// Runs a query, and returns its whole result. An attempt that fails half-way is repeated from the beginning.
+    /// Runs a query and returns its complete result. An attempt that fails partway is retried from the start.
     ///
-    /// Among the options, `shard_key` asks one shard only, `allow_partial` leaves out shards that cannot be reached,
-    /// and `consistency` is that of [`crate::documents::ReadOptions`]. The summary says how the query was answered.
+    /// In the options, `shard_key` restricts the query to one shard, `allow_partial` skips unreachable shards, and
+    /// `consistency` works as in [`crate::documents::ReadOptions`]. The summary describes how the query was executed.
     pub async fn query_with(
         &self,
         query: &str,
@@ -115,7 +117,7 @@ impl Client {
         .await
     }
 
-    /// Starts a query, and returns its items as they arrive: for results that are large, or slow.
+    /// Starts a query and streams its items as they arrive. Use this for large or slow results.
     pub async fn query_stream(
         &self,
         query: &str,
@@ -132,7 +134,7 @@ impl Client {
         Ok(QueryStream { node, ready: Default::default(), stream, summary: None })
     }
 
-    /// Describes how a query would run, as text for people: which part runs on which shards.
+    /// Returns a human-readable query plan, showing which parts run on which shards.
     pub async fn explain(
         &self,
         query: &str,
@@ -147,7 +149,7 @@ impl Client {
         .await
     }
 
-    /// The queries that run now on any node, the longest running first, and the nodes that did not answer.
+    /// Lists the queries running on all nodes, longest-running first, and any nodes that did not respond.
     pub async fn list_queries(&self) -> Result<ListQueriesResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListQueriesRequest {});
@@ -156,10 +158,10 @@ impl Client {
         .await
     }
 
-    /// Ends a running query on all shards, by its id of [`Client::list_queries`]. Its caller gets `QUERY_KILLED`.
+    /// Cancels a running query on all shards, given its ID from [`Client::list_queries`]. The query's client receives
+    /// `QUERY_KILLED`. Killing the same query again succeeds.
     ///
-    /// Refusals: `QUERY_NOT_FOUND`, when it does not run any more; `REFUSED`, when its node does not answer. A query
-    /// that was ended by this call before is no error.
+    /// Errors: `QUERY_NOT_FOUND` if the query is no longer running; `REFUSED` if its coordinator does not respond.
     pub async fn kill_query(&self, id: &str) -> Result<(), ClientError> {
         let message = KillQueryRequest { id: id.to_owned() };
         self.run(None, |channel| {

@@ -1,10 +1,10 @@
-//! Decides whether a failed attempt is repeated, and after how long.
+//! Decides whether and when a failed attempt is retried.
 //!
-//! | after | waits |
+//! | Cause | Retries |
 //! |---|---|
-//! | a failure | those of the [`RetryPolicy`]: by default 100, 200 and 400 ms |
-//! | a refusal because of an election, or because the cluster is busy | until the deadline of the call; they are not counted |
-//! | a conflict with another transaction | short ones, 20 times by default |
+//! | a failure | according to the [`RetryPolicy`]: by default 100, 200 and 400 ms |
+//! | a leader election or a busy cluster | until the request deadline; not counted against the policy |
+//! | a conflict with another transaction | after short delays, 20 times by default |
 
 use crate::options::RetryPolicy;
 use phoenixmldb_proto::PublicError;
@@ -90,8 +90,8 @@ pub(crate) const fn is_outage(code: Code) -> bool {
     matches!(code, Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable)
 }
 
-/// Whether the same request may succeed when it is sent again, now or later, to this node or another one. Transactions
-/// that have lost, and writes with an unknown outcome, need more than that: see [`Code::retry`].
+/// Returns whether the same request may succeed if it is retried, on any node. Aborted transactions and writes with an
+/// unknown outcome need more than a plain retry; see [`Code::retry`].
 #[must_use]
 pub fn is_retryable(error: &PublicError) -> bool {
     match error.code.retry() {

@@ -11,21 +11,21 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 
-/// Who the client is. It only tells a node over an encrypted connection, or one on the same machine.
+/// Client credentials. By default they are sent only over encrypted or local connections.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// The name and the password of a user.
+    /// A user name and password.
     Password {
-        /// The name; its letter case does not matter.
+        /// The user name, which is case-insensitive.
         user: String,
         /// The password.
         password: String,
     },
-    /// A key that `phoenixmldb-cluster key create` has made.
+    /// An API key created by `phoenixmldb-cluster key create`.
     Key(String),
 }
 
-/// Without what is secret.
+/// Redacts secrets.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -94,8 +94,8 @@ impl Interceptor for Login {
             Self::Nobody => {}
             Self::Header(header) => drop(request.metadata_mut().insert("authorization", header.clone())),
             Self::Withheld => {
-                let message = "the connection to this node is not encrypted, so that no password or key was sent";
-                let help = "connect with TLS, or work on the node's own machine";
+                let message = "the connection to this node is not encrypted, so no password or API key was sent";
+                let help = "connect with TLS, or from the node's own machine";
                 return Err(PublicError::new(Code::Unauthenticated, message).help(help).with("needs", "tls").into());
             }
         }

@@ -1,4 +1,4 @@
-//! Documents of any size up to 1 GiB, in little memory: their text is sent and received piece by piece.
+//! Streaming reads and writes for documents of up to 1 GiB. Content is transferred in chunks to limit memory use.
 //!
 //! ```no_run
 //! # async fn example(client: phoenixmldb_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -15,7 +15,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A whole stream may take ten minutes, whatever [`request_timeout`](crate::ClusterClientOptions::request_timeout) says.
+//! A stream times out after ten minutes, regardless of
+//! [`request_timeout`](crate::ClusterClientOptions::request_timeout).
 
 use crate::documents::{PutOptions, ReadOptions, documents_client};
 use crate::error::is_transport;
@@ -35,7 +36,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tonic::{Request, Status, Streaming};
 
-/// One version of a document, whose text is read piece by piece. Dropping it ends the call.
+/// A streaming reader for one version of a document. Dropping it cancels the request.
 pub struct DocumentReader {
     /// Its content is the first piece.
     head: GetDocumentResponse,
@@ -47,15 +48,16 @@ pub struct DocumentReader {
 }
 
 impl DocumentReader {
-    /// Version, format and metadata of the document, and how it was read. Its text comes from [`Self::next`].
+    /// Returns the document's version, format and metadata, and how it was read. Use [`Self::next`] for the content.
     #[must_use]
     pub fn head(&self) -> GetDocumentResponse {
         GetDocumentResponse { content: Bytes::new(), ..self.head.clone() }
     }
 
-    /// The next piece of the text, or `None` after the last one. Each is UTF-8 in whole characters.
+    /// Returns the next chunk of content, or `None` at the end. Each chunk is valid UTF-8.
     ///
-    /// Error: the pieces so far are not the whole text. Read the document again; with its version as the timestamp, it is the same.
+    /// An error means that the content returned so far is incomplete. To read the same content again, pass the
+    /// document's version as the timestamp.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         let mut piece = std::mem::take(&mut self.head.content);
         while piece.is_empty() {
@@ -64,7 +66,9 @@ impl DocumentReader {
             let next = match tokio::time::timeout(self.timeout, rest.message()).await {
                 Ok(Ok(Some(next))) => next,
                 Ok(Ok(None)) => {
-                    return Err(ClientError::Unreachable { tried: cut("the document ended before its last piece") });
+                    return Err(ClientError::Unreachable {
+                        tried: cut("the document stream ended before its last chunk"),
+                    });
                 }
                 Ok(Err(status)) if is_transport(&status) => {
                     return Err(ClientError::Unreachable { tried: cut(status.message()) });
@@ -79,7 +83,7 @@ impl DocumentReader {
                 Err(_) => {
                     return Err(ClientError::Timeout {
                         after: self.timeout,
-                        tried: cut("no more of the document has come"),
+                        tried: cut("timed out waiting for the next chunk of the document"),
                     });
                 }
             };
@@ -91,7 +95,9 @@ impl DocumentReader {
         Ok(Some(piece))
     }
 
-    /// The document with all of its text that [`Self::next`] has not returned. Errors: those of [`Self::next`].
+    /// Returns the document with all content not yet returned by [`Self::next`].
+    ///
+    /// Errors: as for [`Self::next`].
     pub async fn whole(mut self) -> Result<GetDocumentResponse, ClientError> {
         if self.rest.is_some() {
             let mut text = BytesMut::new();
@@ -128,12 +134,12 @@ async fn send_pieces(
 }
 
 impl Client {
-    /// As [`Client::put_document_with`], with the text from a reader. `open` is called for each attempt, and has to give the same
-    /// text from its beginning. The document appears as a whole, or not at all.
+    /// Like [`Client::put_document_with`], but streams the content from a reader. `open` is called for each attempt and
+    /// must return the same content from the start. The write is atomic.
     ///
-    /// Further refusals: `INVALID_ARGUMENT` if the text cannot be read, or another data node runs a release without streams;
-    /// `TOO_LARGE` if the node that was asked does, or for a shard key behind the first 64 MiB; `MALFORMED_DOCUMENT` for a single
-    /// text, comment or tag of more than 64 MiB.
+    /// Additional errors: `INVALID_ARGUMENT` if the content cannot be read, or if another data node runs a release
+    /// without streaming; `TOO_LARGE` if the coordinator runs such a release, or if the shard key is beyond the first
+    /// 64 MiB; `MALFORMED_DOCUMENT` if a single text node, comment or tag exceeds 64 MiB.
     pub async fn put_document_from<R: AsyncRead + Unpin>(
         &self,
         container: &str,
@@ -162,7 +168,8 @@ impl Client {
         .await
     }
 
-    /// As [`Client::get_document_with`], with the text piece by piece. A document of up to 64 MiB is one piece.
+    /// Like [`Client::get_document_with`], but streams the content in chunks. A document of up to 64 MiB is a single
+    /// chunk.
     pub async fn read_document(
         &self,
         container: &str,
@@ -197,7 +204,7 @@ impl Client {
                 let mut client = documents_client(channel);
                 let mut rest = client.get_document_stream(request).await.map_err(without_streams)?.into_inner();
                 let head = rest.message().await?.and_then(|first| first.head);
-                Ok((head.ok_or_else(|| Status::unavailable("the document ended before it began"))?, rest))
+                Ok((head.ok_or_else(|| Status::unavailable("the document stream ended before its first chunk"))?, rest))
             }
         });
         let ((head, rest), node) = Box::pin(begun).await?;
@@ -217,7 +224,8 @@ fn without_streams(status: Status) -> Status {
     if status.code() != tonic::Code::Unimplemented {
         return status;
     }
-    let message =
-        format!("the node runs a release without streams, and takes documents of up to {DOCUMENT_BYTES_MAX} bytes");
-    PublicError::new(Code::TooLarge, message).help("upgrade it, or divide the document").into()
+    let message = format!(
+        "the node runs a release without streaming, which accepts documents of up to {DOCUMENT_BYTES_MAX} bytes"
+    );
+    PublicError::new(Code::TooLarge, message).help("upgrade the node, or split the document").into()
 }

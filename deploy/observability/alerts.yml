@@ -1,25 +1,26 @@
-# Alerts of a PhoenixmlDb cluster, for Prometheus. docs/metrics.md says how to switch them on.
+# Prometheus alerting rules for a PhoenixmlDb cluster. See docs/operate/monitoring.md for setup.
 #
-# Every node shows the whole cluster, and a node that is cut off shows others as down and shards as unavailable. So rules about
-# those believe the best answer: `max` of what should be there, `min` of what should not. The other rules take the worst answer.
+# Every node reports on the whole cluster, and a partitioned node reports other nodes as down and shards as unavailable.
+# Rules on those metrics therefore use the most favourable report: `max` for healthy states and `min` for faults. The
+# other rules use the worst report.
 #
-# Every rule waits for a minute or longer (`for`). Starting a cluster, an election and a restart take less. The comment above a
-# rule gives the reason for its numbers.
+# Every rule waits at least a minute (`for`), which is longer than cluster startup, an election or a restart. The
+# comment above each rule explains its thresholds.
 groups:
   - name: phoenixmldb
     rules:
-      # A minute: Prometheus itself and the nodes may be starting together.
+      # One minute allows Prometheus and the nodes to start at the same time.
       - alert: PhoenixmlDbNoAnswer
         expr: absent(phoenixmldb_build_info)
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'no node answers'
-          description: 'No node has answered Prometheus for a minute. They are down, or their client ports cannot be reached. Type `phoenixmldb-cluster status`. If no node answers that either, start them.'
+          summary: 'no node is responding'
+          description: 'No node has responded to Prometheus for a minute. The nodes are down or their client ports are unreachable. Run `phoenixmldb-cluster status`, and start the nodes if it also gets no response.'
 
-      # A minute: restarting a node takes seconds, and an upgrade restarts one after the other. Other nodes begin to replace its
-      # copies after 5 minutes, so there is time to start it before that. A node that is joining has not been there yet.
+      # One minute covers a restart, including each step of a rolling upgrade, and leaves time to restart the node
+      # before re-replication begins at 5 minutes. Joining nodes are excluded because they have not been up yet.
       - alert: PhoenixmlDbNodeDown
         expr: >-
           max by (cluster, node) (phoenixmldb_node_up) == 0
@@ -29,9 +30,9 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.node }} is down'
-          description: 'Nobody has heard of {{ $labels.node }} for a minute. Others lead its shards. Type `phoenixmldb-cluster status` for a possible cause, and start the node again. It catches up by itself.'
+          description: '{{ $labels.node }} has sent no heartbeat for a minute, and its shards have failed over. Run `phoenixmldb-cluster status` for a possible cause, then restart the node. It catches up automatically.'
 
-      # A minute: electing a leader takes less than a second.
+      # One minute is ample: a leader election takes less than a second.
       - alert: PhoenixmlDbNoControlLeader
         expr: max by (cluster) (phoenixmldb_cluster_has_leader) == 0
         for: 1m
@@ -39,39 +40,39 @@ groups:
           severity: critical
         annotations:
           summary: 'the control group has no leader'
-          description: 'Most controllers are down or cannot reach each other. Documents are served where shards have a majority, but no container can be created and no lost copy is replaced. Type `phoenixmldb-cluster status`, and start the controllers that are missing.'
+          description: 'A majority of the controllers are down or partitioned. Shards with a quorum still serve documents, but containers cannot be created and lost replicas are not replaced. Run `phoenixmldb-cluster status` and start the missing controllers.'
 
-      # One shard is enough, because some documents cannot be written. A minute: electing its leader takes less than a second.
+      # A single unavailable shard blocks some writes. One minute is ample: a leader election takes less than a second.
       - alert: PhoenixmlDbShardsUnavailable
         expr: min by (cluster) (phoenixmldb_shards{state="unavailable"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} shards have no quorum'
-          description: 'Most copies of {{ $value }} shards are out of reach, so their documents can only be read. Type `phoenixmldb-cluster shards`, and start the nodes that hold the missing copies.'
+          summary: 'shards without a quorum: {{ $value }}'
+          description: 'A majority of the replicas of these shards are unreachable, so their documents are read-only. Run `phoenixmldb-cluster shards` and start the nodes that hold the missing replicas.'
 
-      # 15 minutes: after 5 minutes other nodes begin to replace the copies of a lost one, and need time to receive them.
+      # 15 minutes allows for re-replication, which begins 5 minutes after a node fails.
       - alert: PhoenixmlDbShardsUnderReplicated
         expr: min by (cluster) (phoenixmldb_shards{state="under-replicated"}) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} shards have fewer copies than they should'
-          description: 'One more loss could make {{ $value }} shards read-only, and nothing has replaced the missing copies for 15 minutes. Type `phoenixmldb-cluster status`. Start the missing node, or add one with `phoenixmldb-cluster join`.'
+          summary: 'under-replicated shards: {{ $value }}'
+          description: 'Missing replicas have not been replaced for 15 minutes, and one more failure could make these shards read-only. Run `phoenixmldb-cluster status`. Start the missing node, or add one with `phoenixmldb-cluster join`.'
 
-      # No difference is harmless. A minute only bridges a scrape that fails.
+      # Any inconsistency is serious. One minute only covers a failed scrape.
       - alert: PhoenixmlDbShardsInconsistent
         expr: max by (cluster) (phoenixmldb_shards{state="inconsistent"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'copies of {{ $value }} shards differ'
-          description: 'The last comparison found copies with different content. Keep all disks as they are, and type `phoenixmldb-cluster check --shards` to see which copy differs.'
+          summary: 'shards with inconsistent replicas: {{ $value }}'
+          description: 'The last consistency check found replicas with different content. Leave all disks unchanged, and run `phoenixmldb-cluster check --shards` to find the replica that differs.'
 
-      # 30 seconds: a node asks the control leader twice a second, and finds a new one within a few seconds.
+      # 30 seconds is ample: a node polls the control leader twice a second and finds a new leader within a few seconds.
       - alert: PhoenixmlDbNodeCutOff
         expr: >-
           phoenixmldb_cluster_view_age_seconds > 30
@@ -80,20 +81,20 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} is cut off from the cluster'
-          description: 'Prometheus reaches {{ $labels.instance }}, but that node does not reach the control leader. Its clients may get old answers. Type `phoenixmldb-cluster status --verbose`, and look at the network between the nodes.'
+          summary: '{{ $labels.instance }} is partitioned from the cluster'
+          description: 'Prometheus can reach {{ $labels.instance }}, but the node cannot reach the control leader. Its clients may get stale results. Run `phoenixmldb-cluster status --verbose` and check the network between the nodes.'
 
-      # 10 seconds behind is when `status` calls a node lagging. A busy node can be that for moments, but not for 5 minutes.
+      # `status` reports a node as lagging at 10 seconds. A busy node can lag briefly, but not for 5 minutes.
       - alert: PhoenixmlDbCopiesBehind
         expr: max by (cluster, node) (phoenixmldb_node_behind_seconds) > 10
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'copies on {{ $labels.node }} do not catch up'
-          description: 'They count for no majority, so the loss of another node could stop writes. Type `phoenixmldb-cluster status --verbose`, and look at the disk and the load of {{ $labels.node }}.'
+          summary: 'replicas on {{ $labels.node }} are lagging'
+          description: 'Lagging replicas do not count towards a quorum, so another node failure could block writes. Run `phoenixmldb-cluster status --verbose` and check the disk and load on {{ $labels.node }}.'
 
-      # The same numbers as in `status`: less than a tenth is free, and less than 10 GB. A tenth of a large disk lasts for months.
+      # The thresholds match `status`: less than 10% and less than 10 GB free. On a large disk, 10% can last for months.
       - alert: PhoenixmlDbDiskFilling
         expr: >-
           min by (cluster, node) (phoenixmldb_node_disk_free_bytes) < 10e9
@@ -103,20 +104,21 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'the disk of {{ $labels.node }} is filling up'
-          description: '{{ $value | humanize1024 }}B are free. A node cannot accept writes without space. Type `phoenixmldb-cluster status`, then free space or give the node a larger disk.'
+          summary: 'the disk on {{ $labels.node }} is filling up'
+          description: '{{ $value | humanize1024 }}B is free. A node with a full disk cannot accept writes. Run `phoenixmldb-cluster status`, then free up space or enlarge the disk.'
 
-      # The same number as in `status`: time servers keep clocks within milliseconds. 5 minutes: they correct a new machine by then.
+      # The threshold matches `status`; NTP keeps clocks within milliseconds. 5 minutes allows a new machine to
+      # synchronise.
       - alert: PhoenixmlDbClockOff
         expr: max by (cluster, node) (abs(phoenixmldb_node_clock_offset_seconds)) > 1
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'the clock of {{ $labels.node }} is off'
-          description: 'It differs by {{ $value | humanizeDuration }} from most other nodes, so timestamps may run ahead of the time. Type `phoenixmldb-cluster status`, and let a time server set the clock of {{ $labels.node }}.'
+          summary: 'clock skew on {{ $labels.node }}'
+          description: 'The clock differs from most other nodes by {{ $value | humanizeDuration }}, so timestamps may run ahead of real time. Run `phoenixmldb-cluster status` and synchronise the clock on {{ $labels.node }} with NTP.'
 
-      # 5 minutes: a change of members takes seconds, and so does a new leader of the group that gives out timestamps.
+      # 5 minutes is ample: a membership change or a failover of the timestamp oracle takes seconds.
       - alert: PhoenixmlDbNeedsAttention
         expr: max by (cluster, kind) (phoenixmldb_problems{kind=~"members|timestamps"}) > 0
         for: 5m
@@ -124,29 +126,31 @@ groups:
           severity: warning
         annotations:
           summary: 'the cluster reports a problem with {{ $labels.kind }}'
-          description: 'The loss of a certain node would stop writes, or has stopped them. Type `phoenixmldb-cluster status`, which names the nodes and says what to do.'
+          description: 'A node failure has blocked writes or would block them. Run `phoenixmldb-cluster status` for the affected nodes and the next step.'
 
-      # Recovery finishes abandoned transactions within seconds. After 5 minutes something keeps it from doing so.
+      # Recovery resolves abandoned transactions within seconds. After 5 minutes it is blocked.
       - alert: PhoenixmlDbTransactionsInDoubt
         expr: sum by (cluster) (phoenixmldb_txn_in_doubt) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} transactions cannot be finished'
-          description: 'Their documents stay locked, probably because a shard has no quorum. Type `phoenixmldb-cluster txn list` to see them, and `phoenixmldb-cluster shards` to see what is missing.'
+          summary: 'transactions in doubt: {{ $value }}'
+          description: 'Their documents remain locked, probably because a shard has no quorum. Run `phoenixmldb-cluster txn list` to list the transactions and `phoenixmldb-cluster shards` to find unavailable shards.'
 
-      # A start needs one election, and one or two more until the preferred copy leads. More than 5 in 15 minutes is a pattern.
+      # Startup takes one election, and one or two more until the preferred replica leads. More than 5 in 15 minutes is
+      # abnormal.
       - alert: PhoenixmlDbLeadersUnstable
         expr: sum by (cluster, group) (increase(phoenixmldb_raft_elections_won_total[15m])) > 5
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.group }} keeps changing its leader'
-          description: 'Writes wait during each election. Overloaded machines or a slow network cause that. Type `phoenixmldb-cluster events` to see which nodes lose their leadership.'
+          summary: 'frequent leader changes in {{ $labels.group }}'
+          description: 'Writes pause during each election. The usual causes are overloaded machines and a slow network. Run `phoenixmldb-cluster events` to see which nodes are losing leadership.'
 
-      # A write waits for syncs on two nodes, so at half a second it takes up to a second. Disks in good order need milliseconds.
+      # A write waits for syncs on two nodes, so 0.5 s per sync means up to 1 s per write. Healthy disks take
+      # milliseconds.
       - alert: PhoenixmlDbDiskSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster, instance, le) (rate(phoenixmldb_wal_fsync_seconds_bucket[5m]))) > 0.5
@@ -154,10 +158,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'the disk of {{ $labels.instance }} is slow'
-          description: 'One of a hundred syncs takes longer than {{ $value | humanizeDuration }}, and writes wait for it. Type `phoenixmldb-cluster status --verbose` to see the load, and look for other programs that use the disk.'
+          summary: 'the disk on {{ $labels.instance }} is slow'
+          description: 'The p99 sync latency is {{ $value | humanizeDuration }}, which delays writes. Run `phoenixmldb-cluster status --verbose` to see the load, and check for other processes using the disk.'
 
-      # 26 hours: a backup is taken every night, and does not always take the same time.
+      # 26 hours allows for a nightly backup of varying duration.
       - alert: PhoenixmlDbBackupOld
         expr: min by (cluster) (phoenixmldb_last_backup_age_seconds) > 93600
         for: 5m
@@ -165,4 +169,4 @@ groups:
           severity: warning
         annotations:
           summary: 'the last backup is {{ $value | humanizeDuration }} old'
-          description: 'The backup of last night is missing. Look at the log of the job that takes it, and type `phoenixmldb-cluster backup --help`.'
+          description: 'The nightly backup is missing. Check the log of the backup job, and see `phoenixmldb-cluster backup --help`.'

@@ -1,8 +1,8 @@
-# Prometheus and Grafana beside the cluster of deploy/compose/docker-compose.yml. Start all of it from the root of the repository:
+# Prometheus and Grafana for the cluster in deploy/compose/docker-compose.yml. Start everything from the repository root:
 #
 #   docker compose -f deploy/compose/docker-compose.yml -f deploy/observability/compose.yml up -d
 #
-# Paths begin at the folder of the first file. Only this machine can reach the ports, because the dashboard has no password.
+# Paths are relative to the first file's directory. The ports are bound to localhost because Grafana has no password.
 services:
   prometheus:
     image: prom/prometheus:v3.5.0

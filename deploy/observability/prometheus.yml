@@ -1,4 +1,4 @@
-# An example configuration of Prometheus for a PhoenixmlDb cluster. nodes.yml lists the nodes.
+# Example Prometheus configuration for a PhoenixmlDb cluster. nodes.yml lists the nodes.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,7 +8,7 @@ scrape_configs:
   - job_name: phoenixmldb
     file_sd_configs:
       - files: [nodes.yml]
-  # The whole cluster as each node sees it. One node would do, but it may be the one that is down.
+  # Each node's view of the whole cluster. All nodes are scraped so that the metrics survive a node failure.
   - job_name: phoenixmldb-cluster
     metrics_path: /cluster/metrics
     file_sd_configs:

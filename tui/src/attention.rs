@@ -60,7 +60,7 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     let mut items = Vec::new();
     let mut add = |severity, text, command| items.push(Item { severity, text, command });
     if let Some((ms, why)) = lost {
-        add(Severity::Bad, format!("cluster not seen for {}: {why}", span(ms)), STATUS);
+        add(Severity::Bad, format!("cluster unreachable for {}: {why}", span(ms)), STATUS);
     }
     if !cluster.formed {
         let formation = if cluster.formation.is_empty() { "forming" } else { &cluster.formation };
@@ -79,13 +79,13 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     };
     let lost_shards = ids("unavailable");
     if !lost_shards.is_empty() {
-        let text = format!("{} without a majority: {}", plural(lost_shards.len(), "shard"), named(&lost_shards));
+        let text = format!("{} without a quorum: {}", plural(lost_shards.len(), "shard"), named(&lost_shards));
         add(Severity::Bad, text, SHARDS);
     }
     let differ: Vec<u32> =
         cluster.shards.iter().filter(|shard| !shard.inconsistency.is_empty()).map(|shard| shard.id).collect();
     if !differ.is_empty() {
-        let text = format!("copies of {} differ: {}", plural(differ.len(), "shard"), named(&differ));
+        let text = format!("replicas of {} differ: {}", plural(differ.len(), "shard"), named(&differ));
         add(Severity::Bad, text, CHECK);
     }
     for node in &cluster.nodes {
@@ -95,11 +95,11 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
             4 => {
                 let since = span(cluster.taken_ms.saturating_sub(node.since_ms));
                 let short = plural(held.count(), "shard");
-                let lacks = if node.data { format!(": {short} lack a copy") } else { String::new() };
+                let lacks = if node.data { format!(": {short} under-replicated") } else { String::new() };
                 let next = if node.cause.is_empty() {
-                    "start it again".to_owned()
+                    "restart it".to_owned()
                 } else {
-                    format!("{}: mend that, then start it again", node.cause)
+                    format!("{}: fix the cause, then restart it", node.cause)
                 };
                 add(Severity::Bad, format!("{} down for {since}{lacks}; {next}", node.name), WAIT);
             }
@@ -129,7 +129,7 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     if !short.is_empty() {
         let least = cluster.shards.iter().map(alive).min().unwrap_or(0);
         let text = format!(
-            "{} with {least} of {} copies: {}",
+            "{} with {least} of {} replicas: {}",
             plural(short.len(), "shard"),
             copies_wanted(cluster),
             named(&short)
@@ -147,7 +147,7 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     if let (Some(most), Some(least)) = (leaders().max(), leaders().min())
         && most - least > 1
     {
-        add(Severity::Warn, format!("leaders are uneven: {least} to {most} on a node"), SHARDS);
+        add(Severity::Warn, format!("leaders are unbalanced: {least} to {most} per node"), SHARDS);
     }
     items.sort_by_key(|item| std::cmp::Reverse(item.severity));
     items
@@ -173,7 +173,7 @@ mod tests {
     fn a_node_that_is_down_is_told_with_its_consequence() {
         assert_eq!(
             texts(&fixture::degraded()),
-            ["! node3 down for 1m42s: 16 shards lack a copy; start it again", "~ node2 disk 83% full"]
+            ["! node3 down for 1m42s: 16 shards under-replicated; restart it", "~ node2 disk 83% full"]
         );
     }
 
@@ -182,7 +182,7 @@ mod tests {
         let mut cluster = fixture::healthy();
         (cluster.shards[3].state, cluster.shards[3].inconsistency) = ("inconsistent".into(), "b on node3".into());
         let items = of(&cluster, None);
-        assert_eq!((items[0].text.as_str(), items[0].command), ("copies of 1 shard differ: 03", "check --shards"));
+        assert_eq!((items[0].text.as_str(), items[0].command), ("replicas of 1 shard differ: 03", "check --shards"));
     }
 
     #[test]
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn a_lost_cluster_comes_first() {
         let items = of(&fixture::degraded(), Some((12_000, "connection refused")));
-        assert_eq!(items[0].text, "cluster not seen for 12s: connection refused");
+        assert_eq!(items[0].text, "cluster unreachable for 12s: connection refused");
     }
 
     #[test]

@@ -25,10 +25,10 @@ impl TuiError {
     #[must_use]
     pub fn next(&self) -> &'static str {
         match self {
-            Self::Client(_) => "give a running node: --endpoint host:5432, or PHOENIXMLDB_ENDPOINTS",
-            Self::Terminal(_) => "add --once for one frame of text, or --json",
-            Self::Output(_) | Self::File(_) => "check the path, its owner and the space on its disk",
-            Self::Recording { .. } => "give a file that --record wrote",
+            Self::Client(_) => "specify a running node with --endpoint host:5432 or PHOENIXMLDB_ENDPOINTS",
+            Self::Terminal(_) => "add --once to print one frame as text, or use --json",
+            Self::Output(_) | Self::File(_) => "check the path, its permissions and the free space on its disk",
+            Self::Recording { .. } => "specify a file created by --record",
         }
     }
 }

@@ -103,7 +103,7 @@ pub async fn watch(client: Client, interval_ms: u32, mut sink: Sink) -> Result<(
                         }
                         Ok(Ok(None)) => break "the node ended the stream".to_owned(),
                         Ok(Err(status)) => break status.message().to_owned(),
-                        Err(_) => break format!("no answer for {} s", silence.as_secs()),
+                        Err(_) => break format!("no response for {} s", silence.as_secs()),
                     }
                 }
             }

@@ -44,36 +44,35 @@ pub fn help(model: &Model) -> Vec<Hint> {
     lines.extend(match model.screen {
         Screen::Overview => [
             ("Move", "arrows, tab next panel"),
-            ("Look", "s sort   S reverse   / filter (regex, ! inverse)   F faults only"),
+            ("View", "s sort   S reverse   / filter (regex, ! inverse)   F faults only"),
         ],
         Screen::Shards => [
-            ("Move", "arrows: left right shard, up down node"),
-            ("Look", "h heat   z dense   / filter nodes (regex, ! inverse)   F faults only"),
+            ("Move", "arrows: left/right shard, up/down node"),
+            ("View", "h heat   z dense   / filter nodes (regex, ! inverse)   F faults only"),
         ],
-        Screen::Security => [
-            ("Shown", "what has happened within the last hour"),
-            ("Look", "/ filter (regex, ! inverse)   F faults only"),
-        ],
+        Screen::Security => {
+            [("Shown", "activity in the last hour"), ("View", "/ filter (regex, ! inverse)   F faults only")]
+        }
     });
     lines.extend([
-        ("Time", "p pause and go on   < > one step back or forth, up to 15 minutes"),
-        ("Copy", "y the command for what is marked, to the clipboard and to the line below"),
+        ("Time", "p pause/resume   < > step back/forward, up to 15 minutes"),
+        ("Copy", "y show the command for the selection and copy it to the clipboard"),
     ]);
     if model.colors {
         lines.push(("Colours", "C next palette: default, cb, mono"));
     }
-    lines.push(("Marks", "! act   ~ look   > cursor   - not known"));
+    lines.push(("Marks", "! critical   ~ warning   > cursor   - unknown"));
     match model.screen {
         Screen::Overview => lines.extend([
-            ("p50 p99", "of the slowest node: percentiles of nodes cannot be added"),
-            ("lag", "entries the node's furthest copy is behind its leader"),
+            ("p50 p99", "of the slowest node; percentiles cannot be aggregated"),
+            ("lag", "log entries by which the node's slowest replica trails its leader"),
         ]),
         Screen::Shards => lines.extend([
             ("Cells", "L leader  f follower  l learner   > moving  ~ lagging  x down  ? unknown"),
-            ("Shade", "part of the hottest shard, of all copies alike; lag is each copy's own"),
-            ("skew", "how far the largest is above the mean"),
+            ("Shade", "shard load relative to the hottest shard; lag is per replica"),
+            ("skew", "how far the maximum exceeds the mean"),
         ]),
-        Screen::Security => lines.push(("Callers", "those that the next levels would shut out")),
+        Screen::Security => lines.push(("Clients", "clients that a stricter security level would reject")),
     }
     lines
 }

@@ -156,7 +156,7 @@ async fn print_frame(start: Start, out: &mut (dyn Write + Send)) -> Result<(), T
         model.palette = start.options.palette.unwrap_or_default();
         model.ascii = start.options.ascii;
         let name = model.cluster().map_or("", |cluster| cluster.cluster_id.as_str());
-        let picture = view::svg::picture(&frame(&model, start.options.width), &format!("Dashboard of {name}"));
+        let picture = view::svg::picture(&frame(&model, start.options.width), &format!("Dashboard for {name}"));
         return fs_err::write(file, picture).map_err(TuiError::File);
     }
     model.interactive = false;

@@ -7,11 +7,11 @@ use phoenixmldb_types::clock::SystemClock;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Shows a PhoenixmlDb cluster in the terminal.
+/// Terminal dashboard for a PhoenixmlDb cluster.
 #[derive(Parser, Debug)]
 #[command(name = "phoenixmldb-tui", version = phoenixmldb_usage::version())]
 struct Cli {
-    /// Client addresses, host:port; any node will do
+    /// Client addresses of one or more nodes, as host:port
     #[arg(short, long, value_delimiter = ',', env = "PHOENIXMLDB_ENDPOINTS", default_value = "127.0.0.1:5432")]
     endpoint: Vec<String>,
     /// A connection string, for a cluster that wants encryption or a login. Only a variable: other users of the machine can read

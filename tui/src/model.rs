@@ -95,7 +95,7 @@ impl Filter {
         }
         let compiled =
             RegexBuilder::new(pattern).case_insensitive(true).size_limit(FILTER_COMPILED_BYTES_MAX).build().map_err(
-                |error| error.to_string().lines().last().unwrap_or("not a regular expression").trim().to_owned(),
+                |error| error.to_string().lines().last().unwrap_or("invalid regular expression").trim().to_owned(),
             )?;
         Ok(Self { text: text.to_owned(), pattern: Some(compiled) })
     }

@@ -7,37 +7,37 @@ use std::path::PathBuf;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct Options {
-    /// Print one frame as text and stop; also what happens without a terminal
+    /// Print one frame as text and exit (the default without a terminal)
     #[arg(long)]
     pub once: bool,
-    /// Columns of that frame
+    /// Width of the printed frame, in columns
     #[arg(long, default_value_t = COLUMNS_DEFAULT, value_parser = clap::value_parser!(u16).range(i64::from(COLUMNS_MIN)..=i64::from(COLUMNS_MAX)))]
     pub width: u16,
-    /// Write that frame to a file, as an SVG picture
+    /// Write the frame to a file as an SVG image
     #[arg(long, value_name = "FILE", requires = "once")]
     pub svg: Option<PathBuf>,
-    /// Print the cluster as one JSON object and stop
+    /// Print the cluster state as one JSON object and exit
     #[arg(long, conflicts_with_all = ["once", "svg"])]
     pub json: bool,
-    /// With --json: a line for every snapshot, until interrupted
+    /// With --json, print one line per snapshot until interrupted
     #[arg(long, requires = "json")]
     pub watch: bool,
-    /// Write every snapshot to a file, a line of JSON each
+    /// Record every snapshot to a file, one line of JSON each
     #[arg(long, value_name = "FILE")]
     pub record: Option<PathBuf>,
-    /// Show a recording instead of a cluster
+    /// Replay a recording instead of connecting to a cluster
     #[arg(long, value_name = "FILE", conflicts_with = "record")]
     pub replay: Option<PathBuf>,
-    /// First screen
+    /// Screen to show at startup
     #[arg(long, value_enum, default_value = "overview")]
     pub screen: Screen,
-    /// Time between two snapshots, such as 1s or 500ms
+    /// Refresh interval, such as 1s or 500ms
     #[arg(long, default_value_t = Interval(INTERVAL_MS_DEFAULT), value_parser = Interval::parse)]
     pub interval: Interval,
-    /// Colours; none at all where NO_COLOR is set
+    /// Colour palette; NO_COLOR disables colours
     #[arg(long, value_enum)]
     pub palette: Option<Palette>,
-    /// Draw with ASCII only; also what happens where the locale is not UTF-8
+    /// Use ASCII characters only (the default if the locale is not UTF-8)
     #[arg(long)]
     pub ascii: bool,
 }
@@ -47,7 +47,7 @@ pub struct Interval(pub u32);
 
 impl Interval {
     fn parse(text: &str) -> Result<Self, String> {
-        let rule = || format!("a number and a unit, {INTERVAL_MS_MIN}ms to {}s", INTERVAL_MS_MAX / 1000);
+        let rule = || format!("expected a number and a unit, from {INTERVAL_MS_MIN}ms to {}s", INTERVAL_MS_MAX / 1000);
         let (number, factor) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
             (Some(number), _) => (number, 1),
             (None, Some(number)) => (number, 1_000),

@@ -82,7 +82,7 @@ pub fn read(path: &Path) -> Result<Vec<(u64, Record)>, TuiError> {
             Err(why) => return Err(wrong(index + 1, why)),
         }
     }
-    if records.is_empty() { Err(wrong(1, "it has no line".to_owned())) } else { Ok(records) }
+    if records.is_empty() { Err(wrong(1, "the recording is empty".to_owned())) } else { Ok(records) }
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ fn typing(model: &mut Model, mut typed: String, key: Key) {
         Key::Enter => {
             match Filter::parse(&typed) {
                 Ok(filter) => model.filter = filter,
-                Err(why) => model.notice = format!("not a filter: {why}"),
+                Err(why) => model.notice = format!("invalid filter: {why}"),
             }
             clamp(model);
             return;

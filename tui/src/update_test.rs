@@ -74,7 +74,7 @@ fn a_filter_is_applied_with_enter_and_removed_with_esc() {
     update(&mut model, Event::Key(Key::Esc));
     assert_eq!(model.nodes().len(), 9);
     keys(&mut model, "/(\n");
-    assert!(model.notice.starts_with("not a filter: "), "{}", model.notice);
+    assert!(model.notice.starts_with("invalid filter: "), "{}", model.notice);
     assert_eq!(model.nodes().len(), 9);
     keys(&mut model, "/!node1\n");
     assert_eq!(model.nodes().len(), 8);
@@ -117,7 +117,7 @@ fn a_lost_cluster_stays_on_screen_with_its_age() {
     update(&mut model, Event::Tick { at_ms: 12_000 });
     assert_eq!(model.cluster().map(|cluster| cluster.nodes.len()), Some(3));
     assert_eq!(model.stale_ms(), Some(12_000));
-    assert_eq!(model.attention()[0].text, "cluster not seen for 12s: connection refused");
+    assert_eq!(model.attention()[0].text, "cluster unreachable for 12s: connection refused");
     update(&mut model, seen(13_000, fixture::healthy()));
     assert_eq!((model.stale_ms(), model.feed), (None, Feed::Live));
 }

@@ -47,9 +47,9 @@ fn cluster() -> ClusterSnapshot {
 }
 
 const LINES: [&str; 3] = [
-    "remove-node4: running for 3m12s, 9 of 16 copies; shard 7 node4 -> node2 41%, shard 9 node4 -> node1 3%",
-    "maintenance-node2: ready for 12s, 18 of 18 groups led by others; shard 3 cannot be changed while node2 is stopped",
-    "copies: waiting, 32 of 48 copies; shard 0: every data node has a copy of it already; add one (and 15 more)",
+    "remove-node4: running for 3m12s, 9 of 16 replicas; shard 7 node4 -> node2 41%, shard 9 node4 -> node1 3%",
+    "maintenance-node2: ready for 12s, 18 of 18 leaders transferred; shard 3 cannot be changed while node2 is stopped",
+    "copies: waiting, 32 of 48 replicas; shard 0: every data node has a copy of it already; add one (and 15 more)",
 ];
 
 #[test]
@@ -67,16 +67,16 @@ fn drawn(cluster: ClusterSnapshot, columns: u16) -> String {
 #[test]
 fn the_dashboard_shows_what_runs() {
     let text = drawn(cluster(), 160);
-    assert!(text.contains("What runs (3)") && text.contains("phoenixmldb-cluster ops ls"), "{text}");
+    assert!(text.contains("Operations (3)") && text.contains("phoenixmldb-cluster ops ls"), "{text}");
     for line in LINES {
         assert!(text.contains(line), "{line}\n{text}");
     }
     assert!(text.contains("~ copies: waiting"), "what waits is marked\n{text}");
     let narrow = drawn(cluster(), 60);
-    assert!(narrow.contains("remove-node4: running for 3m12s, 9 of 16 copies"), "{narrow}");
+    assert!(narrow.contains("remove-node4: running for 3m12s, 9 of 16 replicas"), "{narrow}");
     let last_backup = Some(LastBackup { at_ms: NOW_MS - 3 * 3_600_000, ..LastBackup::default() });
     let saved = drawn(ClusterSnapshot { last_backup, ..cluster() }, 160);
     assert!(saved.contains("backup 3h00m ago") && !text.contains("backup"), "{saved}");
     let idle = drawn(ClusterSnapshot { operations: Vec::new(), ..cluster() }, 160);
-    assert!(!idle.contains("What runs"), "{idle}");
+    assert!(!idle.contains("Operations"), "{idle}");
 }

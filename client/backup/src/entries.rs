@@ -14,10 +14,10 @@ pub(crate) struct Place {
 
 /// First bytes of compressed files, and what to do with such a file.
 const COMPRESSED: &[(&[u8], &str)] = &[
-    (&[0x1f, 0x8b], "unpack it first, with gunzip"),
-    (&[0x28, 0xb5, 0x2f, 0xfd], "unpack it first, with unzstd"),
-    (b"BZh", "unpack it first, with bunzip2"),
-    (&[0xfd, b'7', b'z', b'X', b'Z'], "unpack it first, with unxz"),
+    (&[0x1f, 0x8b], "decompress it first with gunzip"),
+    (&[0x28, 0xb5, 0x2f, 0xfd], "decompress it first with unzstd"),
+    (b"BZh", "decompress it first with bunzip2"),
+    (&[0xfd, b'7', b'z', b'X', b'Z'], "decompress it first with unxz"),
 ];
 
 /// The files by their names. Errors: the file is no tar archive; an entry is no plain file, or reaches beyond the end.
@@ -38,25 +38,22 @@ pub(crate) fn find<R: Read + Seek>(file: &mut R) -> Result<BTreeMap<String, Plac
     // Raw: an entry that only describes the next one, with a longer name say, is seen as what it is.
     for entry in archive.entries_with_seek()?.raw(true) {
         let entry = entry.map_err(|error| match found.is_empty() {
-            true => BackupError::NotBackup("it does not begin as a tar archive does".to_owned()),
-            false => BackupError::damaged(&format!("what follows {last}"), error),
+            true => BackupError::NotBackup("the file is not a tar archive".to_owned()),
+            false => BackupError::damaged(&format!("the entry after {last}"), error),
         })?;
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let (kind, place) = (entry.header().entry_type(), Place { at: entry.raw_file_position(), bytes: entry.size() });
         if !kind.is_file() {
-            return Err(BackupError::foreign(&name, format!("it is no plain file, but of type {kind:?}")));
+            return Err(BackupError::foreign(&name, format!("it is not a regular file (type {kind:?})")));
         }
         if place.at.checked_add(place.bytes).is_none_or(|behind| behind > end) {
             return Err(BackupError::CutShort(format!("{name} should have {} bytes", place.bytes)));
         }
         if found.len() == FILES_MAX {
-            return Err(BackupError::foreign(
-                &name,
-                format!("there are {FILES_MAX} files before it, which is the bound"),
-            ));
+            return Err(BackupError::foreign(&name, format!("the archive exceeds the limit of {FILES_MAX} files")));
         }
         if found.insert(name.clone(), place).is_some() {
-            return Err(BackupError::foreign(&name, "it is there twice"));
+            return Err(BackupError::foreign(&name, "duplicate entry"));
         }
         last = name;
     }

@@ -5,23 +5,23 @@ pub enum BackupError {
     /// The file itself fails: the disk is full, say.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    #[error("it is no backup: {0}")]
+    #[error("not a backup: {0}")]
     NotBackup(String),
     #[error("the file is compressed")]
     Compressed(&'static str),
-    #[error("the archive is cut short: {0}")]
+    #[error("the archive is truncated: {0}")]
     CutShort(String),
-    #[error("it has format {format}, of release {release}; this program reads format {known}")]
+    #[error("the backup has format {format}, from release {release}; this binary supports format {known}")]
     Newer { format: u32, release: String, known: u32 },
-    #[error("{entry} is damaged: {why}")]
+    #[error("{entry} is corrupt: {why}")]
     Damaged { entry: String, why: String },
-    #[error("it has only what has changed since the backup of {time}, and {why}")]
+    #[error("the backup is incremental to the backup of {time}, and {why}")]
     Base { time: String, why: &'static str },
-    #[error("the cluster has listed document {name} after {last}, which is not the order of names")]
+    #[error("the cluster listed document {name} after {last}, out of name order")]
     Order { name: String, last: String },
-    #[error("the passphrase is not that of the backup")]
+    #[error("wrong passphrase for this backup")]
     Passphrase,
-    #[error("{entry} does not belong into a backup: {why}")]
+    #[error("unexpected entry {entry} in the backup: {why}")]
     Foreign { entry: String, why: String },
 }
 
@@ -30,18 +30,18 @@ impl BackupError {
     #[must_use]
     pub const fn help(&self) -> &'static str {
         match self {
-            Self::Io(_) => "check the path, its owner and the space on its disk",
-            Self::NotBackup(_) => "name a file that phoenixmldb-cluster backup has written",
+            Self::Io(_) => "check the path, its permissions and the free space on its disk",
+            Self::NotBackup(_) => "specify a file created by phoenixmldb-cluster backup",
             Self::Compressed(next) => next,
-            Self::CutShort(_) => "copy it again from where it was written, or take another one",
-            Self::Newer { .. } => "use phoenixmldb-cluster of that release, or of a later one",
-            Self::Damaged { .. } => "copy it again from where it was written, or take another one",
-            Self::Base { .. } => "name the backup of that time: --base FILE",
-            Self::Order { .. } => "this is a fault of the database: please report it",
+            Self::CutShort(_) => "copy the file again from its source, or use another backup",
+            Self::Newer { .. } => "use phoenixmldb-cluster from that release or a later one",
+            Self::Damaged { .. } => "copy the file again from its source, or use another backup",
+            Self::Base { .. } => "specify the base backup: --base FILE",
+            Self::Order { .. } => "this is a bug in the database; please report it",
             Self::Passphrase => {
-                "give the one that the backup was taken with; the documents need none: leave out --with-secrets"
+                "use the passphrase the backup was created with, or omit --with-secrets to restore only the documents"
             }
-            Self::Foreign { .. } => "somebody has changed the archive: take the one that backup has written",
+            Self::Foreign { .. } => "the archive has been modified; use the original backup file",
         }
     }
 

@@ -30,7 +30,7 @@ pub(crate) fn content<R: Read + Seek>(file: &mut R, name: &str, at: u64, size: u
     if bytes.len() as u64 == size {
         return Ok(bytes);
     }
-    Err(BackupError::CutShort(format!("{name} should have {size} bytes, and has {}", bytes.len())))
+    Err(BackupError::CutShort(format!("{name} should have {size} bytes, but has {}", bytes.len())))
 }
 
 /// The documents of one container. The iterator ends after the first error.
@@ -62,7 +62,7 @@ impl OpenFile {
         let Stored { part, archive, at } = file;
         let bytes = content(&mut archives[archive], &part.file, at, part.bytes)?;
         if sha256(&bytes) != part.sha256 {
-            return Err(BackupError::damaged(&part.file, format!("its SHA-256 is not that of {MANIFEST}")));
+            return Err(BackupError::damaged(&part.file, format!("its SHA-256 checksum does not match {MANIFEST}")));
         }
         let lines = BufReader::new(Decoder::with_buffer(Cursor::new(bytes))?);
         Ok(Self { bytes_left: part.line_bytes, documents_left: part.documents, part, lines })
@@ -81,10 +81,10 @@ impl OpenFile {
         let (Some(bytes_left), Some(documents_left)) =
             (self.bytes_left.checked_sub(read), self.documents_left.checked_sub(1).filter(|_| read > 0))
         else {
-            return Err(strange(format!("it does not have as many lines and bytes as {MANIFEST} says")));
+            return Err(strange(format!("its line and byte counts do not match {MANIFEST}")));
         };
-        let document: Document =
-            serde_json::from_slice(&line).map_err(|error| strange(format!("a line is no document: {error}")))?;
+        let document: Document = serde_json::from_slice(&line)
+            .map_err(|error| strange(format!("a line is not a valid document: {error}")))?;
         if let Err(error) = Metadata::new(document.metadata.clone()) {
             return Err(strange(format!("document {}: {error}", document.name)));
         }
@@ -107,7 +107,7 @@ impl Layer {
                 continue;
             };
             if self.last.as_ref().is_some_and(|last| *last >= document.name) {
-                let why = format!("document {} is there twice, or out of order", document.name);
+                let why = format!("document {} is duplicated or out of order", document.name);
                 return Err(BackupError::foreign(&open.part.file, why));
             }
             self.last = Some(document.name.clone());
@@ -139,7 +139,7 @@ impl<'a, R: Read + Seek> Documents<'a, R> {
         }
         match self.expected.filter(|expected| *expected != self.read) {
             Some(expected) => {
-                let why = format!("a container has {} documents, and not {expected}", self.read);
+                let why = format!("a container has a document count of {}, expected {expected}", self.read);
                 Err(BackupError::foreign(MANIFEST, why))
             }
             None => Ok(None),

@@ -133,10 +133,10 @@ impl Manifest {
                 return refuse("it is listed twice".to_owned());
             }
             if container.layers.len() > LAYERS_MAX {
-                return refuse(format!("{} layers are more than {LAYERS_MAX}", container.layers.len()));
+                return refuse(format!("{} layers exceed the limit of {LAYERS_MAX}", container.layers.len()));
             }
             if container.indexes.len() > INDEXES_MAX {
-                return refuse(format!("{} indexes are more than {INDEXES_MAX}", container.indexes.len()));
+                return refuse(format!("{} indexes exceed the limit of {INDEXES_MAX}", container.indexes.len()));
             }
             if let Some(error) = container.indexes.iter().find_map(|index| IndexDefinition::parse(index).err()) {
                 return refuse(error.to_string());
@@ -162,6 +162,6 @@ pub(crate) mod as_text {
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         let text = std::borrow::Cow::<str>::deserialize(from)?;
-        text.parse().map_err(|_| D::Error::custom(format!("{text:?} is no number in text")))
+        text.parse().map_err(|_| D::Error::custom(format!("{text:?} is not a valid number")))
     }
 }

@@ -39,7 +39,7 @@ fn manifest<R: Read + Seek>(file: &mut R, places: &BTreeMap<String, Place>) -> R
         });
     };
     if place.bytes > MANIFEST_BYTES_MAX {
-        let why = format!("it has {} bytes; {MANIFEST_BYTES_MAX} is the bound", place.bytes);
+        let why = format!("it has {} bytes; the limit is {MANIFEST_BYTES_MAX}", place.bytes);
         return Err(BackupError::foreign(MANIFEST, why));
     }
     let text = content(file, MANIFEST, place.at, place.bytes)?;
@@ -52,7 +52,7 @@ fn manifest<R: Read + Seek>(file: &mut R, places: &BTreeMap<String, Place>) -> R
     };
     let sum = sha256(&text);
     if content(file, MANIFEST_SUM, place.at, place.bytes.min(64))? != sum.as_bytes() {
-        return Err(BackupError::damaged(MANIFEST, format!("its SHA-256 is not that of {MANIFEST_SUM}")));
+        return Err(BackupError::damaged(MANIFEST, format!("its SHA-256 checksum does not match {MANIFEST_SUM}")));
     }
     let manifest: Manifest = serde_json::from_slice(&text).map_err(|error| BackupError::damaged(MANIFEST, error))?;
     manifest.check()?;
@@ -69,10 +69,10 @@ impl<R: Read + Seek> Archive<R> {
         let mut find = |part: &Part| match places.remove(&part.file) {
             Some(place) if place.bytes == part.bytes => Ok(Stored { part: part.clone(), archive: 0, at: place.at }),
             Some(place) => {
-                let why = format!("it has {} bytes, and not {}", place.bytes, part.bytes);
+                let why = format!("it has {} bytes, expected {}", place.bytes, part.bytes);
                 Err(BackupError::damaged(&part.file, why))
             }
-            None => Err(BackupError::damaged(&part.file, "it is missing, or is listed twice")),
+            None => Err(BackupError::damaged(&part.file, "it is missing or listed twice")),
         };
         let mut layers = Vec::new();
         for container in &manifest.containers {
@@ -93,7 +93,7 @@ impl<R: Read + Seek> Archive<R> {
     pub fn on(mut self, base: Self) -> Result<Self, BackupError> {
         let Some(since) = self.manifest.since.take() else { return Ok(self) };
         if since.sha256 != base.sha256 {
-            return Err(BackupError::Base { time: since.time, why: "this is another one" });
+            return Err(BackupError::Base { time: since.time, why: "the specified base is a different backup" });
         }
         for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
             let below = base.layers_of(container.id, self.files.len());
@@ -106,7 +106,9 @@ impl<R: Read + Seek> Archive<R> {
     /// Error: it needs another archive to be complete.
     pub fn complete(&self) -> Result<(), BackupError> {
         match &self.manifest.since {
-            Some(since) => Err(BackupError::Base { time: since.time.clone(), why: "that one is needed too" }),
+            Some(since) => {
+                Err(BackupError::Base { time: since.time.clone(), why: "that base backup is also required" })
+            }
             None => Ok(()),
         }
     }

@@ -51,10 +51,10 @@ impl Secrets {
 
     fn key(&self, passphrase: &str) -> Result<LessSafeKey, BackupError> {
         if self.method != METHOD {
-            return Err(damaged(format!("this program does not know the method {:?}", self.method)));
+            return Err(damaged(format!("unsupported encryption method {:?}", self.method)));
         }
         if self.memory_kib > SECRETS_KIB_MAX || self.passes > SECRETS_PASSES_MAX {
-            let why = format!("they ask for more than {SECRETS_KIB_MAX} KiB, or {SECRETS_PASSES_MAX} passes");
+            let why = format!("key derivation requires more than {SECRETS_KIB_MAX} KiB or {SECRETS_PASSES_MAX} passes");
             return Err(BackupError::foreign("secrets", why));
         }
         let (salt, mut key) = (BASE64_STANDARD.decode(&self.salt).map_err(damaged)?, [0; 32]);
@@ -83,11 +83,11 @@ mod tests {
     #[test]
     fn secrets_that_no_writer_makes_are_refused_at_once() {
         for (from, to, why) in [
-            ("65536", "4000000000", "they ask for more than"),
-            ("\"passes\":3", "\"passes\":4000000000", "they ask for more than"),
-            ("\"passes\":3", "\"passes\":0", "secrets is damaged"),
-            ("argon2id-", "other-", "does not know the method"),
-            ("\"salt\":\"", "\"salt\":\"!", "secrets is damaged"),
+            ("65536", "4000000000", "key derivation requires more than"),
+            ("\"passes\":3", "\"passes\":4000000000", "key derivation requires more than"),
+            ("\"passes\":3", "\"passes\":0", "secrets is corrupt"),
+            ("argon2id-", "other-", "unsupported encryption method"),
+            ("\"salt\":\"", "\"salt\":\"!", "secrets is corrupt"),
         ] {
             let secrets: Secrets = serde_json::from_str(&WRITTEN.replace(from, to)).unwrap();
             let refused = secrets.decrypt("correct horse battery").unwrap_err().to_string();

@@ -204,7 +204,7 @@ fn a_backup_of_changes_needs_the_one_before() {
     let expected = Contents::from([("same".to_owned(), now), ("gone".to_owned(), new)]);
     assert_eq!(read_all(whole).unwrap().1, expected);
     let other = written(&[("same", some(&["a1"]))]);
-    assert!(open(&changes[..]).on(open(&other[..])).unwrap_err().to_string().contains("another one"));
+    assert!(open(&changes[..]).on(open(&other[..])).unwrap_err().to_string().contains("a different backup"));
 }
 
 #[test]
@@ -232,8 +232,8 @@ fn an_archive_that_is_cut_short_is_refused() {
         read(&archive[..length]).unwrap_err();
     }
     let begun = files(&archive).into_iter().take(1).collect::<Vec<_>>();
-    assert_refused(&packed(&begun, |_| ()), &["cut short", MANIFEST]);
-    assert_refused(b"", &["cut short", "empty"]);
+    assert_refused(&packed(&begun, |_| ()), &["truncated", MANIFEST]);
+    assert_refused(b"", &["truncated", "empty"]);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn entries_that_are_no_files_of_a_backup_are_refused() {
         ("sparse", tar::EntryType::GNUSparse, "GNUSparse"),
         ("/etc/passwd", tar::EntryType::Regular, "does not list it"),
         ("../../escaped", tar::EntryType::Regular, "does not list it"),
-        (MANIFEST, tar::EntryType::Regular, "twice"),
+        (MANIFEST, tar::EntryType::Regular, "duplicate entry"),
     ] {
         assert_refused(&with(name, kind), &[name, why]);
     }
@@ -277,14 +277,14 @@ fn manifests_that_no_backup_writes_are_refused() {
     assert!(read(&with_manifest(|text| text.replacen('{', "{\"later\": 1,", 1))).is_ok(), "unknown fields are skipped");
     for (from, to, words) in [
         ("\"format\": 1", "\"format\": 2", ["format 2", "release 0.1.0"]),
-        ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "damaged"]),
+        ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "corrupt"]),
         ("\"name\": \"empty\"", "\"name\": \"orders\"", ["orders", "twice"]),
         ("\"name\": \"empty\"", "\"name\": \"../x\"", [MANIFEST, "../x"]),
         ("\"total\"", "\"a b\"", ["index", "a b"]),
         ("\"/order/@customer\"", "\"order\"", ["customers", "order"]),
-        ("\"documents\": 2", "\"documents\": 3", ["manifest", "2 documents, and not 3"]),
+        ("\"documents\": 2", "\"documents\": 3", ["manifest", "count of 2, expected 3"]),
         ("\"lineBytes\": ", "\"lineBytes\": 9999999", ["documents-00000001", "larger"]),
-        ("\"lineBytes\": ", "\"lineBytes\": 1", ["documents-00000001", "as many lines"]),
+        ("\"lineBytes\": ", "\"lineBytes\": 1", ["documents-00000001", "line and byte counts"]),
         ("documents-00000002", "documents-00000001", ["documents-00000001", "twice"]),
         ("documents-00000002", "../../etc/passwd", ["../../etc/passwd", "missing"]),
     ] {
@@ -298,8 +298,8 @@ fn manifests_that_no_backup_writes_are_refused() {
 
 #[test]
 fn other_files_are_called_what_they_are() {
-    assert_refused(&packed(&[("a.txt".into(), b"a".into())], |_| ()), &["no backup", MANIFEST]);
-    assert_refused(&[b"<order>".repeat(200), vec![]].concat(), &["no backup", "tar"]);
+    assert_refused(&packed(&[("a.txt".into(), b"a".into())], |_| ()), &["not a backup", MANIFEST]);
+    assert_refused(&[b"<order>".repeat(200), vec![]].concat(), &["not a backup", "tar"]);
     assert_refused(&[&[0x1f, 0x8b, 8, 0][..], &[0; 600]].concat(), &["compressed"]);
 }
 

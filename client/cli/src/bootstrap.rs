@@ -54,7 +54,7 @@ pub(crate) fn refuse_used(folder: &Path, node: &NodeName) -> Result<(), CliError
     let owner = read("node.json").or_else(|| recorded.clone()).and_then(|text| field(&text, "nodeId"));
     if let Some(owner) = owner.filter(|owner| owner != node.as_str()) {
         let why = format!("{}: this data directory belongs to {owner}", folder.display());
-        return Err(CliError::new(Exit::Failed, why).next("choose another --data"));
+        return Err(CliError::new(Exit::Failed, why).next("choose another directory with --data"));
     }
     let start = format!("start it: phoenixmldb-server --cluster --node-id {node} --data {}", word(folder));
     let since = |name: &str| written(&folder.join(name)).map(|at| format!(", since {at}")).unwrap_or_default();
@@ -107,17 +107,15 @@ pub(crate) fn use_context(out: &Out, cluster: &ClusterId, ports: Ports, others: 
         contexts.save()
     });
     match written {
-        Ok(_) => {
-            out.note(&format!("note: commands now talk to context {cluster}; see: phoenixmldb-cluster context ls"))
-        }
+        Ok(_) => out.note(&format!("note: the current context is now {cluster}; see: phoenixmldb-cluster context ls")),
         // No reason to fail: the node is recorded, and commands reach it with --endpoint.
-        Err(error) => out.note(&format!("note: no context is written: {}", error.why)),
+        Err(error) => out.note(&format!("note: the context was not saved: {}", error.why)),
     }
 }
 
 /// Warns of an even number of votes, which is allowed.
 pub(crate) fn warn_if_even(out: &Out, count: usize, what: &str) {
     if count.is_multiple_of(2) {
-        out.note(&format!("warning: {count} {what} bear as many losses as {}; use 1, 3 or 5", count - 1));
+        out.note(&format!("warning: {count} {what} tolerate no more failures than {}; use 1, 3 or 5", count - 1));
     }
 }

@@ -26,7 +26,7 @@ pub(crate) async fn snapshot(client: &Client) -> Result<ClusterSnapshot, CliErro
 }
 
 pub(crate) fn node_table(out: &Out, cluster: &ClusterSnapshot) -> String {
-    let mut head = vec!["NODE", "STATE", "ROLE", "LEADS", "COPIES", "LAG", "ZONE", "CLIENT", "PEER"];
+    let mut head = vec!["NODE", "STATE", "ROLE", "LEADS", "REPLICAS", "LAG", "ZONE", "CLIENT", "PEER"];
     if out.wide() {
         head.extend(["IDENTITY", "VERSION", "UPTIME"]);
     }
@@ -54,7 +54,7 @@ pub(crate) fn node_table(out: &Out, cluster: &ClusterSnapshot) -> String {
 }
 
 pub(crate) fn shard_table<'a>(out: &Out, shards: impl IntoIterator<Item = &'a ShardView>) -> String {
-    let mut head = vec!["SHARD", "STATE", "LEADER", "TERM", "COMMIT", "LAG", "COPIES", "RANGE"];
+    let mut head = vec!["SHARD", "STATE", "LEADER", "TERM", "COMMIT", "LAG", "REPLICAS", "RANGE"];
     if out.wide() {
         head.extend(["EPOCH", "DOCUMENTS", "BYTES"]);
     }

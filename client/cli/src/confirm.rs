@@ -25,14 +25,15 @@ impl Global {
         if self.yes {
             return Ok(());
         }
-        let next = "add --yes if that is what you want";
-        let Some(typed) = self.answer(&format!("This {consequence}. Type the name of the {thing} to go on: "))? else {
-            let why = format!("it {consequence}, which nobody has confirmed");
+        let next = "add --yes to confirm";
+        let Some(typed) = self.answer(&format!("This {consequence}. Type the name of the {thing} to continue: "))?
+        else {
+            let why = format!("this {consequence}, and needs confirmation");
             return Err(CliError::new(Exit::Refused, why).next(next));
         };
         if typed.trim() == name {
             return Ok(());
         }
-        Err(CliError::new(Exit::Refused, format!("{:?} is not {name:?}", typed.trim())).next(next))
+        Err(CliError::new(Exit::Refused, format!("{:?} does not match {name:?}", typed.trim())).next(next))
     }
 }

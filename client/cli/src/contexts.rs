@@ -59,7 +59,7 @@ pub fn path() -> Result<PathBuf, CliError> {
     }
     let folder = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
     let folder = folder.ok_or_else(|| {
-        CliError::new(Exit::Failed, "no place for the contexts file: HOME is not set").next("set PHOENIXMLDB_CONTEXTS")
+        CliError::new(Exit::Failed, "cannot locate the contexts file: HOME is not set").next("set PHOENIXMLDB_CONTEXTS")
     })?;
     Ok(folder.join("phoenixmldb/contexts.toml"))
 }
@@ -181,7 +181,7 @@ pub fn target(flag: &[String], context: Option<&str>) -> Result<Target, CliError
     if let Some(name) = &named
         && !contexts.contexts.contains_key(name)
     {
-        return Err(CliError::usage(format!("no context is named {name:?}")).next("phoenixmldb-cluster context ls"));
+        return Err(CliError::usage(format!("context {name:?} does not exist")).next("phoenixmldb-cluster context ls"));
     }
     let chosen = named.or(contexts.current).and_then(|name| contexts.contexts.get_key_value(&name));
     let chosen = chosen.map(|(name, context)| (name.clone(), context.clone()));

@@ -34,7 +34,8 @@ impl CliError {
 
     /// A file or folder cannot be used.
     pub fn io(error: &std::io::Error) -> Self {
-        Self::new(Exit::Failed, error.to_string()).next("check the path, its owner and the space on its disk")
+        Self::new(Exit::Failed, error.to_string())
+            .next("check the path, its permissions and the free space on its disk")
     }
 
     /// The three lines. `aim` is what the command was to do.

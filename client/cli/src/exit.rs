@@ -20,17 +20,17 @@ pub enum Exit {
 
 impl Exit {
     pub const TABLE: &'static [(Self, &'static str)] = &[
-        (Self::Ok, "done"),
-        (Self::Failed, "failed"),
-        (Self::Usage, "the command line is wrong"),
-        (Self::Query, "the query is wrong, or failed; its W3C code is on stderr"),
-        (Self::Auth, "not allowed"),
+        (Self::Ok, "success"),
+        (Self::Failed, "failure"),
+        (Self::Usage, "invalid command line"),
+        (Self::Query, "the query is invalid or failed; its W3C error code is on stderr"),
+        (Self::Auth, "authentication failed or permission denied"),
         (Self::Unhealthy, "the cluster is not healthy"),
-        (Self::Unreachable, "no node can be reached"),
-        (Self::Timeout, "it did not happen in time"),
-        (Self::Refused, "refused before anything was changed"),
-        (Self::Partial, "partly done; safe to run again"),
-        (Self::Interrupted, "ended by Ctrl-C"),
+        (Self::Unreachable, "no node is reachable"),
+        (Self::Timeout, "timed out"),
+        (Self::Refused, "rejected before anything was changed"),
+        (Self::Partial, "partially completed; safe to run again"),
+        (Self::Interrupted, "interrupted by Ctrl-C"),
     ];
 
     /// What to type next, where an error has no advice of its own.
@@ -39,7 +39,7 @@ impl Exit {
         match self {
             Self::Usage => "phoenixmldb-cluster --help",
             Self::Query => "phoenixmldb-cluster query --help",
-            Self::Unreachable => "give a running node: --endpoint host:5432, or PHOENIXMLDB_ENDPOINTS",
+            Self::Unreachable => "specify a running node with --endpoint host:5432 or PHOENIXMLDB_ENDPOINTS",
             Self::Ok
             | Self::Failed
             | Self::Auth
@@ -68,6 +68,6 @@ mod tests {
     fn codes_are_listed_once_in_their_order() {
         let codes: Vec<u8> = Exit::TABLE.iter().map(|(exit, _)| *exit as u8).collect();
         assert_eq!(codes, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 130]);
-        assert!(text().contains("\n8    refused before anything was changed\n"), "{}", text());
+        assert!(text().contains("\n8    rejected before anything was changed\n"), "{}", text());
     }
 }

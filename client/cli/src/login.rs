@@ -50,7 +50,7 @@ impl Global {
         }
         match user {
             Some(user) => {
-                let password = self.ask(&format!("Password of {user}: "))?;
+                let password = self.ask(&format!("Password for {user}: "))?;
                 Ok(Some(Credentials::Password { user, password }))
             }
             None => Ok(None),

@@ -58,7 +58,8 @@ impl Out {
     pub fn new(kind: Option<Output>, quiet: bool, color: Color) -> Result<Self, CliError> {
         let kind = kind.unwrap_or_default();
         if matches!(kind, Output::Xml | Output::Html | Output::Xhtml | Output::Adaptive) {
-            return Err(CliError::usage("only query prints xml, html, xhtml or adaptive").next("-o text, or -o json"));
+            return Err(CliError::usage("only the query command supports xml, html, xhtml and adaptive output")
+                .next("use -o text or -o json"));
         }
         let is_terminal = std::io::stdout().is_terminal();
         let color = match color {
@@ -132,7 +133,7 @@ impl Out {
         if nodes.is_empty() {
             return Exit::Ok;
         }
-        self.note(&format!("{} did not hear of it yet, and will when it can be reached", nodes.join(", ")));
+        self.note(&format!("the change has not reached {} yet; it will be applied on reconnection", nodes.join(", ")));
         Exit::Partial
     }
 

@@ -26,11 +26,13 @@ pub(crate) fn read(flag: &str, path: &Path) -> Result<String, CliError> {
     } else {
         fs_err::File::open(path).and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes))
     };
-    read.map_err(|error| CliError::usage(format!("{flag}: {error}")).next("give a file that holds nothing else"))?;
+    read.map_err(|error| {
+        CliError::usage(format!("{flag}: {error}")).next("specify a file that contains only the secret")
+    })?;
     let text = String::from_utf8(bytes).ok().filter(|text| text.len() as u64 <= SECRET_BYTES_MAX);
     let line = text.as_deref().and_then(only_line).map(str::to_owned);
     line.ok_or_else(|| {
-        let why = format!("{flag}: {} is to hold one line of text, and nothing else", path.display());
+        let why = format!("{flag}: {} must contain exactly one line of text", path.display());
         CliError::usage(why).next("printf '%s' 'the secret' > FILE")
     })
 }
@@ -44,9 +46,9 @@ impl Global {
     /// The same, where `flag` would name a file with it.
     pub(crate) fn ask_for(&self, flag: &str, prompt: &str) -> Result<String, CliError> {
         if self.no_input || !std::io::stdin().is_terminal() {
-            let why = "there is no terminal to ask for a password";
+            let why = "cannot prompt for a password without a terminal";
             return Err(
-                CliError::new(Exit::Refused, why).next(format!("give a file, or - for standard input: {flag} FILE"))
+                CliError::new(Exit::Refused, why).next(format!("specify a file, or - for standard input: {flag} FILE"))
             );
         }
         rpassword::prompt_password(prompt).map_err(|error| CliError::io(&error))
@@ -63,9 +65,9 @@ impl Global {
             return read(flag, file);
         }
         let typed = self.ask_for(flag, &format!("New {kind}: "))?;
-        match self.ask_for(flag, "The same again: ")? == typed {
+        match self.ask_for(flag, "Repeat to confirm: ")? == typed {
             true => Ok(typed),
-            false => Err(CliError::new(Exit::Refused, "the two were not the same").next("type it again")),
+            false => Err(CliError::new(Exit::Refused, "the two entries do not match").next("try again")),
         }
     }
 }

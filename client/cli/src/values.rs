@@ -8,19 +8,19 @@ use std::time::Duration;
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| "a number and a unit, such as 30s or 500ms".to_owned())?;
+    let number: u64 = number.parse().map_err(|_| "expected a number and a unit, such as 30s or 500ms".to_owned())?;
     let ms = match unit {
         "ms" => number,
         "s" => number.saturating_mul(1_000),
         "m" => number.saturating_mul(60_000),
-        _ => return Err("the unit is ms, s or m".to_owned()),
+        _ => return Err("the unit must be ms, s or m".to_owned()),
     };
-    if ms == 0 { Err("it has to be longer than 0".to_owned()) } else { Ok(Duration::from_millis(ms)) }
+    if ms == 0 { Err("the duration must be greater than 0".to_owned()) } else { Ok(Duration::from_millis(ms)) }
 }
 
 /// The version of a document, also in quotes, as `--json` prints it.
 pub(crate) fn version(text: &str) -> Result<u64, String> {
-    text.trim_matches('"').parse().map_err(|_| "a version is a whole number".to_owned())
+    text.trim_matches('"').parse().map_err(|_| "the version must be an integer".to_owned())
 }
 
 /// The current time, in UTC, for queries.
@@ -36,10 +36,10 @@ pub(crate) fn now() -> Moment {
 pub(crate) fn moment(text: &str) -> Result<u64, String> {
     let time = |text: &str| text.parse::<jiff::Timestamp>().ok().and_then(|time| time.as_millisecond().try_into().ok());
     let found = version(text).ok().or_else(|| time(text).map(|ms| Timestamp::from_ms(ms).0));
-    found.ok_or_else(|| "it is a version, or a time such as 2026-01-31T12:00:00Z".to_owned())
+    found.ok_or_else(|| "expected a version, or a time such as 2026-01-31T12:00:00Z".to_owned())
 }
 
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("it is KEY=VALUE")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }

@@ -33,12 +33,12 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
         }
         Drill::Partition => {
             let one_way = Faults { cuts_outgoing: true, ..Faults::default() };
-            disturb(stage, one_way, "it reaches no other node, and others reach it").await?;
-            disturb(stage, Faults { cuts_incoming: true, ..one_way }, "nothing passes either way").await
+            disturb(stage, one_way, "outgoing traffic to other nodes is blocked").await?;
+            disturb(stage, Faults { cuts_incoming: true, ..one_way }, "traffic is blocked in both directions").await
         }
         Drill::SlowDisk => {
             let slow = Faults { write_delay_ms: SLOW_WRITE_MS, ..Faults::default() };
-            disturb(stage, slow, &format!("each write takes {SLOW_WRITE_MS} ms more")).await
+            disturb(stage, slow, &format!("each write is delayed by {SLOW_WRITE_MS} ms")).await
         }
         Drill::ControllersDown => {
             stop_servers(stage)?;
@@ -110,6 +110,6 @@ async fn add_node(stage: &Stage<'_>) -> Result<String, DrillError> {
         trouble(cluster).is_none() && node.is_some_and(|node| node.shard_copies > 0)
     };
     stage.watcher.until(has_copies).await;
-    (stage.tell)(&format!("{name} has its share"));
+    (stage.tell)(&format!("{name} has received its replicas"));
     Ok(name)
 }

@@ -31,17 +31,17 @@ const fn row(drill: Drill, name: &'static str, breaks: &'static str) -> Row {
 }
 
 pub const DRILLS: &[Row] = &[
-    row(Drill::Leadership, "leadership", "each node in turn leads all shards that it can"),
-    row(Drill::Rebalance, "rebalance", "one node leads all shards that it can, until they are evened out"),
+    row(Drill::Leadership, "leadership", "each node in turn takes over as leader of all its shards"),
+    row(Drill::Rebalance, "rebalance", "one node takes over as leader of all its shards, then leaders are rebalanced"),
     row(Drill::Restore, "restore", "nothing; a container is backed up, restored and compared"),
-    row(Drill::Pause, "pause", "the node that leads most stands still (SIGSTOP)"),
-    row(Drill::Failover, "failover", "the node that leads most is killed (SIGKILL)"),
+    row(Drill::Pause, "pause", "the node leading the most shards is paused (SIGSTOP)"),
+    row(Drill::Failover, "failover", "the node leading the most shards is killed (SIGKILL)"),
     row(Drill::ControllersDown, "controllers-down", "all controllers are killed (SIGKILL)"),
-    row(Drill::ZoneLoss, "zone-loss", "all nodes of a zone are killed (SIGKILL)"),
-    row(Drill::AddNode, "add-node", "a new node joins and gets its share"),
-    row(Drill::RemoveNode, "remove-node", "a node that has joined for the drill is removed"),
-    row(Drill::Partition, "partition", "the node that leads most loses its network to the others"),
-    row(Drill::SlowDisk, "slow-disk", "the disk of the node that leads most answers 2 s late"),
+    row(Drill::ZoneLoss, "zone-loss", "all nodes in a zone are killed (SIGKILL)"),
+    row(Drill::AddNode, "add-node", "a new node joins and receives replicas"),
+    row(Drill::RemoveNode, "remove-node", "a node that was added for the drill is removed"),
+    row(Drill::Partition, "partition", "the node leading the most shards is partitioned from the others"),
+    row(Drill::SlowDisk, "slow-disk", "the node leading the most shards gets 2 s of extra disk latency"),
 ];
 
 impl Drill {

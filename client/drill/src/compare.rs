@@ -20,7 +20,7 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
     client.put_document_with(container, OTHER, r#"{"a":[1,null,"b"]}"#, options).await?;
     // The backup has to have all of these, and may have later ones.
     let acknowledged = stage.load.seen().acknowledged;
-    let folder = tempfile::tempdir().map_err(DrillError::io("a folder for the backup"))?;
+    let folder = tempfile::tempdir().map_err(DrillError::io("the backup directory"))?;
     let file = folder.path().join("backup.tar").display().to_string();
     let told = stage.program.run(&["backup", "--to", &file, "--container", container, "--json"]).await?;
     let at = serde_json::from_str::<Value>(&told).ok().and_then(|told| told["timestamp"].as_str()?.parse().ok());
@@ -32,19 +32,19 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
     let differs = |why: String| Err(DrillError::Differs(why));
     match lost(client, &copy, &acknowledged).await {
         Ok(0) => {}
-        Ok(lost) => return differs(format!("it lacks {lost} writes that were acknowledged before the backup")),
+        Ok(lost) => return differs(format!("acknowledged writes from before the backup are missing: {lost}")),
         Err(why) => return differs(why),
     }
     let (original, restored) = (list(client, container, Some(at)).await?, list(client, &copy, None).await?);
     if original.len() != restored.len() {
-        return differs(format!("it has {} documents instead of {}", restored.len(), original.len()));
+        return differs(format!("its document count is {} instead of {}", restored.len(), original.len()));
     }
     for (one, other) in original.iter().zip(&restored) {
         if one.name != other.name || read(client, one, Some(at)).await? != read(client, other, None).await? {
             return differs(format!("document {}", one.name));
         }
     }
-    (stage.tell)(&format!("{} documents are restored, and equal", restored.len()));
+    (stage.tell)(&format!("{} documents restored and verified", restored.len()));
     Ok(())
 }
 

@@ -10,7 +10,7 @@ pub enum DrillError {
     /// A folder is not that of a node within reach.
     #[error("{}: {why}", folder.display())]
     Folder { folder: PathBuf, why: String },
-    #[error("the process of {0} is out of reach")]
+    #[error("the process of {0} is not accessible")]
     OutOfReach(String),
     /// Something on this machine does not work.
     #[error("{what}: {error}")]

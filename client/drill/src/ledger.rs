@@ -109,8 +109,8 @@ impl Ledger {
         self.reads += 1;
         let known = self.documents.entry(document).or_default();
         let why = match number {
-            _ if number < least => format!("a strong read returned {number} after {least} had been seen"),
-            _ if number > known.sent => format!("a read returned {number}, which nobody had written"),
+            _ if number < least => format!("a linearizable read returned {number} after {least} had been observed"),
+            _ if number > known.sent => format!("a read returned {number}, which was never written"),
             _ => {
                 known.read = known.read.max(number);
                 return true;

@@ -203,9 +203,7 @@ async fn read(client: &Client, container: &str, document: u64) -> Result<u64, St
         Ok(answer) => {
             let content = String::from_utf8_lossy(&answer.content).into_owned();
             let number = content.split("<value>").nth(1).and_then(|rest| rest.split('<').next());
-            number
-                .and_then(|number| number.parse().ok())
-                .ok_or_else(|| format!("not a document of the drill: {content}"))
+            number.and_then(|number| number.parse().ok()).ok_or_else(|| format!("not a drill document: {content}"))
         }
         Err(error) if error.code() == Some(Code::DocumentNotFound) => Ok(0),
         Err(error) => Err(error.to_string()),

@@ -23,21 +23,21 @@ pub(crate) async fn mend(stage: &Stage<'_>, limit: Duration) -> Vec<String> {
     for undo in later.into_iter().rev() {
         let (what, next) = match &undo {
             Undo::Guest(guest) => (
-                format!("{} is still there, with process {}", guest.name, guest.pid()),
+                format!("{} still exists, with process {}", guest.name, guest.pid()),
                 format!("phoenixmldb-cluster remove-node {}", guest.name),
             ),
             Undo::Pins => {
-                ("leaderships stay where they are for a minute".to_owned(), "phoenixmldb-cluster rebalance".to_owned())
+                ("shard leaders stay pinned for a minute".to_owned(), "phoenixmldb-cluster rebalance".to_owned())
             }
             Undo::Container(name) => {
-                (format!("container {name} is still there"), format!("phoenixmldb-cluster container delete {name}"))
+                (format!("container {name} still exists"), format!("phoenixmldb-cluster container delete {name}"))
             }
             Undo::Server(_) => continue,
         };
         let why = match timeout(limit, Box::pin(undone(stage, undo))).await {
             Ok(Ok(())) => continue,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it takes longer than {} s", limit.as_secs()),
+            Err(_) => format!("timed out after {} s", limit.as_secs()),
         };
         left.push(format!("{what}: {why}; {next}"));
     }

@@ -34,63 +34,64 @@ impl Plan {
     }
 }
 
-const UNREACHABLE: &str = "it needs the processes of its nodes; for those on this machine: --data FOLDER";
+const UNREACHABLE: &str = "the drill needs access to the node processes; for nodes on this machine, add --data DIR";
 
 /// What the drill does. Error: why it cannot run here, whether the cluster is well or not.
 pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String>) -> Result<Plan, String> {
     let (nodes, does) = match drill {
         Drill::Leadership => {
             let all = leaders_to_be(cluster)?;
-            let does = format!("has {} lead all shards that they can, one after the other", all.join(", "));
+            let does = format!("makes each of {} in turn the leader of all its shards", all.join(", "));
             (all, does)
         }
         Drill::Rebalance => {
             let one = leaders_to_be(cluster)?.swap_remove(0);
-            let does = format!("has {one} lead all shards that it can, and then evens them out");
+            let does = format!("makes {one} the leader of all its shards, then rebalances the leaders");
             (vec![one], does)
         }
         Drill::Restore => {
-            let does = "backs up the container of the drill, restores it under another name, and compares the two";
+            let does = "backs up the drill container, restores it under another name, and compares the two";
             (Vec::new(), does.to_owned())
         }
         Drill::Pause => {
             let victim = busiest(cluster, reachable)?;
-            let does = format!("stops {}, and continues it", led_by(victim, "SIGSTOP", cluster));
+            let does = format!("pauses {}, and resumes it", led_by(victim, "SIGSTOP", cluster));
             (vec![victim.name.clone()], does)
         }
         Drill::Failover => {
             let victim = busiest(cluster, reachable)?;
-            let does = format!("kills {}, and starts it again", led_by(victim, "SIGKILL", cluster));
+            let does = format!("kills {}, and restarts it", led_by(victim, "SIGKILL", cluster));
             (vec![victim.name.clone()], does)
         }
         Drill::ControllersDown => {
             let all = separate_controllers(cluster, reachable)?;
-            let does = format!("kills all controllers, {} (SIGKILL), and starts them again", all.join(", "));
+            let does = format!("kills all controllers, {} (SIGKILL), and restarts them", all.join(", "));
             (all, does)
         }
         Drill::ZoneLoss => {
             let (zone, all) = zone(cluster, reachable)?;
-            let does = format!("kills all nodes of zone {zone}, {} (SIGKILL), and starts them again", all.join(", "));
+            let does = format!("kills all nodes in zone {zone}, {} (SIGKILL), and restarts them", all.join(", "));
             (all, does)
         }
         Drill::AddNode => {
             let host = host(cluster, reachable)?;
-            let does = format!("adds a node beside {host}, waits until it has its share, and removes it again");
+            let does =
+                format!("adds a node next to {host}, waits until it has received its replicas, and removes it again");
             (vec![host], does)
         }
         Drill::RemoveNode => {
             let host = host(cluster, reachable)?;
-            let does = format!("adds a node beside {host}, and removes it once it has its share");
+            let does = format!("adds a node next to {host}, and removes it once it has received its replicas");
             (vec![host], does)
         }
         Drill::Partition => {
             let victim = busiest(cluster, reachable)?;
-            let does = format!("cuts {} off from the other nodes, {}", victim.name, leading(victim, cluster));
+            let does = format!("partitions {}, {}, from the other nodes", victim.name, leading(victim, cluster));
             (vec![victim.name.clone()], does)
         }
         Drill::SlowDisk => {
             let victim = busiest(cluster, reachable)?;
-            let does = format!("delays every write to the disk of {}, {}", victim.name, leading(victim, cluster));
+            let does = format!("delays every disk write on {}, {}", victim.name, leading(victim, cluster));
             (vec![victim.name.clone()], does)
         }
     };
@@ -117,7 +118,7 @@ fn leaders_to_be(cluster: &ClusterSnapshot) -> Result<Vec<String>, String> {
     let mut nodes: Vec<&NodeView> = data_nodes(cluster).collect();
     nodes.sort_by_key(|node| std::cmp::Reverse(node.shard_copies));
     match nodes.len() {
-        0 | 1 => Err("it needs two nodes with copies of the same shard".to_owned()),
+        0 | 1 => Err("the drill needs two nodes with replicas of the same shard".to_owned()),
         _ => Ok(nodes.into_iter().map(|node| node.name.clone()).collect()),
     }
 }
@@ -139,7 +140,7 @@ fn leading(node: &NodeView, cluster: &ClusterSnapshot) -> String {
 
 fn separate_controllers(cluster: &ClusterSnapshot, reachable: &BTreeSet<String>) -> Result<Vec<String>, String> {
     if let Some(both) = controllers(cluster).find(|node| node.data) {
-        return Err(format!("it needs controllers without documents; {} has both", both.name));
+        return Err(format!("the drill needs dedicated controllers; {} is also a data node", both.name));
     }
     let all: Vec<String> = controllers(cluster).map(|node| node.name.clone()).collect();
     let is_here = !all.is_empty() && all.iter().all(|name| reachable.contains(name));
@@ -153,12 +154,12 @@ fn zone(cluster: &ClusterSnapshot, reachable: &BTreeSet<String>) -> Result<(Stri
         zones.entry(&node.zone).or_default().push(node.name.clone());
     }
     if zones.len() < 2 {
-        return Err("it needs nodes in different zones: phoenixmldb-server --zone".to_owned());
+        return Err("the drill needs nodes in different zones: phoenixmldb-server --zone".to_owned());
     }
     let mut why = UNREACHABLE.to_owned();
     for (zone, nodes) in zones.into_iter().filter(|(_, nodes)| nodes.iter().all(|node| reachable.contains(node))) {
         match lost_without(cluster, &nodes).or_else(|| uncontrolled_without(cluster, &nodes)) {
-            Some(lost) => why = format!("it needs a zone that can be missed: {lost}"),
+            Some(lost) => why = format!("the drill needs a zone whose loss the cluster can tolerate: {lost}"),
             None => return Ok((zone.to_owned(), nodes)),
         }
     }
@@ -176,7 +177,7 @@ fn host(cluster: &ClusterSnapshot, reachable: &BTreeSet<String>) -> Result<Strin
     let found = here.iter().copied().find(has_room);
     found
         .map(|node| node.name.clone())
-        .ok_or_else(|| format!("it needs room for another node on the disk of {}", first.name))
+        .ok_or_else(|| format!("the drill needs space for another node on the disk of {}", first.name))
 }
 
 #[cfg(test)]
@@ -206,7 +207,7 @@ mod tests {
     fn the_victim_leads_most_of_those_within_reach() {
         let found = plan(Drill::Failover, &cluster(), &all()).unwrap();
         assert_eq!(found.stops(), ["node2"]);
-        assert_eq!(found.does, "kills node2 (SIGKILL), which leads 2 of 3 shards, and starts it again");
+        assert_eq!(found.does, "kills node2 (SIGKILL), which leads 2 of 3 shards, and restarts it");
         let here = BTreeSet::from(["node1".to_owned(), "node3".to_owned()]);
         assert_eq!(plan(Drill::Pause, &cluster(), &here).unwrap().nodes, ["node1"]);
     }
@@ -216,7 +217,7 @@ mod tests {
         let mut seen = cluster();
         seen.clock_nodes = vec!["node2".into()];
         let why = nodes(Drill::Failover, &seen).unwrap_err();
-        assert_eq!(why, "no majority gives out timestamps without node2");
+        assert_eq!(why, "the timestamp oracle has no quorum without node2");
         assert!(nodes(Drill::Leadership, &seen).is_ok(), "it stops nothing");
     }
 
@@ -224,7 +225,7 @@ mod tests {
     fn controllers_stop_only_where_others_have_the_documents() {
         let mut seen = cluster();
         let why = nodes(Drill::ControllersDown, &seen).unwrap_err();
-        assert_eq!(why, "it needs controllers without documents; node1 has both");
+        assert_eq!(why, "the drill needs dedicated controllers; node1 is also a data node");
         for node in &mut seen.nodes {
             node.control_role = "data".into();
         }
@@ -241,7 +242,7 @@ mod tests {
     #[test]
     fn a_zone_is_lost_only_if_a_majority_is_elsewhere() {
         let mut seen = cluster();
-        assert!(nodes(Drill::ZoneLoss, &seen).unwrap_err().starts_with("it needs nodes in different zones"));
+        assert!(nodes(Drill::ZoneLoss, &seen).unwrap_err().starts_with("the drill needs nodes in different zones"));
         for (node, zone) in seen.nodes.iter_mut().zip(["a", "a", "b"]) {
             node.zone = zone.into();
         }
@@ -250,7 +251,10 @@ mod tests {
         seen.nodes[0].zone = "b".into();
         seen.nodes[0].name = "elsewhere".into();
         let why = nodes(Drill::ZoneLoss, &seen).unwrap_err();
-        assert_eq!(why, "it needs a zone that can be missed: shard 0 has no majority without node2, node3");
+        assert_eq!(
+            why,
+            "the drill needs a zone whose loss the cluster can tolerate: shard 0 has no quorum without node2, node3"
+        );
     }
 
     #[test]
@@ -265,7 +269,10 @@ mod tests {
         for node in &mut seen.nodes {
             node.load = Some(load(1 << 30));
         }
-        assert_eq!(nodes(Drill::AddNode, &seen).unwrap_err(), "it needs room for another node on the disk of node1");
+        assert_eq!(
+            nodes(Drill::AddNode, &seen).unwrap_err(),
+            "the drill needs space for another node on the disk of node1"
+        );
         seen.nodes[2].load = Some(load(3 << 30));
         assert_eq!(nodes(Drill::AddNode, &seen).unwrap(), "node3");
     }

@@ -69,14 +69,14 @@ impl Report {
     pub fn judged(self, end: End) -> Self {
         let lost = self.lost_writes.unwrap_or(0);
         let (verdict, why) = match end {
-            _ if lost > 0 => (Verdict::Failed, format!("acknowledged writes that are lost: {lost}")),
-            _ if self.stale_reads > 0 => {
-                (Verdict::Failed, format!("strong reads that were stale: {}", self.stale_reads))
+            _ if lost > 0 => (Verdict::Failed, format!("acknowledged writes lost: {lost}")),
+            _ if self.stale_reads > 0 => (Verdict::Failed, format!("stale linearizable reads: {}", self.stale_reads)),
+            _ if !self.left.is_empty() => (Verdict::Unhealthy, "manual cleanup is required".to_owned()),
+            End::Interrupted => {
+                (Verdict::Interrupted, "stopped by the user; all injected faults were reverted".to_owned())
             }
-            _ if !self.left.is_empty() => (Verdict::Unhealthy, "something has to be undone by hand".to_owned()),
-            End::Interrupted => (Verdict::Interrupted, "somebody has ended it; what was broken is mended".to_owned()),
             _ if self.healthy_after_ms.is_none() => {
-                (Verdict::Unhealthy, "the cluster is not as well as before".to_owned())
+                (Verdict::Unhealthy, "the cluster did not recover fully".to_owned())
             }
             _ if self.lost_writes.is_none() => (Verdict::Unhealthy, "the documents cannot be read".to_owned()),
             End::Aborted(why) => (Verdict::Aborted, why),
@@ -92,25 +92,28 @@ impl Report {
         let mut line =
             |name: &str, line: String| writeln!(text, "  {name:<9} {line}").expect("a string takes everything");
         line("drill", self.does.clone());
-        line("begun", format!("{}, lasted {}", self.begun, seconds(self.lasted_ms)));
+        line("started", format!("{}, lasted {}", self.begun, seconds(self.lasted_ms)));
         let healthy = match self.healthy_after_ms {
-            Some(ms) => format!("all was well {} after the repair", seconds(ms)),
-            None => "all was not seen to be well again".to_owned(),
+            Some(ms) => format!("healthy {} after the repair", seconds(ms)),
+            None => "full recovery was not observed".to_owned(),
         };
-        line("recovery", format!("writes waited {} ms at most; {healthy}", self.writes_paused_ms));
+        line("recovery", format!("writes paused for at most {} ms; {healthy}", self.writes_paused_ms));
         let lost = self.lost_writes.map_or_else(|| "not checked".to_owned(), |lost| format!("{lost} lost"));
         line("writes", format!("{} acknowledged, {lost}", self.acknowledged_writes));
-        line("reads", format!("{} strong ones, {} stale", self.strong_reads, self.stale_reads));
-        line("errors", format!("{} in spite of the client's retries", self.client_errors));
+        line("reads", format!("{} linearizable, {} stale", self.strong_reads, self.stale_reads));
+        line("errors", format!("{} after client retries", self.client_errors));
         let (fewest, copies) = (self.fewest_copies, self.copies);
-        line("shards", format!("{fewest} of {copies} copies at the least, {} changes of leaders", self.leader_changes));
-        self.details.iter().for_each(|detail| line("seen", detail.clone()));
+        line(
+            "shards",
+            format!("at least {fewest} of {copies} replicas available; leader changes: {}", self.leader_changes),
+        );
+        self.details.iter().for_each(|detail| line("observed", detail.clone()));
         self.left.iter().for_each(|left| line("to do", left.clone()));
         let verdict = match self.verdict {
             Verdict::Passed => "passed",
             Verdict::Failed => "failed",
             Verdict::Unhealthy => "not healthy",
-            Verdict::Aborted => "ended early",
+            Verdict::Aborted => "aborted",
             Verdict::Interrupted => "interrupted",
         };
         let why = if self.why.is_empty() { String::new() } else { format!(": {}", self.why) };
@@ -131,7 +134,7 @@ mod tests {
         Report {
             drill: Drill::Failover,
             cluster: "my-cluster".into(),
-            does: "kills node2 (SIGKILL), which leads 6 of 16 shards, and starts it again".into(),
+            does: "kills node2 (SIGKILL), which leads 6 of 16 shards, and restarts it".into(),
             begun: "2026-01-31T12:00:00Z".into(),
             lasted_ms: 9_350,
             verdict: Verdict::Passed,
@@ -153,37 +156,22 @@ mod tests {
 
     #[test]
     fn only_a_cluster_as_well_as_before_has_passed() {
-        let aborted = || End::Aborted("node3 is down too".into());
+        let aborted = || End::Aborted("node3 is also down".into());
         type Change = fn(&mut Report);
         let cases: &[(Change, End, Verdict, &str)] = &[
             (|_| {}, End::Done, Verdict::Passed, ""),
             (|seen| seen.client_errors = 3, End::Done, Verdict::Passed, ""),
-            (
-                |seen| seen.lost_writes = Some(2),
-                End::Interrupted,
-                Verdict::Failed,
-                "acknowledged writes that are lost: 2",
-            ),
-            (|seen| seen.stale_reads = 1, aborted(), Verdict::Failed, "strong reads that were stale: 1"),
+            (|seen| seen.lost_writes = Some(2), End::Interrupted, Verdict::Failed, "acknowledged writes lost: 2"),
+            (|seen| seen.stale_reads = 1, aborted(), Verdict::Failed, "stale linearizable reads: 1"),
             (|seen| seen.lost_writes = None, End::Done, Verdict::Unhealthy, "the documents cannot be read"),
-            (
-                |seen| seen.healthy_after_ms = None,
-                aborted(),
-                Verdict::Unhealthy,
-                "the cluster is not as well as before",
-            ),
-            (
-                |seen| seen.left.push("x".into()),
-                End::Interrupted,
-                Verdict::Unhealthy,
-                "something has to be undone by hand",
-            ),
-            (|_| {}, aborted(), Verdict::Aborted, "node3 is down too"),
+            (|seen| seen.healthy_after_ms = None, aborted(), Verdict::Unhealthy, "the cluster did not recover fully"),
+            (|seen| seen.left.push("x".into()), End::Interrupted, Verdict::Unhealthy, "manual cleanup is required"),
+            (|_| {}, aborted(), Verdict::Aborted, "node3 is also down"),
             (
                 |seen| (seen.healthy_after_ms, seen.lost_writes) = (None, None),
                 End::Interrupted,
                 Verdict::Interrupted,
-                "somebody has ended it; what was broken is mended",
+                "stopped by the user; all injected faults were reverted",
             ),
         ];
         for (change, end, verdict, why) in cases {
@@ -207,15 +195,15 @@ mod tests {
         (seen.details, seen.left) = (vec!["reading a: no".into()], vec!["start node2".into()]);
         assert_eq!(
             seen.judged(End::Done).text(),
-            "Drill failover on my-cluster: not healthy: something has to be undone by hand
-  drill     kills node2 (SIGKILL), which leads 6 of 16 shards, and starts it again
-  begun     2026-01-31T12:00:00Z, lasted 9.3 s
-  recovery  writes waited 312 ms at most; all was well 1.4 s after the repair
+            "Drill failover on my-cluster: not healthy: manual cleanup is required
+  drill     kills node2 (SIGKILL), which leads 6 of 16 shards, and restarts it
+  started   2026-01-31T12:00:00Z, lasted 9.3 s
+  recovery  writes paused for at most 312 ms; healthy 1.4 s after the repair
   writes    4811 acknowledged, 0 lost
-  reads     6020 strong ones, 0 stale
-  errors    0 in spite of the client's retries
-  shards    2 of 3 copies at the least, 12 changes of leaders
-  seen      reading a: no
+  reads     6020 linearizable, 0 stale
+  errors    0 after client retries
+  shards    at least 2 of 3 replicas available; leader changes: 12
+  observed  reading a: no
   to do     start node2
 "
         );

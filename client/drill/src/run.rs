@@ -80,7 +80,7 @@ pub async fn run(
     // Asked once before anything is made: from now on Ctrl-C does not end the process any more.
     tokio::select! {
         biased;
-        () = &mut interrupted => return Err(DrillError::Busy("somebody has ended it".to_owned())),
+        () = &mut interrupted => return Err(DrillError::Busy("stopped by the user".to_owned())),
         () = std::future::ready(()) => {}
     }
     let container = container(client).await?;
@@ -91,13 +91,13 @@ pub async fn run(
         Stage { client, program, servers, plan, container: &container, load: &load, watcher: &watcher, tell, undo };
 
     let breaking = async {
-        tell(&format!("writing to container {container}, and reading"));
+        tell(&format!("writing to and reading from container {container}"));
         sleep(ms(BEFORE_MS)).await;
         load.mark();
-        tell(&format!("it {}", plan.does));
+        tell(&format!("the drill {}", plan.does));
         Box::pin(act(&stage)).await
     };
-    let late = || format!("it takes longer than {} s", limit.as_secs());
+    let late = || format!("timed out after {} s", limit.as_secs());
     let mut end = tokio::select! {
         done = Box::pin(breaking) => done.map_or_else(|error| End::Aborted(error.to_string()), |()| End::Done),
         why = watcher.alarm() => End::Aborted(why),
@@ -106,13 +106,13 @@ pub async fn run(
         () = &mut interrupted => End::Interrupted,
     };
     if let End::Aborted(why) = &end {
-        tell(&format!("ending early: {why}"));
+        tell(&format!("aborting: {why}"));
     }
 
     let mut left = mend(&stage, limit).await;
     let mut healthy_after = None;
     if end != End::Interrupted {
-        tell("mended; waiting until all is well");
+        tell("faults reverted; waiting for the cluster to recover");
         let was_balanced = cluster.balance.as_ref().is_some_and(|balance| balance.balanced);
         // The load goes on for a while, because a server that has returned could give old answers.
         let recovery = async { tokio::join!(recovered(&stage, was_balanced), sleep(ms(HOLD_MS))).0 };
@@ -122,7 +122,7 @@ pub async fn run(
         }
     }
     let unwell = (end != End::Interrupted && healthy_after.is_none())
-        .then(|| trouble(&watcher.cluster()).unwrap_or_else(|| "the nodes are not evened out".to_owned()));
+        .then(|| trouble(&watcher.cluster()).unwrap_or_else(|| "the cluster is not balanced".to_owned()));
     let observed = watcher.observed();
     drop(stage);
     let seen = load.stop().await;
@@ -139,7 +139,7 @@ pub async fn run(
     };
     if let Err(error) = client.delete_container(&container, true).await {
         left.push(format!(
-            "container {container} is still there: {error}; phoenixmldb-cluster container delete {container}"
+            "container {container} still exists: {error}; phoenixmldb-cluster container delete {container}"
         ));
     }
     let wanted = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor);

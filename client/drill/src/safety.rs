@@ -35,10 +35,10 @@ fn of_node(node: &NodeView) -> Option<String> {
 fn of_shard(shard: &ShardView, wanted: usize) -> Option<String> {
     let (id, copies) = (shard.id, shard.replicas.iter().filter(votes).count());
     if !shard.inconsistency.is_empty() {
-        return Some(format!("copies of shard {id} differ"));
+        return Some(format!("replicas of shard {id} differ"));
     }
     if copies < wanted {
-        return Some(format!("shard {id} has {copies} of {wanted} copies"));
+        return Some(format!("shard {id} has {copies} of {wanted} replicas"));
     }
     (shard.state != "ok").then(|| format!("shard {id} is {}", shard.state))
 }
@@ -47,17 +47,17 @@ fn of_shard(shard: &ShardView, wanted: usize) -> Option<String> {
 #[must_use]
 pub fn trouble(cluster: &ClusterSnapshot) -> Option<String> {
     if !cluster.formed {
-        return Some("the cluster is still forming".to_owned());
+        return Some("the cluster is still bootstrapping".to_owned());
     }
     if !cluster.quorum {
-        return Some("no majority of the controllers can be reached".to_owned());
+        return Some("the controllers have no reachable quorum".to_owned());
     }
     let wanted = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor as usize);
     let of_nodes = || members(cluster).find_map(of_node);
     let of_shards = || cluster.shards.iter().find_map(|shard| of_shard(shard, wanted));
     let of_moves = || {
         let one = cluster.moves.first()?;
-        Some(format!("copies move: shard {} from {} to {}", one.shard, one.from, one.to))
+        Some(format!("a replica of shard {} is moving from {} to {}", one.shard, one.from, one.to))
     };
     let other = || {
         let problem = cluster.problems.iter().find(|problem| problem.level != "notice")?;
@@ -71,8 +71,10 @@ pub fn trouble(cluster: &ClusterSnapshot) -> Option<String> {
 pub fn obstacle(cluster: &ClusterSnapshot) -> Option<String> {
     let state = cluster.balance.as_ref().map_or("", |balance| balance.state.as_str());
     match state {
-        "paused" => return Some("rebalancing is paused, so the cluster could not even itself out".to_owned()),
-        "running" => return Some("the nodes are being evened out".to_owned()),
+        "paused" => {
+            return Some("rebalancing is paused, so the cluster could not rebalance after the drill".to_owned());
+        }
+        "running" => return Some("rebalancing is in progress".to_owned()),
         _ => {}
     }
     other_drill(cluster, "")
@@ -84,7 +86,8 @@ pub fn other_drill(cluster: &ClusterSnapshot, own: &str) -> Option<String> {
     let is_other = |name: &&str| name.starts_with(CONTAINERS) && (own.is_empty() || !name.starts_with(own));
     let other = cluster.containers.iter().map(|container| container.name.as_str()).find(is_other)?;
     Some(format!(
-        "another drill runs, or was killed: there is its container; if none runs: phoenixmldb-cluster container delete {other}"
+        "another drill is running, or was killed and left its container behind; if none is running: \
+         phoenixmldb-cluster container delete {other}"
     ))
 }
 
@@ -98,10 +101,10 @@ pub fn lost_without(cluster: &ClusterSnapshot, nodes: &[String]) -> Option<Strin
         is_lost(shard.replicas.iter().filter(votes).count(), left)
     });
     if let Some(shard) = shard {
-        return Some(format!("shard {} has no majority without {without}", shard.id));
+        return Some(format!("shard {} has no quorum without {without}", shard.id));
     }
     let left = cluster.clock_nodes.iter().filter(|node| !nodes.contains(node)).count();
-    is_lost(cluster.clock_nodes.len(), left).then(|| format!("no majority gives out timestamps without {without}"))
+    is_lost(cluster.clock_nodes.len(), left).then(|| format!("the timestamp oracle has no quorum without {without}"))
 }
 
 /// The nodes that vote in the control group.
@@ -114,7 +117,7 @@ pub fn controllers(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView>
 pub fn uncontrolled_without(cluster: &ClusterSnapshot, nodes: &[String]) -> Option<String> {
     let all = controllers(cluster).count();
     let left = controllers(cluster).filter(|node| !nodes.contains(&node.name)).count();
-    (left * 2 <= all).then(|| format!("the controllers have no majority without {}", nodes.join(", ")))
+    (left * 2 <= all).then(|| format!("the controllers have no quorum without {}", nodes.join(", ")))
 }
 
 #[cfg(test)]
@@ -129,22 +132,22 @@ mod tests {
     fn no_drill_begins_while_something_is_wrong() {
         assert_eq!(trouble(&cluster()), None);
         let changes: &[(Change, &str)] = &[
-            (|seen| seen.formed = false, "the cluster is still forming"),
-            (|seen| seen.quorum = false, "no majority of the controllers can be reached"),
+            (|seen| seen.formed = false, "the cluster is still bootstrapping"),
+            (|seen| seen.quorum = false, "the controllers have no reachable quorum"),
             (
                 |seen| (seen.nodes[2].state, seen.nodes[2].reason) = ("down".into(), "no heartbeat for 9 s".into()),
                 "node3 is down (no heartbeat for 9 s)",
             ),
             (|seen| seen.nodes[1].state = "draining".into(), "node2 is draining"),
-            (|seen| drop(seen.shards[1].replicas.pop()), "shard 1 has 2 of 3 copies"),
-            (|seen| seen.shards[1].replicas[0].role = "learner".into(), "shard 1 has 2 of 3 copies"),
+            (|seen| drop(seen.shards[1].replicas.pop()), "shard 1 has 2 of 3 replicas"),
+            (|seen| seen.shards[1].replicas[0].role = "learner".into(), "shard 1 has 2 of 3 replicas"),
             (|seen| seen.shards[0].state = "under-replicated".into(), "shard 0 is under-replicated"),
-            (|seen| seen.shards[0].inconsistency = "7 keys".into(), "copies of shard 0 differ"),
+            (|seen| seen.shards[0].inconsistency = "7 keys".into(), "replicas of shard 0 differ"),
             (
                 |seen| {
                     seen.moves = vec![MoveView { shard: 2, from: "a".into(), to: "b".into(), ..MoveView::default() }];
                 },
-                "copies move: shard 2 from a to b",
+                "a replica of shard 2 is moving from a to b",
             ),
             (
                 |seen| {
@@ -188,11 +191,11 @@ mod tests {
         let (mut seen, one) = (cluster(), ["node1".to_owned()]);
         let two = ["node1".to_owned(), "node2".to_owned()];
         assert_eq!((lost_without(&seen, &one), uncontrolled_without(&seen, &one)), (None, None));
-        assert_eq!(lost_without(&seen, &two).unwrap(), "shard 0 has no majority without node1, node2");
-        assert_eq!(uncontrolled_without(&seen, &two).unwrap(), "the controllers have no majority without node1, node2");
+        assert_eq!(lost_without(&seen, &two).unwrap(), "shard 0 has no quorum without node1, node2");
+        assert_eq!(uncontrolled_without(&seen, &two).unwrap(), "the controllers have no quorum without node1, node2");
         seen.clock_nodes = vec!["node1".into()];
-        assert_eq!(lost_without(&seen, &one).unwrap(), "no majority gives out timestamps without node1");
+        assert_eq!(lost_without(&seen, &one).unwrap(), "the timestamp oracle has no quorum without node1");
         seen.shards[2].replicas[2].behind_ms = 20_000;
-        assert_eq!(lost_without(&seen, &one).unwrap(), "shard 2 has no majority without node1", "a copy is behind");
+        assert_eq!(lost_without(&seen, &one).unwrap(), "shard 2 has no quorum without node1", "a copy is behind");
     }
 }

@@ -78,7 +78,7 @@ pub fn find(folders: &[PathBuf], cluster: &ClusterSnapshot) -> Vec<Result<Server
     for folder in folders {
         let nodes = nodes_in(folder);
         if nodes.is_empty() {
-            found.push(Err(DrillError::folder(folder, "there is no node's folder")));
+            found.push(Err(DrillError::folder(folder, "not the data directory of a node")));
         }
         found.extend(nodes.into_iter().map(|folder| Server::of(folder, cluster)));
     }
@@ -88,7 +88,7 @@ pub fn find(folders: &[PathBuf], cluster: &ClusterSnapshot) -> Vec<Result<Server
 impl Server {
     fn of(folder: PathBuf, cluster: &ClusterSnapshot) -> Result<Self, DrillError> {
         let refuse = |why: String| Err(DrillError::folder(&folder, why));
-        let text = fs::read(folder.join(IDENTITY)).map_err(DrillError::io("a node's folder"))?;
+        let text = fs::read(folder.join(IDENTITY)).map_err(DrillError::io("the node's data directory"))?;
         let Ok(Identity { node_id, raft_id }) = serde_json::from_slice(&text) else {
             return refuse(format!("{IDENTITY} cannot be read"));
         };
@@ -97,21 +97,21 @@ impl Server {
             return refuse(format!("its node {node_id} does not belong to cluster {}", cluster.cluster_id));
         }
         let Some(pid) = holder(&folder) else {
-            return refuse(format!("no process of this user runs {node_id} on it"));
+            return refuse(format!("{node_id} is not running on this directory as the current user"));
         };
         let owner = |path: String| std::fs::metadata(path).ok().map(|found| found.uid());
         if pid == 1 {
-            return refuse(format!("{node_id} is the first process of this container, which ignores signals"));
+            return refuse(format!("{node_id} is PID 1 of this container and ignores signals"));
         }
         // Started again by another user, it would leave files that its own user cannot read.
         if owner(format!("/proc/{pid}")) != owner("/proc/self".to_owned()) {
-            return refuse(format!("{node_id} runs as another user: run the drill as that one"));
+            return refuse(format!("{node_id} runs as another user; run the drill as that user"));
         }
         Ok(Self { node: node_id, folder })
     }
 
     fn gone(&self) -> DrillError {
-        DrillError::folder(&self.folder, format!("{} does not run on it any more", self.node))
+        DrillError::folder(&self.folder, format!("{} is no longer running on this directory", self.node))
     }
 
     /// Sends a signal to the server. Error: it does not run any more. Then nothing gets the signal.
@@ -149,7 +149,9 @@ impl Server {
         let asked = FaultRequest { until_ms: SystemClock.wall_ms() + FAULTS_MS, faults };
         let text = serde_json::to_vec(&asked).map_err(|error| DrillError::folder(&self.folder, error.to_string()))?;
         let (file, new) = (self.folder.join(DRILL_FILE), self.folder.join(format!("{DRILL_FILE}.new")));
-        fs::write(&new, text).and_then(|()| fs::rename(&new, &file)).map_err(DrillError::io("a node's folder"))?;
+        fs::write(&new, text)
+            .and_then(|()| fs::rename(&new, &file))
+            .map_err(DrillError::io("the node's data directory"))?;
         Ok(Broken { server: self.clone(), how: How::Disturbed })
     }
 
@@ -200,7 +202,9 @@ impl Broken {
         match std::mem::replace(&mut self.how, How::Mended) {
             How::Paused => self.server.signal(Signal::CONT),
             How::Disturbed => match fs::remove_file(self.server.folder.join(DRILL_FILE)) {
-                Err(error) if error.kind() != ErrorKind::NotFound => Err(DrillError::io("a node's folder")(error)),
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    Err(DrillError::io("the node's data directory")(error))
+                }
                 _ => Ok(()),
             },
             How::Killed { pid, line, .. } => {
@@ -293,10 +297,10 @@ mod tests {
         // The number belongs to the server of another folder now.
         std::fs::copy(second.join("LOCK"), first.join("LOCK")).unwrap();
         for attempt in [server.pause(), server.kill()] {
-            assert!(attempt.unwrap_err().to_string().contains("node1 does not run on it any more"));
+            assert!(attempt.unwrap_err().to_string().contains("node1 is no longer running on this directory"));
         }
         let error = Server::of(third, &cluster()).unwrap_err().to_string();
-        assert!(error.ends_with("no process of this user runs node3 on it"), "{error}");
+        assert!(error.ends_with("node3 is not running on this directory as the current user"), "{error}");
         for child in [&mut one, &mut other, &mut stranger] {
             assert_eq!(state(child.id()), "S", "it runs on");
             drop(child.stdin.take());
@@ -317,7 +321,7 @@ mod tests {
         assert!(error.ends_with("node1: its node node1 does not belong to cluster my-cluster"), "{error}");
         let nothing = folder.path().join("nothing");
         let error = find(&[nothing], &seen).remove(0).unwrap_err().to_string();
-        assert!(error.ends_with("nothing: there is no node's folder"), "{error}");
+        assert!(error.ends_with("nothing: not the data directory of a node"), "{error}");
         drop(child.stdin.take());
         child.wait().unwrap();
     }

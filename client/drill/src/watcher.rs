@@ -50,7 +50,7 @@ impl Observer {
             |state: &'static str| cluster.nodes.iter().filter(move |node| node.state == state).map(|node| &node.name);
         self.known.extend(names("healthy").cloned());
         let mut lost = names("down").filter(|name| self.known.contains(*name) && !self.victims.contains(name));
-        lost.next().map(|name| format!("{name} is down too"))
+        lost.next().map(|name| format!("{name} is also down"))
     }
 }
 
@@ -148,6 +148,6 @@ mod tests {
         seen.nodes.push(NodeView { name: "node4".into(), state: "down".into(), ..NodeView::default() });
         assert_eq!(observer.see(&seen), None, "it has not begun yet");
         seen.nodes[2].state = "down".into();
-        assert_eq!(observer.see(&seen).unwrap(), "node3 is down too");
+        assert_eq!(observer.see(&seen).unwrap(), "node3 is also down");
     }
 }

@@ -13,8 +13,9 @@ use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use std::collections::BTreeMap;
 
 impl Transaction {
-    /// Reads a document: what the transaction has written itself, or else the document as it was when the transaction
-    /// began. Refusal: `DOCUMENT_NOT_FOUND`.
+    /// Reads a document from the transaction's snapshot, including the transaction's own writes.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn get(&self, container: &str, name: &str) -> Result<TransactionGetResponse, ClientError> {
         let message = TransactionGetRequest {
             transaction_id: self.info.transaction_id.clone(),
@@ -29,7 +30,9 @@ impl Transaction {
             .await
     }
 
-    /// Stores a document when the transaction commits. Refusals: as [`crate::Client::put_document_with`].
+    /// Stores a document when the transaction commits.
+    ///
+    /// Errors: as for [`crate::Client::put_document_with`].
     pub async fn put(
         &self,
         container: &str,
@@ -39,7 +42,7 @@ impl Transaction {
         self.put_with(container, name, content, PutOptions::default()).await
     }
 
-    /// As [`Transaction::put`], under a condition. It applies to the document as the transaction reads it.
+    /// Like [`Transaction::put`], with a precondition that is checked against the transaction's view of the document.
     pub async fn put_with(
         &self,
         container: &str,
@@ -69,8 +72,9 @@ impl Transaction {
             .await
     }
 
-    /// Changes a document's metadata when the transaction commits. Returns all values as they will be. Refusal:
-    /// `DOCUMENT_NOT_FOUND`.
+    /// Changes a document's metadata when the transaction commits, and returns the resulting metadata.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn set_metadata(
         &self,
         container: &str,
@@ -99,8 +103,9 @@ impl Transaction {
             .await
     }
 
-    /// Deletes a document when the transaction commits. Returns whether the document exists. Refusal:
-    /// `DOCUMENT_NOT_FOUND` unless `if_exists` is set.
+    /// Deletes a document when the transaction commits. Returns whether the document exists.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND` unless `if_exists` is set.
     pub async fn delete(&self, container: &str, name: &str, if_exists: bool) -> Result<bool, ClientError> {
         let ticket = self.session.begin();
         let message = TransactionDeleteRequest {
@@ -119,13 +124,13 @@ impl Transaction {
             .await
     }
 
-    /// Runs a query over the documents as the transaction reads them, and returns its whole result. The changes of an
-    /// updating query become part of the transaction. A query is not repeated after a lost answer.
+    /// Runs a query in the transaction and returns its complete result. The changes made by an updating query become
+    /// part of the transaction. The query is not retried if the response is lost.
     pub async fn execute(&self, query: &str) -> Result<QueryResult, ClientError> {
         self.execute_with(query, Vec::new(), QueryOptions::default()).await
     }
 
-    /// As [`Transaction::execute`], with variables and options of the query.
+    /// Like [`Transaction::execute`], with query variables and options.
     pub async fn execute_with(
         &self,
         query: &str,

@@ -1,4 +1,4 @@
-//! Transactions: changes to several documents, on any shards, of which all happen or none.
+//! Transactions: atomic changes to multiple documents, across any shards.
 //!
 //! ```no_run
 //! # async fn example(client: phoenixmldb_client::Client) -> Result<(), phoenixmldb_client::ClientError> {
@@ -10,13 +10,13 @@
 //!     .await?;
 //! let txn = client.begin(Default::default()).await?;
 //! txn.put("orders", "o2.xml", "<order/>").await?;
-//! txn.commit().await?; // dropped without it, the transaction is rolled back
+//! txn.commit().await?; // dropping an uncommitted transaction rolls it back
 //! # Ok(()) }
 //! ```
 //!
-//! The node on which a transaction was begun keeps it, so that all of its calls go there. When an answer is lost, reads
-//! are repeated, and so are writes, whose numbers tell the node which of them it has applied. After a commit the
-//! cluster is asked for the transaction's outcome.
+//! The node that begins a transaction coordinates it and receives all of its requests. If a response is lost, reads and
+//! writes are retried; sequence numbers let the coordinator deduplicate the writes. If the response to a commit is
+//! lost, the client asks the cluster for the outcome.
 
 mod calls;
 
@@ -37,19 +37,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The options of a transaction. By default: snapshot isolation, 60 seconds, with writes.
+/// Transaction options. The default is a read-write transaction with snapshot isolation and a 60-second timeout.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionOptions {
-    /// With snapshot isolation a transaction reads one state of the cluster, and of two that write the same document
-    /// the second to commit is refused. With serializable isolation also the documents that it has read must not have
-    /// changed.
+    /// The isolation level. With snapshot isolation, the transaction reads a consistent snapshot, and if two
+    /// transactions write the same document, the second to commit fails. Serializable isolation also requires that the
+    /// documents it read are unchanged at commit.
     pub isolation: Isolation,
     /// Time after which the transaction is rolled back if it is still open: 1 ms to 10 minutes, 60 s by default.
     pub timeout: Option<Duration>,
-    /// Whether writes are refused.
+    /// Whether writes are rejected.
     pub read_only: bool,
-    /// How often [`Client::transaction`] begins again after conflicts with other transactions: by default 20 times,
-    /// within about 7 seconds. After failures it begins again as [`crate::RetryPolicy`] says.
+    /// How many times [`Client::transaction`] retries after a conflict. The default is 20 retries over about 7 seconds.
+    /// Other failures are retried according to [`crate::RetryPolicy`].
     pub max_retries: Option<u32>,
 }
 
@@ -71,7 +71,9 @@ fn transactions(channel: Channel) -> TransactionServiceClient<Channel> {
 }
 
 impl Client {
-    /// Begins a transaction on any node, which keeps it. Refusal: `INVALID_ARGUMENT` for a timeout out of its range.
+    /// Begins a transaction on any node, which becomes its coordinator.
+    ///
+    /// Errors: `INVALID_ARGUMENT` if the timeout is out of range.
     pub async fn begin(&self, options: TransactionOptions) -> Result<Transaction, ClientError> {
         let timeout_ms = options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
         let message =
@@ -85,7 +87,7 @@ impl Client {
         Ok(Transaction::new(self.clone(), info.unwrap_or_default(), true))
     }
 
-    /// Goes on with a transaction that was begun elsewhere, by its [`Transaction::transaction_id`]. Dropping the result
+    /// Resumes a transaction begun elsewhere, given its [`Transaction::transaction_id`]. Dropping the returned handle
     /// does not roll the transaction back.
     #[must_use]
     pub fn resume(&self, transaction_id: &str) -> Transaction {
@@ -97,12 +99,11 @@ impl Client {
         Transaction::new(self.clone(), info, false)
     }
 
-    /// Runs `work` in a transaction, and commits it. After a conflict with another transaction, or when its node is
-    /// lost before the commit, `work` runs again in a new transaction. So `work` must not change anything outside of
-    /// its transaction.
+    /// Runs `work` in a transaction and commits it. After a conflict, or if the coordinator fails before the commit,
+    /// `work` runs again in a new transaction, so it must have no side effects outside the transaction.
     ///
-    /// An error of `work` rolls the transaction back. To return a reason of its own, `work` makes it an error with
-    /// [`ClientError::custom`]:
+    /// If `work` returns an error, the transaction is rolled back. Use [`ClientError::custom`] to return an application
+    /// error:
     ///
     /// ```no_run
     /// # use phoenixmldb_client::{Client, ClientError};
@@ -119,16 +120,16 @@ impl Client {
     ///     })
     ///     .await;
     /// match bought {
-    ///     Err(ClientError::Custom(why)) => println!("nothing has happened: {why}"),
+    ///     Err(ClientError::Custom(why)) => println!("rolled back: {why}"),
     ///     bought => println!("{} bytes", bought?.bytes),
     /// }
     /// # Ok(()) }
     /// ```
     ///
-    /// If the reason has a type of its own, `why.downcast_ref` returns it.
+    /// Use `why.downcast_ref` to recover a typed error.
     ///
-    /// Errors: those of `work`; `TXN_CONFLICT`, when all retries have lost; `OUTCOME_UNKNOWN`, when the answer to the
-    /// commit was lost and the outcome could not be found out.
+    /// Errors: any error from `work`; `TXN_CONFLICT` when the retries are exhausted; `OUTCOME_UNKNOWN` if the commit
+    /// response was lost and the outcome could not be determined.
     pub async fn transaction<T, F, Fut>(&self, work: F) -> Result<T, ClientError>
     where
         F: FnMut(Arc<Transaction>) -> Fut,
@@ -137,7 +138,7 @@ impl Client {
         self.transaction_with(TransactionOptions::default(), work).await
     }
 
-    /// As [`Client::transaction`], with options.
+    /// Like [`Client::transaction`], with options.
     pub async fn transaction_with<T, F, Fut>(&self, options: TransactionOptions, mut work: F) -> Result<T, ClientError>
     where
         F: FnMut(Arc<Transaction>) -> Fut,
@@ -170,14 +171,14 @@ impl Client {
         }
     }
 
-    /// Runs an updating query in a transaction of its own, as [`Client::transaction`]. [`QueryResult::summary`] has the
-    /// number of changed documents.
+    /// Runs an updating query in its own transaction, with the retries of [`Client::transaction`].
+    /// [`QueryResult::summary`] reports the number of changed documents.
     pub async fn execute(&self, query: &str) -> Result<QueryResult, ClientError> {
         self.execute_with(query, Vec::new(), QueryOptions::default()).await
     }
 
-    /// As [`Client::execute`], with variables and options of the query. To set options of the transaction as well, call
-    /// [`Transaction::execute_with`] in [`Client::transaction_with`].
+    /// Like [`Client::execute`], with query variables and options. To set transaction options as well, call
+    /// [`Transaction::execute_with`] inside [`Client::transaction_with`].
     pub async fn execute_with(
         &self,
         query: &str,
@@ -191,11 +192,13 @@ impl Client {
         .await
     }
 
-    /// The state of a transaction: `open`, `committing`, `pending`, `committed` or `aborted`. Outcomes are known for 24
-    /// hours.
+    /// Returns the state of a transaction: `open`, `committing`, `pending`, `committed` or `aborted`. Outcomes are
+    /// retained for 24 hours.
     ///
-    /// With `settle`, a transaction that is neither open nor committed is aborted for good, so that the answer is
-    /// final. Refusal: `TXN_NOT_FOUND`.
+    /// With `settle`, a transaction that is neither open nor committed is permanently aborted, so that the result is
+    /// final.
+    ///
+    /// Errors: `TXN_NOT_FOUND`.
     pub async fn get_transaction(&self, transaction_id: &str, settle: bool) -> Result<TransactionInfo, ClientError> {
         let asked = self.ask_transaction(transaction_id.to_owned(), settle).await;
         match (&asked, transaction_id.split_once('@')) {
@@ -216,8 +219,8 @@ impl Client {
         .await
     }
 
-    /// All open transactions, and ended ones that still have locks on documents. With `stuck`, only those whose time is
-    /// up and that still have locks.
+    /// Lists open transactions, and finished ones that still hold locks. With `stuck`, lists only expired transactions
+    /// that still hold locks.
     pub async fn list_transactions(&self, stuck: bool) -> Result<ListTransactionsResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(ListTransactionsRequest { stuck });
@@ -244,20 +247,21 @@ impl Transaction {
         Self { client, info, session: Session::random(), open: AtomicBool::new(open) }
     }
 
-    /// The id that messages about conflicts name. It is unique in the cluster.
+    /// Returns the ID used in conflict messages. It is unique within the cluster.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.info.id
     }
 
-    /// The id with the name of the transaction's node, `id@node`, for [`Client::resume`] and `phoenixmldb-cluster txn`.
+    /// Returns the ID qualified by the coordinator's name, `id@node`, for [`Client::resume`] and `phoenixmldb-cluster
+    /// txn`.
     #[must_use]
     pub fn transaction_id(&self) -> &str {
         &self.info.transaction_id
     }
 
-    /// What the node has answered to [`Client::begin`], such as the timestamp that the transaction reads. After
-    /// [`Client::resume`] only the ids are set.
+    /// Returns the response to [`Client::begin`], including the snapshot timestamp. After [`Client::resume`], only the
+    /// IDs are set.
     #[must_use]
     pub fn info(&self) -> &TransactionInfo {
         &self.info
@@ -268,11 +272,10 @@ impl Transaction {
         Some(self.info.address.as_str()).filter(|address| !address.is_empty())
     }
 
-    /// Makes all changes visible at one moment, or none.
+    /// Commits the transaction atomically. If the response is lost, the client asks the cluster for the outcome.
     ///
-    /// When the answer is lost, the client asks the cluster for the outcome. Refusals: `TXN_CONFLICT`, `TXN_ABORTED`
-    /// and `TXN_TIMEOUT`, after which nothing has changed; `OUTCOME_UNKNOWN`, when no node could tell the outcome in
-    /// time.
+    /// Errors: `TXN_CONFLICT`, `TXN_ABORTED` and `TXN_TIMEOUT`, which mean that nothing was changed; `OUTCOME_UNKNOWN`
+    /// if no node could report the outcome in time.
     pub async fn commit(self) -> Result<CommitTransactionResponse, ClientError> {
         self.end().await
     }
@@ -312,10 +315,10 @@ impl Transaction {
             }),
             Ok(info) if info.state == "aborted" => {
                 let is_lost = matches!(error.code(), Some(Code::NotLeader | Code::TxnNotFound));
-                let lost = || "its node cannot be reached, or does not know it any more".to_owned();
+                let lost = || "its node is unreachable or no longer knows the transaction".to_owned();
                 let why = if is_lost { lost() } else { error.to_string() };
                 let message = format!("transaction {} was rolled back: {why}", self.id());
-                Err(refused(Code::TxnAborted, message, "begin the transaction again".to_owned()))
+                Err(refused(Code::TxnAborted, message, "retry the transaction".to_owned()))
             }
             // The outcome is forgotten, because the transaction is too old.
             Err(error) if error.code() == Some(Code::TxnNotFound) => Err(error),
@@ -327,7 +330,7 @@ impl Transaction {
         }
     }
 
-    /// Ends the transaction without any change. Returns false if it had ended before.
+    /// Rolls back the transaction. Returns false if it had already ended.
     pub async fn rollback(self) -> Result<bool, ClientError> {
         self.open.store(false, Ordering::Relaxed);
         self.roll_back().await

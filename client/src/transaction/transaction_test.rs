@@ -209,6 +209,6 @@ async fn a_commit_without_an_answer_says_what_to_do_next() {
     let (code, _, next) = lost(Code::ShardUnavailable, "pending").await;
     assert_eq!((code, next.as_str()), (Code::OutcomeUnknown, "phoenixmldb-cluster txn show 7"));
     let (code, why, next) = lost(Code::TxnNotFound, "aborted").await;
-    assert_eq!((code, next.as_str()), (Code::TxnAborted, "begin the transaction again"));
-    assert!(why.ends_with("rolled back: its node cannot be reached, or does not know it any more"), "{why}");
+    assert_eq!((code, next.as_str()), (Code::TxnAborted, "retry the transaction"));
+    assert!(why.ends_with("rolled back: its node is unreachable or no longer knows the transaction"), "{why}");
 }

@@ -34,32 +34,37 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
         };
         // The control leader says this when the number of nodes is too small.
         let next = if cluster.formation.contains("more data node") {
-            "start more data nodes, or start the controllers with --expect-data-nodes and as many as there will be"
+            "start more data nodes, or start the controllers with --expect-data-nodes set to the planned number"
         } else {
-            "start the nodes that are waited for, or correct their --peers"
+            "start the missing nodes, or correct their --peers"
         };
-        add(FORMING, format!("nothing is served yet{since}"), next);
+        add(FORMING, format!("not serving requests yet{since}"), next);
     }
     let (unexplained, explained): (Vec<&NodeView>, Vec<&NodeView>) =
         cluster.nodes.iter().filter(|node| node.state == "down").partition(|node| node.cause.is_empty());
     if !unexplained.is_empty() {
         let names: Vec<&str> = unexplained.iter().map(|node| node.name.as_str()).collect();
-        add(DOWN, format!("{} down", names.join(", ")), "start it again; it catches up by itself");
+        let next = match names.len() {
+            1 => "restart the node; it catches up automatically",
+            _ => "restart the nodes; they catch up automatically",
+        };
+        add(DOWN, format!("{} down", names.join(", ")), next);
     }
     for node in explained {
-        add(DOWN, format!("{} down: {}", node.name, node.cause), "mend that, then start it again");
+        add(DOWN, format!("{} down: {}", node.name, node.cause), "fix the cause, then restart the node");
     }
     for problem in &cluster.problems {
         add(&problem.kind, format!("{}: {}", problem.subject, problem.text), &problem.next);
     }
     for shard in cluster.shards.iter().filter(|shard| !shard.inconsistency.is_empty()) {
-        let what = format!("copies of shard {} differ: {}", shard.id, shard.inconsistency);
+        let what = format!("replicas of shard {} differ: {}", shard.id, shard.inconsistency);
         add(CONTENT, what, "phoenixmldb-cluster check --shards");
     }
     if is_cut_off(cluster) {
         let served = match cluster.shards.iter().filter(|shard| shard.state == "unavailable").count() {
             0 => "documents are still served".to_owned(),
-            lost => format!("{lost} shards can only be read"),
+            1 => "1 shard is read-only".to_owned(),
+            lost => format!("{lost} shards are read-only"),
         };
         let what = format!("{} sees no control leader; {served}", cluster.view_from);
         add(CONTROL, what, "start or reconnect controllers");

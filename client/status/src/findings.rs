@@ -58,30 +58,38 @@ const fn check(name: &'static str, cost: &'static str, find: fn(&Known<'_>) -> V
 
 /// Everything that is looked at, the most urgent first.
 const CHECKS: &[Check] = &[
-    check("forming", "no document can be read or written", |known| reported(known, FORMING)),
-    check("control", "nodes, containers and settings cannot change", control),
-    check("shards", "their documents can be read, and not written", unavailable),
-    check("timestamps", "nothing can be written, now or after one more loss", |known| reported(known, "timestamps")),
-    check("content", "the same question gets different answers", |known| reported(known, CONTENT)),
-    check("nodes", "its shards bear fewer losses until it is back", nodes),
-    check("copies", "a copy that is missing or behind counts for no majority", copies),
-    check("members", "without a majority of the old and of the new copies, the shard cannot be written", |known| {
+    check("forming", "documents cannot be read or written", |known| reported(known, FORMING)),
+    check("control", "nodes, containers and settings cannot be changed", control),
+    check("shards", "documents on these shards are read-only", unavailable),
+    check("timestamps", "writes are unavailable, or will be after one more failure", |known| {
+        reported(known, "timestamps")
+    }),
+    check("content", "the same read can return different results", |known| reported(known, CONTENT)),
+    check("nodes", "its shards tolerate fewer failures until it recovers", nodes),
+    check("copies", "a missing or lagging replica does not count towards a quorum", copies),
+    check("members", "the shard cannot accept writes without a quorum of both its old and its new replicas", |known| {
         reported(known, "members")
     }),
-    check("disk", "a node that cannot write stops", |known| reported(known, "disk")),
-    check("survival", "writes stop with that node, and are lost with its disk if there is no other copy", survival),
-    check("votes", "one more loss, and nodes, containers and settings cannot change, or nothing is written", votes),
-    check("zones", "writes stop when that zone is lost", zones),
-    check("clock", "reads of the past by the time of day see another moment", |known| reported(known, "clock")),
-    check("round-trip", "leaders change without a reason, and writes wait meanwhile", round_trips),
-    check("sync", "every write waits for it", slow_disks),
-    check("descriptors", "connections and files are refused under load", descriptors),
-    check("versions", "what is new works only once all nodes have it", versions),
-    check("settings", "the cluster does not do what was asked for there", settings),
-    check("balance", "nodes that fill up are not relieved", paused),
-    check("backups", "whatever was written since is gone when the disks are", backups),
-    check("unasked", "its disk, its network and its limits are not checked", unasked),
-    check("other", "see the text", other),
+    check("disk", "a node stops when it cannot write to its disk", |known| reported(known, "disk")),
+    check(
+        "survival",
+        "writes stop if that node fails, and data without another replica is lost with its disk",
+        survival,
+    ),
+    check("votes", "one more failure blocks writes, or changes to nodes, containers and settings", votes),
+    check("zones", "writes stop if that zone fails", zones),
+    check("clock", "point-in-time reads by wall-clock time return the wrong snapshot", |known| {
+        reported(known, "clock")
+    }),
+    check("round-trip", "unnecessary leader elections delay writes", round_trips),
+    check("sync", "slow syncs add to the latency of every write", slow_disks),
+    check("descriptors", "opening connections and files fails under load", descriptors),
+    check("versions", "new features are unavailable until all nodes are upgraded", versions),
+    check("settings", "the requested configuration is not in effect", settings),
+    check("balance", "replicas are not moved off nodes that are filling up", paused),
+    check("backups", "data written since the last backup is lost if the disks fail", backups),
+    check("unasked", "its disk, network and resource limits were not checked", unasked),
+    check("other", "see the description", other),
 ];
 
 /// Kinds of problems that have a row of their own.
@@ -107,7 +115,7 @@ fn control(known: &Known<'_>) -> Vec<Found> {
     if known.cluster.quorum || !found.is_empty() {
         return found;
     }
-    vec![("no control leader at this moment; one is being elected".to_owned(), WAIT.to_owned())]
+    vec![("no control leader; an election is in progress".to_owned(), WAIT.to_owned())]
 }
 
 fn unavailable(known: &Known<'_>) -> Vec<Found> {
@@ -116,8 +124,8 @@ fn unavailable(known: &Known<'_>) -> Vec<Found> {
     if ids.is_empty() {
         return Vec::new();
     }
-    let what = format!("{} without a majority: {}", plural(ids.len(), "shard"), ids.join(", "));
-    vec![(what, "start the nodes with their copies: phoenixmldb-cluster shards".to_owned())]
+    let what = format!("{} without a quorum: {}", plural(ids.len(), "shard"), ids.join(", "));
+    vec![(what, "start the nodes that hold their replicas: phoenixmldb-cluster shards".to_owned())]
 }
 
 fn nodes(known: &Known<'_>) -> Vec<Found> {
@@ -158,9 +166,9 @@ fn survival(known: &Known<'_>) -> Vec<Found> {
     let next = if cluster.nodes.iter().any(|node| node.state == "down") {
         "start the nodes that are down".to_owned()
     } else if running_data_nodes(cluster) < VOTES_MIN {
-        format!("have {VOTES_MIN} data nodes or more: {JOIN}")
+        format!("run at least {VOTES_MIN} data nodes: {JOIN}")
     } else if copies < VOTES_MIN {
-        format!("keep {VOTES_MIN} copies of each shard or more (--replicas)")
+        format!("use a replication factor of at least {VOTES_MIN} (--replicas)")
     } else {
         "phoenixmldb-cluster status --verbose --shards".to_owned()
     };
@@ -175,16 +183,14 @@ fn votes(known: &Known<'_>) -> Vec<Found> {
     }
     let weak = |votes: usize| match votes {
         0 => None,
-        1 => Some("one node votes, and nothing is decided without it".to_owned()),
-        2 => Some("two nodes vote, and nothing is decided without both".to_owned()),
-        even if even.is_multiple_of(2) => {
-            Some(format!("{even} nodes vote, which bears no more losses than {}", even - 1))
-        }
+        1 => Some("1 voter, which is a single point of failure".to_owned()),
+        2 => Some("2 voters, and a quorum requires both".to_owned()),
+        even if even.is_multiple_of(2) => Some(format!("{even} voters tolerate no more failures than {}", even - 1)),
         _ => None,
     };
     let control = weak(controllers(cluster).count())
         .map(|how| (format!("control group: {how}"), "phoenixmldb-cluster join --as-controller --help".to_owned()));
-    let clock = weak(cluster.clock_nodes.len()).map(|how| (format!("clock group: {how}"), JOIN.to_owned()));
+    let clock = weak(cluster.clock_nodes.len()).map(|how| (format!("timestamp oracle: {how}"), JOIN.to_owned()));
     control.into_iter().chain(clock).collect()
 }
 
@@ -197,15 +203,15 @@ fn zones(known: &Known<'_>) -> Vec<Found> {
     }
     if !unnamed.is_empty() {
         let names: Vec<&str> = unnamed.iter().map(|node| node.name.as_str()).collect();
-        let next = "start it with --zone, as the others".to_owned();
-        return vec![(format!("{}: it is not known in which zone", names.join(", ")), next)];
+        let next = "start it with --zone, like the other nodes".to_owned();
+        return vec![(format!("{}: no zone is set", names.join(", ")), next)];
     }
     let zones: BTreeSet<&str> = named.iter().map(|node| node.zone.as_str()).collect();
     if zones.len() < VOTES_MIN {
         let all = zones.iter().copied().collect::<Vec<_>>().join(", ");
         let what =
-            format!("the nodes are in {} ({all}): a majority is always in one of them", plural(zones.len(), "zone"));
-        return vec![(what, format!("start nodes in {VOTES_MIN} zones or more: phoenixmldb-server --zone"))];
+            format!("the nodes are in only {} ({all}): one zone always holds a majority", plural(zones.len(), "zone"));
+        return vec![(what, format!("run nodes in at least {VOTES_MIN} zones: phoenixmldb-server --zone"))];
     }
     let borne = Survival::of(cluster).zone;
     if borne.survives != Some(false) {
@@ -224,9 +230,10 @@ fn round_trips(known: &Known<'_>) -> Vec<Found> {
     let heartbeat_ms = known.cluster.settings.as_ref().map_or(0, |settings| settings.heartbeat_ms);
     let slow = pages(known).filter_map(|(name, page)| {
         let ms = page.answered_ms.values().copied().fold(0.0, f64::max);
-        let what = format!("{name} waits {ms:.0} ms for answers of a majority, and sends heartbeats every {heartbeat_ms} ms");
-        let next = "mend the network, or set raft.heartbeatInterval above that, and raft.electionTimeout to ten times as \
-                    much: phoenixmldb-cluster config set --help";
+        let what =
+            format!("{name} waits {ms:.0} ms for a quorum to respond, but sends heartbeats every {heartbeat_ms} ms");
+        let next = "fix the network, or set raft.heartbeatInterval above that latency and raft.electionTimeout \
+             to ten times the interval: phoenixmldb-cluster config set --help";
         (heartbeat_ms > 0 && ms > f64::from(heartbeat_ms)).then(|| (what, next.to_owned()))
     });
     slow.collect()
@@ -235,10 +242,7 @@ fn round_trips(known: &Known<'_>) -> Vec<Found> {
 fn slow_disks(known: &Known<'_>) -> Vec<Found> {
     let slow = pages(known).filter_map(|(name, page)| {
         let ms = page.sync_ms.filter(|ms| *ms > SYNC_MS_MAX)?;
-        Some((
-            format!("{name}: a synced write takes {ms:.0} ms"),
-            "give it a faster disk, or one of its own".to_owned(),
-        ))
+        Some((format!("{name}: a synced write takes {ms:.0} ms"), "use a faster or dedicated disk".to_owned()))
     });
     slow.collect()
 }
@@ -246,8 +250,8 @@ fn slow_disks(known: &Known<'_>) -> Vec<Found> {
 fn descriptors(known: &Known<'_>) -> Vec<Found> {
     let few = pages(known).filter_map(|(name, page)| {
         let few = page.descriptors.filter(|all| *all < DESCRIPTORS_MIN)?;
-        let next = format!("allow {DESCRIPTORS_MIN} or more, and start it again: ulimit -Hn");
-        Some((format!("{name} may open {few} files and connections"), next))
+        let next = format!("raise the limit to at least {DESCRIPTORS_MIN} and restart the node: ulimit -Hn");
+        Some((format!("{name} is limited to {few} file descriptors"), next))
     });
     few.collect()
 }
@@ -262,12 +266,12 @@ fn versions(known: &Known<'_>) -> Vec<Found> {
     }
     let each: Vec<String> =
         versions.iter().map(|(version, nodes)| format!("{version} on {}", nodes.join(", "))).collect();
-    let next = "install the newest one on all nodes, one after the other".to_owned();
-    vec![(format!("different releases: {}", each.join("; ")), next)]
+    let next = "complete the rolling upgrade to the newest release".to_owned();
+    vec![(format!("mixed releases: {}", each.join("; ")), next)]
 }
 
 fn settings(known: &Known<'_>) -> Vec<Found> {
-    let next = "correct it where the node is started, or: phoenixmldb-cluster config show";
+    let next = "correct the node's startup configuration, or see: phoenixmldb-cluster config show";
     // Missing data nodes are a finding about copies.
     warnings(known.cluster).filter(|text| !wants_nodes(text)).map(|text| (text.clone(), next.to_owned())).collect()
 }
@@ -282,7 +286,7 @@ fn backups(known: &Known<'_>) -> Vec<Found> {
     let cluster = known.cluster;
     let what = match &cluster.last_backup {
         None if cluster.containers.is_empty() => return Vec::new(),
-        None => "the cluster knows of no backup of all its containers".to_owned(),
+        None => "no backup of all containers has been recorded".to_owned(),
         Some(last) => match cluster.taken_ms.saturating_sub(last.at_ms) {
             age_ms if age_ms > known.backup_ms_max => format!("the newest backup is {} old", span(age_ms)),
             _ => return Vec::new(),
@@ -294,8 +298,9 @@ fn backups(known: &Known<'_>) -> Vec<Found> {
 fn unasked(known: &Known<'_>) -> Vec<Found> {
     let silent = known.nodes.iter().filter_map(|(name, page)| {
         let why = page.as_ref().err()?;
-        let next = "run this where the client ports of all nodes can be reached".to_owned();
-        Some((format!("{name} does not show its metrics here: {why}"), next))
+        let next =
+            "run doctor where the client ports of all nodes are reachable and allow access to /metrics".to_owned();
+        Some((format!("cannot read the metrics of {name}: {why}"), next))
     });
     silent.collect()
 }

@@ -38,10 +38,10 @@ const CASES: &[(Change, &[&str])] = &[
     (|c| c.problems.push(problem("certificates", "one ends soon")), &["other: node3: one ends soon"]),
     (
         |c| c.nodes[1].zone = "a".into(),
-        &["zones: the nodes are in 2 zones (a, c): a majority is always in one of them"],
+        &["zones: the nodes are in only 2 zones (a, c): one zone always holds a majority"],
     ),
     (|c| c.nodes.iter_mut().for_each(|node| node.zone.clear()), &[]),
-    (|c| c.nodes[1].zone.clear(), &["zones: node2: it is not known in which zone"]),
+    (|c| c.nodes[1].zone.clear(), &["zones: node2: no zone is set"]),
     (
         |c| {
             // A fourth node, with the copy of shard 7 that was in another zone.
@@ -49,22 +49,22 @@ const CASES: &[(Change, &[&str])] = &[
             (c.nodes[3].control_role, c.shards[7].replicas[2].node) = ("data".into(), "node4".into());
         },
         &[
-            "zones: the cluster does not survive the loss of any one zone: zone a: shard 7 has no majority without node1, \
+            "zones: the cluster does not survive the loss of any one zone: zone a: shard 7 has no quorum without node1, \
            node4",
         ],
     ),
     (
         |c| c.nodes[2].control_role = "data".into(),
         &[
-            "survival: the cluster does not survive the loss of any one node: the controllers have no majority without \
+            "survival: the cluster does not survive the loss of any one node: the controllers have no quorum without \
              node1",
-            "votes: control group: two nodes vote, and nothing is decided without both",
+            "votes: control group: 2 voters, and a quorum requires both",
             "zones: the cluster does not survive the loss of any one zone: zone a: the controllers have no majority \
              without node1",
         ],
     ),
-    (|c| c.clock_nodes.push("node4".into()), &["votes: clock group: 4 nodes vote, which bears no more losses than 3"]),
-    (|c| c.nodes[1].version = "0.2.0".into(), &["versions: different releases: 0.1.0 on node1, node3; 0.2.0 on node2"]),
+    (|c| c.clock_nodes.push("node4".into()), &["votes: timestamp oracle: 4 voters tolerate no more failures than 3"]),
+    (|c| c.nodes[1].version = "0.2.0".into(), &["versions: mixed releases: 0.1.0 on node1, node3; 0.2.0 on node2"]),
     (|c| c.warnings.push("node3: a flag is ignored".into()), &["settings: node3: a flag is ignored"]),
     (
         |c| c.balance = Some(BalanceView { balanced: true, state: "paused".into(), ..BalanceView::default() }),
@@ -74,7 +74,7 @@ const CASES: &[(Change, &[&str])] = &[
         |c| {
             *c = ClusterSnapshot { formation: "forming, 1/3, waiting for node3".into(), ..ClusterSnapshot::default() };
         },
-        &["forming: nothing is served yet"],
+        &["forming: not serving requests yet"],
     ),
 ];
 
@@ -104,13 +104,10 @@ fn what_only_a_node_knows_is_found_in_its_metrics() {
     };
     let cases = [
         (page(49.0, 99.0, 1_024.0), None),
-        (
-            page(51.0, 1.0, 1_024.0),
-            Some("node1 waits 51 ms for answers of a majority, and sends heartbeats every 50 ms"),
-        ),
+        (page(51.0, 1.0, 1_024.0), Some("node1 waits 51 ms for a quorum to respond, but sends heartbeats every 50 ms")),
         (page(1.0, 250.0, 1_024.0), Some("node1: a synced write takes 250 ms")),
-        (page(1.0, 1.0, 256.0), Some("node1 may open 256 files and connections")),
-        (Err("it is silent".to_owned()), Some("node1 does not show its metrics here: it is silent")),
+        (page(1.0, 1.0, 256.0), Some("node1 is limited to 256 file descriptors")),
+        (Err("it is silent".to_owned()), Some("cannot read the metrics of node1: it is silent")),
     ];
     for (page, expected) in cases {
         let (cluster, nodes) = (well(), BTreeMap::from([("node1".to_owned(), page)]));
@@ -124,7 +121,7 @@ fn missing_and_old_backups_are_found() {
     const HOUR_MS: u64 = 3_600_000;
     let containers = vec![ContainerView::default()];
     for (taken_hour, expected) in [
-        (None, Some("the cluster knows of no backup of all its containers")),
+        (None, Some("no backup of all containers has been recorded")),
         (Some(70), Some("the newest backup is 1d06h old")),
         (Some(80), None),
     ] {
@@ -145,9 +142,9 @@ fn a_node_that_is_down_leaves_no_room_for_another_loss() {
     );
     cluster.nodes[2].state = "down".into();
     let [node, zone] = Survival::of(&cluster).lines();
-    assert_eq!(node, "Survives the loss of any one node: no, shard 0 has no majority without node1, node3");
-    assert_eq!(zone, "Survives the loss of any one zone: no, zone a: shard 0 has no majority without node1, node3");
+    assert_eq!(node, "Survives the loss of any one node: no, shard 0 has no quorum without node1, node3");
+    assert_eq!(zone, "Survives the loss of any one zone: no, zone a: shard 0 has no quorum without node1, node3");
     cluster.nodes.iter_mut().for_each(|node| node.zone.clear());
     let zone = &Survival::of(&cluster).lines()[1];
-    assert_eq!(zone, "Survives the loss of any one zone: unknown, not every node says in which zone it is (--zone)");
+    assert_eq!(zone, "Survives the loss of any one zone: unknown, not every node has a zone (--zone)");
 }

@@ -6,14 +6,14 @@ use phoenixmldb_client::admin_v1::{OperationStep, OperationView};
 /// Most steps that one line names.
 const STEPS_NAMED_MAX: usize = 4;
 
-/// `9 of 16 copies`
+/// `9 of 16 replicas`
 #[must_use]
 pub fn progress(operation: &OperationView) -> String {
     let OperationView { done, all, .. } = operation;
     match operation.kind.as_str() {
-        "maintenance" => format!("{done} of {all} groups led by others"),
+        "maintenance" => format!("{done} of {all} leaders transferred"),
         "index" => format!("{done} of {all} documents"),
-        _ => format!("{done} of {all} copies"),
+        _ => format!("{done} of {all} replicas"),
     }
 }
 
@@ -42,7 +42,7 @@ pub fn detail(operation: &OperationView) -> String {
     [first, &operation.warning].into_iter().filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join("; ")
 }
 
-/// All of it in one line: `remove-node4: waiting for 3m12s, 9 of 16 copies; shard 7: it has no leader to copy from`.
+/// All of it in one line: `remove-node4: waiting for 3m12s, 9 of 16 replicas; shard 7: it has no leader to copy from`.
 #[must_use]
 pub fn line(operation: &OperationView, now_ms: u64) -> String {
     let (age, detail) = (age(operation, now_ms), detail(operation));

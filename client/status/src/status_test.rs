@@ -104,7 +104,7 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
             (node.state, node.cause) = ("down".into(), "disk full, 12 MiB left".into());
         },
         Health::Degraded,
-        "Attention: node3 down: disk full, 12 MiB left. Next: mend that, then start it again",
+        "Attention: node3 down: disk full, 12 MiB left. Next: fix the cause, then restart the node",
     ),
     (
         |c| {
@@ -143,7 +143,7 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
     (
         |c| c.shards[1].inconsistency = "b on node3".into(),
         Health::Inconsistent,
-        "Attention: copies of shard 1 differ: b on node3. Next: phoenixmldb-cluster check --shards",
+        "Attention: replicas of shard 1 differ: b on node3. Next: phoenixmldb-cluster check --shards",
     ),
     (
         |c| (c.shards[1].inconsistency, c.shards[2].state) = ("b on node3".into(), "unavailable".into()),
@@ -232,13 +232,13 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
             *c = ClusterSnapshot { formation, ..ClusterSnapshot::default() };
         },
         Health::Forming,
-        "Attention: nothing is served yet. Next: start more data nodes, or start the controllers with \
-         --expect-data-nodes and as many as there will be",
+        "Attention: not serving requests yet. Next: start more data nodes, or start the controllers with \
+         --expect-data-nodes set to the planned number",
     ),
     (
         |c| *c = ClusterSnapshot { leaderless_ms: 41_000, ..ClusterSnapshot::default() },
         Health::Forming,
-        "Attention: nothing is served yet, for 41s. Next: start the nodes that are waited for, or correct their --peers",
+        "Attention: not serving requests yet, for 41s. Next: start the missing nodes, or correct their --peers",
     ),
 ];
 

@@ -57,7 +57,7 @@ impl Survival {
         let node = members(cluster).filter(|node| node.state != "down").find_map(|node| lost(cluster, &[node]));
         let zones = zones(cluster);
         let zone = if members(cluster).any(|node| node.zone.is_empty()) {
-            Borne { survives: None, why: "not every node says in which zone it is (--zone)".to_owned() }
+            Borne { survives: None, why: "not every node has a zone (--zone)".to_owned() }
         } else {
             let lost =
                 |(zone, nodes): (&&str, &Vec<&NodeView>)| Some(format!("zone {zone}: {}", lost(cluster, nodes)?));

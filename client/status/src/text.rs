@@ -118,9 +118,9 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
 fn security(cluster: &ClusterSnapshot) -> &str {
     match cluster.security.as_str() {
         "" | "open" => "open: no authentication, no encryption; keep the ports on a private network",
-        "tls" => "tls: nodes encrypt what they send each other; next: phoenixmldb-cluster secure peers",
-        "peers" => "peers: only nodes with a certificate of the cluster are taken for nodes",
-        "clients" => "clients: nodes need a certificate of the cluster, and clients have to encrypt",
+        "tls" => "tls: traffic between nodes is encrypted; next: phoenixmldb-cluster secure peers",
+        "peers" => "peers: nodes authenticate each other with mutual TLS",
+        "clients" => "clients: nodes use mutual TLS, and clients must use TLS",
         other => other,
     }
 }
@@ -169,8 +169,9 @@ pub fn details(cluster: &ClusterSnapshot) -> String {
         });
         let behind: Vec<String> = behind.collect();
         let shards = if behind.is_empty() { String::new() } else { format!(" ({})", behind.join(", ")) };
+        let entries = if node.lag_entries == 1 { "entry" } else { "entries" };
         line(format!(
-            "  {}: {} entries behind, last heartbeat {} ms ago{shards}",
+            "  {}: {} {entries} behind, last heartbeat {} ms ago{shards}",
             node.name, node.lag_entries, node.last_seen_ms
         ));
     }

@@ -144,8 +144,8 @@ fn header(model: &Model, area: Rect, buffer: &mut Buffer) {
     let security = model.cluster().and_then(|cluster| cluster.security.split(';').next()).unwrap_or_default();
     match security {
         _ if class != Class::Wide || security.is_empty() => {}
-        "open" => right.push(Span::styled("OPEN  ", paint(Ink::Warn))),
-        closed => right.push(Span::styled(format!("closed: {closed}  "), paint(Ink::Dim))),
+        "open" => right.push(Span::styled("UNSECURED  ", paint(Ink::Warn))),
+        closed => right.push(Span::styled(format!("secured: {closed}  "), paint(Ink::Dim))),
     }
     if class == Class::Wide && model.interactive {
         right.push(Span::styled(format!("every {}  ", interval(model.interval_ms)), paint(Ink::Dim)));
@@ -203,11 +203,11 @@ fn footer(model: &Model, area: Rect, buffer: &mut Buffer) {
 fn waiting(model: &Model, area: Rect, buffer: &mut Buffer) {
     let line = match &model.feed {
         Feed::Lost { since_ms, reason } => vec![
-            Line::raw(format!("No node has answered for {}: {reason}", span(model.now_ms.saturating_sub(*since_ms)))),
-            Line::raw("Trying again. Give a node that runs:"),
+            Line::raw(format!("No node has responded for {}: {reason}", span(model.now_ms.saturating_sub(*since_ms)))),
+            Line::raw("Retrying. To connect to another node, use"),
             Line::raw("--endpoint host:5432, or PHOENIXMLDB_ENDPOINTS=host:5432"),
         ],
-        Feed::Waiting | Feed::Live | Feed::Ended => vec![Line::raw("Waiting for the first answer.")],
+        Feed::Waiting | Feed::Live | Feed::Ended => vec![Line::raw("Waiting for the first response.")],
     };
     let height = u16::try_from(line.len()).unwrap_or(1) + 2;
     let area = Rect { height: height.min(area.height), ..area };

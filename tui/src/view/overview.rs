@@ -109,7 +109,7 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
             ])
         }
         None if model.stale_ms().is_some() => {
-            Line::styled(" Nothing newer was seen; what follows is old.", paint(model, Ink::Warn))
+            Line::styled(" No recent update; the data below is stale.", paint(model, Ink::Warn))
         }
         None => {
             let copies = facts::copies_wanted(cluster);
@@ -146,7 +146,7 @@ fn attention(model: &Model, items: &[Item], area: Rect, buffer: &mut Buffer) {
         })
         .collect();
     let marked = items.get(model.attention_at.min(items.len() - 1)).filter(|_| !aside).map(command);
-    Panel::new(&format!("What needs you ({})", items.len()))
+    Panel::new(&format!("Attention ({})", items.len()))
         .right(&marked.unwrap_or_default())
         .focused(focused)
         .lines(lines)
@@ -162,7 +162,7 @@ fn operations(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut
         Line::from(vec![Span::styled(mark, paint(model, ink)), Span::raw(text)])
     };
     let lines = cluster.operations.iter().map(line).collect();
-    Panel::new(&format!("What runs ({})", cluster.operations.len()))
+    Panel::new(&format!("Operations ({})", cluster.operations.len()))
         .right("phoenixmldb-cluster ops ls")
         .lines(lines)
         .draw(model, area, buffer);
@@ -217,7 +217,7 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
             .chain(backup.into_iter().flatten()),
         ),
     ];
-    Panel::new("Work").lines(lines).draw(model, area, buffer);
+    Panel::new("Workload").lines(lines).draw(model, area, buffer);
 }
 
 fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {
@@ -251,7 +251,7 @@ fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
             "map",
             vec![Span::raw(format!("{} shards x{copies}{moves}, epoch {}", cluster.shards.len(), cluster.epoch))],
         ),
-        row("clock", vec![Span::raw(clock)]),
+        row("oracle", vec![Span::raw(clock)]),
         row("seen", vec![Span::raw(format!("{} UTC by {from}", time(cluster.taken_ms)))]),
     ];
     Panel::new("Control plane").lines(lines).draw(model, area, buffer);
@@ -284,7 +284,7 @@ impl Column {
             Self::Role => ("ROLE", 8, false),
             Self::Zone => ("ZONE", 6, false),
             Self::Leaders => ("LEADERS", 7, true),
-            Self::Copies => ("COPIES", 6, true),
+            Self::Copies => ("REPLICAS", 8, true),
             Self::Requests => ("REQ/S", 13, true),
             Self::P99 => ("P99", 6, true),
             Self::Lag => ("LAG", 6, true),
@@ -363,7 +363,7 @@ fn nodes(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buff
         lines.push(if marked { line.style(paint(model, Ink::Selected)) } else { line });
     }
     if shown.is_empty() {
-        let why = if cluster.nodes.is_empty() { "No node has registered yet." } else { "No node passes the filter." };
+        let why = if cluster.nodes.is_empty() { "No node has registered yet." } else { "No node matches the filter." };
         lines = vec![Line::styled(why, paint(model, Ink::Dim))];
     }
     let part = part(first, height.min(shown.len()), shown.len());
@@ -444,7 +444,7 @@ fn events(model: &Model, area: Rect, buffer: &mut Buffer) {
         .map(|(index, event)| event_line(model, event, subjects, focused && index == model.event_at))
         .collect();
     if shown.is_empty() {
-        lines = vec![Line::styled("Nothing has happened.", paint(model, Ink::Dim))];
+        lines = vec![Line::styled("No events.", paint(model, Ink::Dim))];
     }
     let right = part(first, height.min(shown.len()), shown.len());
     Panel::new("Events (UTC, newest first)").right(&right).focused(focused).lines(lines).draw(model, area, buffer);

@@ -20,10 +20,10 @@ fn or_none(model: &Model, lines: Vec<Line<'static>>) -> Vec<Line<'static>> {
 
 fn level(model: &Model, cluster: &ClusterSnapshot) -> Vec<Line<'static>> {
     match cluster.security.as_str() {
-        "" => vec![Line::raw("not known without a control leader")],
+        "" => vec![Line::raw("unknown without a control leader")],
         "open" => vec![
             Line::styled(
-                "~ open: whoever reaches a port can read and change everything",
+                "~ open: any client that can connect can read and change all data",
                 style(model.palette, Ink::Warn),
             ),
             Line::raw(format!("  {} secure tls", model.program)),
@@ -38,9 +38,9 @@ fn certificates(model: &Model, view: &SecurityView, now_ms: u64) -> Vec<Line<'st
         let left_ms = node.ends_ms.saturating_sub(now_ms);
         let (mark, ink, text) = match left_ms {
             _ if !node.obstacle.is_empty() => ('~', Ink::Warn, node.obstacle.clone()),
-            0 => ('!', Ink::Bad, "has ended".to_owned()),
-            1..CERTIFICATE_WARN_MS => ('~', Ink::Warn, format!("ends in {}", span(left_ms))),
-            _ => (' ', Ink::Good, format!("ends in {}", span(left_ms))),
+            0 => ('!', Ink::Bad, "expired".to_owned()),
+            1..CERTIFICATE_WARN_MS => ('~', Ink::Warn, format!("expires in {}", span(left_ms))),
+            _ => (' ', Ink::Good, format!("expires in {}", span(left_ms))),
         };
         let line =
             Line::styled(format!("{mark} {}  {text}", cell(&node.node, columns, false)), style(model.palette, ink));
@@ -52,7 +52,7 @@ fn certificates(model: &Model, view: &SecurityView, now_ms: u64) -> Vec<Line<'st
 
 fn callers(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
     let of = |node: &NodeCertificate| {
-        let ways = [("encryption", &node.plain_clients), ("a login", &node.anonymous_clients)];
+        let ways = [("encryption", &node.plain_clients), ("authentication", &node.anonymous_clients)];
         let all = ways.into_iter().flat_map(|(lacks, clients)| clients.iter().map(move |client| (lacks, client)));
         let shown = all.filter(|(_, client)| model.filter.shows(&[&node.node, client]));
         shown
@@ -64,7 +64,7 @@ fn callers(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
 
 fn refusals(model: &Model, view: &SecurityView) -> Vec<Line<'static>> {
     let row = |RefusedCall { time_ms, node, user, address, call, code }: &RefusedCall| {
-        let who = if user.is_empty() { "no login" } else { user };
+        let who = if user.is_empty() { "anonymous" } else { user };
         let line = Line::raw(format!("{} {code} {call}: {who} from {address} at {node}", time(*time_ms)));
         model.filter.shows(&[node, user, address, call, code]).then_some(line)
     };
@@ -76,8 +76,8 @@ fn panels(model: &Model, cluster: &ClusterSnapshot) -> Vec<(&'static str, Vec<Li
     let mut panels = vec![("Level", level(model, cluster))];
     if let Some(view) = &cluster.security_details {
         panels.push(("Certificates", certificates(model, view, cluster.taken_ms)));
-        panels.push(("Callers to change", callers(model, view)));
-        panels.push(("Last refusals", refusals(model, view)));
+        panels.push(("Insecure clients", callers(model, view)));
+        panels.push(("Recent rejections", refusals(model, view)));
     }
     panels
 }

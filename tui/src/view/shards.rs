@@ -115,8 +115,8 @@ fn map(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, area: Rect, bu
     let nodes = model.nodes();
     if shards.is_empty() || nodes.is_empty() {
         let text = match (cluster.shards.is_empty(), nodes.is_empty()) {
-            (true, _) => "Shards are placed when the cluster is formed.",
-            (false, true) => "No node passes the filter.",
+            (true, _) => "Shards are placed when bootstrapping completes.",
+            (false, true) => "No node matches the filter.",
             (false, false) => "No shard has a fault.",
         };
         let lines = vec![Line::styled(text, paint(model, Ink::Dim))];
@@ -202,7 +202,7 @@ fn titles(model: &Model, layout: &Layout, page: &[&ShardView], first: usize, at:
     }
     if layout.figures {
         spans.push(Span::raw(" ".repeat((layout.in_line - page.len()) * layout.cell)));
-        spans.push(Span::styled("copies  lead   size", paint(model, Ink::Dim)));
+        spans.push(Span::styled("shards  lead   size", paint(model, Ink::Dim)));
     }
     Line::from(spans)
 }
@@ -285,7 +285,7 @@ fn figures(cluster: &ClusterSnapshot, node: &NodeView) -> Vec<Span<'static>> {
 
 fn copies_line(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, page: &[&ShardView]) -> Line<'static> {
     let wanted = facts::copies_wanted(cluster);
-    let mut spans = vec![Span::raw(cell("copies", layout.names, false))];
+    let mut spans = vec![Span::raw(cell("live", layout.names, false))];
     for shard in page {
         let alive = facts::alive(shard);
         let (mark, ink) = match shard.state.as_str() {
@@ -337,7 +337,7 @@ fn balance(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
     let size = |value: f64| bytes(value as u64);
     let mut lines = vec![
         row("leaders", nodes.iter().map(|node| Some(f64::from(node.shard_leaders))).collect(), whole, true),
-        row("copies", nodes.iter().map(|node| Some(f64::from(node.shard_copies))).collect(), whole, true),
+        row("replicas", nodes.iter().map(|node| Some(f64::from(node.shard_copies))).collect(), whole, true),
         row("bytes", nodes.iter().map(|node| facts::bytes_on(&node.name, cluster)).collect(), size, false),
     ];
     let requests: Vec<(u32, f64)> =
@@ -367,7 +367,7 @@ fn moving(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buf
         }
     }
     if lines.is_empty() {
-        lines.push(Line::styled("Nothing is moving.", paint(model, Ink::Dim)));
+        lines.push(Line::styled("No replicas are moving.", paint(model, Ink::Dim)));
     }
     Panel::new(&format!("Moving ({})", cluster.moves.len())).lines(lines).draw(model, area, buffer);
 }

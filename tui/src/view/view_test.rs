@@ -60,13 +60,13 @@ fn screens(screen: Screen, name: &str) {
 fn a_closed_cluster_is_shown_as_such() {
     for (security, shown) in [
         ("open", None),
-        ("peers", Some("closed: peers  ")),
-        ("clients, login; callers without one are refused", Some("closed: clients, login  ")),
+        ("peers", Some("secured: peers  ")),
+        ("clients, login; callers without one are refused", Some("secured: clients, login  ")),
     ] {
         let cluster = ClusterSnapshot { security: security.into(), ..fixture::healthy() };
         let text = plain::text(&drawn(&model(Screen::Overview, &cluster), 160, 48));
-        assert_eq!(text.lines().next().unwrap().contains("closed: "), shown.is_some(), "{text}");
-        assert!(text.contains(shown.unwrap_or("OPEN  ")), "{text}");
+        assert_eq!(text.lines().next().unwrap().contains("secured: "), shown.is_some(), "{text}");
+        assert!(text.contains(shown.unwrap_or("UNSECURED  ")), "{text}");
     }
 }
 
@@ -147,7 +147,7 @@ fn a_lost_cluster_is_shown_as_stale() {
     update(&mut model, Event::Tick { at_ms: 27_000 });
     let buffer = drawn(&model, 120, 24);
     let text = plain::text(&buffer);
-    assert!(text.contains("STALE 12s") && text.contains("cluster not seen for 12s"), "{text}");
+    assert!(text.contains("STALE 12s") && text.contains("cluster unreachable for 12s"), "{text}");
     // Everything below the first line is dim, so that nobody takes it for current.
     let dim = |y: u16| buffer.cell((10, y)).unwrap().modifier.contains(Modifier::DIM);
     assert!(!dim(0) && (1..23).all(dim));

@@ -38,7 +38,7 @@ fn parts(path: &str) -> Option<Vec<String>> {
     (!leads_out).then(|| parts.into_iter().map(str::to_owned).collect())
 }
 
-const LEADS_OUT: &str = "its path leads out of the archive";
+const LEADS_OUT: &str = "its path points outside the archive";
 
 /// The growth that is allowed for an archive of that size.
 fn allowed(packed_bytes: u64) -> u64 {
@@ -48,12 +48,12 @@ fn allowed(packed_bytes: u64) -> u64 {
 fn too_large(packed_bytes: u64) -> Error {
     let growth = format!("more than {ARCHIVE_GROWTH_MAX} times its {packed_bytes} bytes");
     Error::other(format!(
-        "what it holds is {growth}, as in an archive that is made to fill disks; unpack it to import it"
+        "the archive expands to {growth} and may be a decompression bomb; extract it before importing"
     ))
 }
 
 fn too_many() -> Error {
-    Error::other(format!("it holds more than {ARCHIVE_ENTRIES_MAX} files; divide it"))
+    Error::other(format!("the archive contains more than {ARCHIVE_ENTRIES_MAX} files; split it"))
 }
 
 /// Length of a file's record in the directory of a zip archive, without the texts behind it, and where it has their lengths:
@@ -138,7 +138,7 @@ impl Archive {
             let is_link = kind.is_symlink() || kind.is_hard_link();
             let parts = match parts(&path) {
                 _ if is_link => Err("a link"),
-                _ if !(kind.is_file() || kind.is_contiguous()) => Err("it is a device, or a file with holes"),
+                _ if !(kind.is_file() || kind.is_contiguous()) => Err("it is a device or a sparse file"),
                 parts => parts.ok_or(LEADS_OUT),
             };
             entries.push(Entry { path, parts, is_link, bytes: entry.size(), number: places.len() });

@@ -135,8 +135,8 @@ pub fn whole(file: &mut dyn BufRead) -> Result<Vec<u8>, String> {
     if content.len() <= STREAMED_DOCUMENT_BYTES_MAX {
         return Ok(content);
     }
-    let next = "--split /ELEMENT/ELEMENT makes a document of each element there";
-    Err(format!("it has more than {STREAMED_DOCUMENT_BYTES_MAX} bytes, the bound for a document; {next}"))
+    let next = "use --split /ELEMENT/ELEMENT to import each matching element as a document";
+    Err(format!("it exceeds the document size limit of {STREAMED_DOCUMENT_BYTES_MAX} bytes; {next}"))
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ fn metadata(found: &Found) -> Result<Option<Metadata>, String> {
     match beside.read(&Counter::default(), read).flatten() {
         Err(error) if error.kind() == ErrorKind::NotFound && matches!(beside, Place::Disk(_)) => Ok(None),
         Err(error) => Err(error.to_string()),
-        Ok(text) => from_json(&text).map(Some).map_err(|why| format!("its metadata: {why}")),
+        Ok(text) => from_json(&text).map(Some).map_err(|why| format!("invalid metadata: {why}")),
     }
 }
 
@@ -95,7 +95,7 @@ pub fn documents(
     };
     match found.place.read(counter, each).flatten() {
         Err(error) => made(String::new(), Err(error.to_string())),
-        Ok(_) if number == 0 => made(String::new(), Err(format!("nothing in it is at {}", split.text()))),
+        Ok(_) if number == 0 => made(String::new(), Err(format!("no element matches {}", split.text()))),
         Ok(ended) => ended,
     }
 }

@@ -113,7 +113,7 @@ pub fn has_lines(path: &Path) -> bool {
 const COMPRESSED: [&str; 4] = [".gz", ".zst", ".bz2", ".xz"];
 
 const EMPTY: &str = "empty";
-const ARCHIVE: &str = "an archive or packed, which is read if it is named itself";
+const ARCHIVE: &str = "an archive or compressed file, which is imported only when named explicitly";
 
 /// How documents lie in a file of a folder or an archive. Error: why the file is none.
 fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
@@ -129,7 +129,7 @@ fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
         | Content::Bzip2
         | Content::Xz
         | Content::Packed(..) => Err(ARCHIVE.to_owned()),
-        Content::AppleDouble => Err("what macOS keeps beside a file".to_owned()),
+        Content::AppleDouble => Err("macOS metadata file".to_owned()),
         _ if ends_in(path, &VALUES) => Ok(Kind::Values),
         Content::Markup | Content::Json if splits => Ok(Kind::Split),
         Content::Json if place.read(&Counter::default(), has_values).flatten().is_ok_and(|(_, has)| has) => {
@@ -244,7 +244,7 @@ impl Listing {
         let (head, has_values) = match has_values(&mut *from) {
             Ok(read) => read,
             Err(error) if packed == Content::Xz && error.kind() == ErrorKind::OutOfMemory => {
-                let why = format!("unpacking it takes more than {} MiB of memory", XZ_KIB_MAX / 1024);
+                let why = format!("decompressing it requires more than {} MiB of memory", XZ_KIB_MAX / 1024);
                 self.refuse(shown, format!("{why}; {}", unpack("xz -dc")));
                 return Ok(());
             }
@@ -266,7 +266,7 @@ impl Listing {
                 return Ok(());
             }
             Content::Gzip | Content::Zstd | Content::Bzip2 | Content::Xz => {
-                self.refuse(shown, "it is packed twice".to_owned());
+                self.refuse(shown, "it is compressed twice".to_owned());
                 return Ok(());
             }
             Content::Zip | Content::Tar => {
@@ -285,7 +285,10 @@ impl Listing {
         };
         if name.is_empty() && kind == Kind::Whole && looking.naming.template.is_none() {
             let each = if content == Content::Json { "/array/_" } else { "/ELEMENT/ELEMENT" };
-            self.refuse(shown, format!("it is one document: name it, --name o1.xml, or divide it, --split {each}"));
+            self.refuse(
+                shown,
+                format!("the input is a single document: name it with --name o1.xml, or split it with --split {each}"),
+            );
             return Ok(());
         }
         let (path, name, place) = (shown.to_owned(), name.to_owned(), Place::once(from));
@@ -321,7 +324,7 @@ impl Listing {
             if besides.insert(parts.join("/"), entry.number).is_some() {
                 self.refuse(
                     &format!("{shown}/{}", entry.path),
-                    "the archive has several files of this path".to_owned(),
+                    "the archive contains several files with this path".to_owned(),
                 );
             }
         }
@@ -401,7 +404,7 @@ impl Listing {
             } else if names::is_beside(&entry.file_name().to_string_lossy()) {
                 // Metadata is read together with its document.
             } else if !path.is_file() {
-                self.pass_over(&shown, "a socket, or a link to a folder or to nothing");
+                self.pass_over(&shown, "a socket, a link to a directory, or a broken link");
             } else {
                 let relative = path.strip_prefix(base).unwrap_or(&path);
                 let parts: Vec<_> = relative.iter().map(|part| part.to_string_lossy()).collect();
@@ -431,10 +434,10 @@ fn stem(name: &str) -> String {
 }
 
 fn unpacking(name: &str, command: &str) -> String {
-    format!("it is packed with {name}, which is not read; {}", unpack(command))
+    format!("unsupported compression format {name}; {}", unpack(command))
 }
 
 /// `command` unpacks a file to standard output.
 fn unpack(command: &str) -> String {
-    format!("unpack it: {command} | phoenixmldb-cluster import CONTAINER -")
+    format!("decompress it: {command} | phoenixmldb-cluster import CONTAINER -")
 }

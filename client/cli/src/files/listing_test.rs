@@ -95,11 +95,11 @@ fn every_file_is_a_document_or_has_a_reason() {
     write(home.path(), &files);
     let listing = list(home.path());
     let expected = [
-        "._a.xml: what macOS keeps beside a file",
+        "._a.xml: macOS metadata file",
         "blank.ndjson: empty",
         "empty.xml: empty",
         "notes.txt: neither XML nor JSON",
-        "old.zip: an archive or packed, which is read if it is named itself",
+        "old.zip: an archive or compressed file, which is imported only when named explicitly",
         "page.html: not well-formed: ",
         "setup.ini: not well-formed: ",
     ];
@@ -109,7 +109,7 @@ fn every_file_is_a_document_or_has_a_reason() {
     // Whatever says to be XML is stored, so that the cluster reports its fault.
     assert_eq!(names(&listing), ["broken", "broken.dita", "broken.xml", "drawing.svg", "o1", "old.mei"]);
     let refused = reasons(home.path(), &listing.refused);
-    assert!(refused.len() == 1 && refused[0].contains("\"what_.xml\" would be, and --rename takes it"), "{refused:?}");
+    assert!(refused.len() == 1 && refused[0].contains("add --rename to import it as \"what_.xml\""), "{refused:?}");
 
     let renaming = Naming::new("", true, None);
     let listing = listed(&[home.path().join("what?.xml")], &renaming, None);
@@ -168,7 +168,7 @@ fn one_large_file_becomes_many_documents() {
     let listing = listed(&[home.path().to_owned()], &Naming::default(), Some(&split));
     let all = stored(&listing, Naming::default(), Some(&split));
     let told: Vec<String> = all.into_iter().map(|all| all.map_or_else(|no| no.why, |source| source.name)).collect();
-    assert_eq!(told, ["feed/1.xml", "feed/2.xml", "feeds/more/1.json", "nothing in it is at /*/entry"]);
+    assert_eq!(told, ["feed/1.xml", "feed/2.xml", "feeds/more/1.json", "no element matches /*/entry"]);
     let template =
         crate::files::template::Template::parse("{/entry/@id}.xml", phoenixmldb_xdm::atomic::Moment::DEFAULT);
     let naming = || Naming::new("", false, Some(template.unwrap()));
@@ -222,11 +222,14 @@ fn archives_are_read_as_folders() {
     }
     // A file that was not copied as a whole is never taken for a whole one, wherever it ends.
     let last = stored(&list(&at("cut.ndjson.xz")), Naming::default(), None).pop().unwrap();
-    assert!(last.unwrap_err().why.contains("cut off"));
-    assert!(list(&at("short.xz")).refused[0].why.contains("cut off"));
+    assert!(last.unwrap_err().why.contains("truncated"));
+    assert!(list(&at("short.xz")).refused[0].why.contains("truncated"));
     write(home.path(), &[("all my.7z", b"7z\xBC\xAF\x27\x1C")]);
     let refused = &list(&at("all my.7z")).refused[0].why;
-    assert!(refused.contains("packed with 7z") && refused.contains("unpack it: 7z x -so '"), "{refused}");
+    assert!(
+        refused.contains("unsupported compression format 7z") && refused.contains("decompress it: 7z x -so '"),
+        "{refused}"
+    );
 }
 
 /// `{}` and `[]` in lines of their own, as `xz` and `bzip2` pack them.

@@ -56,7 +56,7 @@ pub(crate) fn read_input(file: &Path) -> Result<Vec<u8>, CliError> {
 /// Reads a query or a module: in UTF-8, or as its byte order mark says. PowerShell writes UTF-16. `name` is for the error.
 pub(crate) fn read_text(file: &Path, name: &str) -> Result<String, CliError> {
     let text = phoenixmldb_xdm::input::decode_text(&read_input(file)?, None);
-    text.map_err(|error| CliError::usage(format!("{name}: {}", error.message)).next("save it in UTF-8"))
+    text.map_err(|error| CliError::usage(format!("{name}: {}", error.message)).next("save the file as UTF-8"))
 }
 
 /// Reads JSON that people may have edited: editors on Windows begin it with a byte order mark. Error: says what is wrong.

@@ -33,7 +33,7 @@ impl Naming {
             Ok(name) => Ok(name.in_normal_form().unwrap_or(name)),
             Err(_) if self.rename => Ok(DocumentName::nearest(text)),
             Err(error) => {
-                Err(format!("{error}; {:?} would be, and --rename takes it", DocumentName::nearest(text).as_str()))
+                Err(format!("{error}; add --rename to import it as {:?}", DocumentName::nearest(text).as_str()))
             }
         }
     }
@@ -43,10 +43,10 @@ impl Naming {
         let Some(template) = &self.template else { return Ok(None) };
         let name = self.accept(&(self.prefix.clone() + &template.name(content)?))?;
         if self.known.len() == NAMES_KNOWN_MAX {
-            return Err(format!("--name has named {NAMES_KNOWN_MAX} documents; import the others by themselves"));
+            return Err(format!("--name reached its limit of {NAMES_KNOWN_MAX} documents; import the rest separately"));
         }
         if !self.known.insert(self.hasher.hash_one(name.as_str())) {
-            return Err(format!("{:?} is the name of an earlier document of this import, too", name.as_str()));
+            return Err(format!("{:?} is already the name of an earlier document in this import", name.as_str()));
         }
         Ok(Some(name.into()))
     }

@@ -43,7 +43,7 @@ pub struct Unpacked<R>(pub R);
 impl<R: Read> Read for Unpacked<R> {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
         self.0.read(into).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => Error::new(error.kind(), "it is cut off: what is packed in it has no end"),
+            ErrorKind::UnexpectedEof => Error::new(error.kind(), "the compressed data is truncated"),
             _ => error,
         })
     }

@@ -64,7 +64,7 @@ impl Settings {
     pub fn parse(text: &[u8], path: &str) -> Result<Self, String> {
         let settings: Self = from_json(text).map_err(|why| format!("{path}: {why}"))?;
         if settings.format > FORMAT {
-            return Err(format!("{path}: format {} is newer than this program", settings.format));
+            return Err(format!("{path}: format {} is newer than this binary supports", settings.format));
         }
         Ok(settings)
     }

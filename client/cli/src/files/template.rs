@@ -62,15 +62,15 @@ impl Template {
             match part {
                 Part::Text(text) => name.push_str(text),
                 Part::Value(text, query) => {
-                    let wrong = |why: String| format!("{{{text}}} {why}, and a name needs one value");
-                    let found = query.run(&context).map_err(|error| wrong(format!("fails: {}", error.message)))?;
+                    let wrong = |why: String| format!("{{{text}}} {why}, but a name requires exactly one value");
+                    let found = query.run(&context).map_err(|error| wrong(format!("failed: {}", error.message)))?;
                     let values: Result<Vec<_>, _> = found.iter().map(|item| item.string_value()).collect();
-                    let values = values.map_err(|error| wrong(format!("fails: {}", error.message)))?;
+                    let values = values.map_err(|error| wrong(format!("failed: {}", error.message)))?;
                     match values.as_slice() {
                         [value] if !value.trim().is_empty() => name.push_str(value.trim()),
-                        [] => return Err(wrong("is not in it".to_owned())),
-                        [_] => return Err(wrong("is empty in it".to_owned())),
-                        [..] => return Err(wrong(format!("has {} values in it", values.len()))),
+                        [] => return Err(wrong("matches nothing".to_owned())),
+                        [_] => return Err(wrong("is empty".to_owned())),
+                        [..] => return Err(wrong(format!("has {} values", values.len()))),
                     }
                 }
             }
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(name("{/map/id}.json", r#"{"id": 7}"#).unwrap(), "7.json");
         assert_eq!(name("o1.xml", "<a").unwrap(), "o1.xml");
         for (template, content, why) in [
-            ("{/order/@no}.xml", order, "{/order/@no} is not in it"),
+            ("{/order/@no}.xml", order, "{/order/@no} matches nothing"),
             ("{/order/n}.xml", order, "has 2 values"),
             ("{''}", order, "is empty"),
             ("{/order/@id", order, "not closed"),

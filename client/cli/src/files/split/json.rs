@@ -58,7 +58,7 @@ pub fn documents(from: &mut dyn Read, path: &SplitPath, take: &mut Take<'_>) -> 
             if is_document && begins {
                 copy = Some(Copy::default());
             } else if is_document {
-                take(Err("it is a single value, and a document is an object or an array".to_owned()))?;
+                take(Err("it is a scalar value; a document must be an object or an array".to_owned()))?;
             }
         }
         if let Some(copied) = &mut copy {
@@ -117,7 +117,7 @@ mod tests {
         let nested = r#"{"next": null, "orders": [{"n": 1}, 7, {"n": 2}], "others": [{"n": 3}]}"#;
         let orders = split("/map/orders/_", nested);
         assert_eq!((orders[0].as_str(), orders[2].as_str(), orders.len()), (r#"{"n":1}"#, r#"{"n":2}"#, 3));
-        assert!(orders[1].contains("single value"));
+        assert!(orders[1].contains("scalar value"));
         assert_eq!(split("/map/orders", nested), [r#"[{"n":1},7,{"n":2}]"#]);
         assert_eq!(split("/map", r#"{"a":1}"#), [r#"{"a":1}"#]);
         assert_eq!(split("/array/_", "{}"), [""; 0]);

@@ -11,13 +11,13 @@ impl FromStr for SplitPath {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let steps = text.strip_prefix('/').ok_or("it begins at the root, as /feed/entry")?;
+        let steps = text.strip_prefix('/').ok_or("the path must start at the root, as in /feed/entry")?;
         let steps: Vec<String> = steps.split('/').map(str::to_owned).collect();
         if steps.iter().any(String::is_empty) {
-            return Err("it has a name after each slash, as /feed/entry");
+            return Err("each slash must be followed by a name, as in /feed/entry");
         }
         if steps.iter().any(|step| step.contains(['[', ']', '@', '(', '{', ' '])) {
-            return Err("it has only names and *, as /feed/entry");
+            return Err("the path may contain only names and *, as in /feed/entry");
         }
         Ok(Self(steps))
     }

@@ -32,7 +32,7 @@ impl Prolog {
             let mut end = End::default();
             loop {
                 if from.read_until(b'>', &mut text).map_err(|error| error.to_string())? == 0 {
-                    return Err("the file ends before its first element begins".to_owned());
+                    return Err("the file ends before its root element".to_owned());
                 }
                 if end.of(&text).is_some() {
                     break;

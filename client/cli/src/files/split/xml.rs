@@ -146,7 +146,7 @@ pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, tak
         let depth = walk.depth();
         let begins = match &event {
             Event::Start(tag) | Event::Empty(tag) => walk.open(&String::from_utf8_lossy(tag.name().as_ref())),
-            Event::Eof if depth > 0 => return take(Err("the file ends before its last element does".to_owned())),
+            Event::Eof if depth > 0 => return take(Err("the file ends before its last element is closed".to_owned())),
             Event::Eof => return ControlFlow::Continue(()),
             Event::End(_)
             | Event::Text(_)
@@ -278,6 +278,6 @@ mod tests {
         let all = split("/a/b", b"<a><b/><b></c></b></a>");
         assert!(all.len() == 2 && all[0] == "<b/>" && all[1].contains("at byte"), "{all:?}");
         let all = split("/a/b", b"<a><b/>");
-        assert_eq!(all, ["<b/>", "the file ends before its last element does"]);
+        assert_eq!(all, ["<b/>", "the file ends before its last element is closed"]);
     }
 }
