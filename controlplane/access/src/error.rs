@@ -11,7 +11,10 @@ pub enum AccessError {
          '+', starting with a letter or digit"
     )]
     Name(String),
-    #[error("{name:?} in {grant:?} is not a permission; valid permissions: {}", Permission::ALL.map(Permission::name).join(", "))]
+    #[error(
+        "{name:?} in {grant:?} is not a permission; valid permissions: {}",
+        Permission::ALL.map(Permission::name).join(", ")
+    )]
     UnknownPermission { name: String, grant: String },
     #[error("{0:?} is not a container name or a name prefix followed by *")]
     Pattern(String),

@@ -124,13 +124,13 @@ mod tests {
     #[test]
     fn a_wrong_grant_is_refused_with_its_reason() {
         for (typed, why) in [
-            ("read:orders", "\"read\" in \"read:orders\" is no permission"),
-            ("", "\"\" in \"\" is no permission"),
-            ("get,:orders", "\"\" in \"get,:orders\" is no permission"),
-            ("get:", "\"\" is no name of a container"),
-            ("get:*orders", "\"*orders\" is no name of a container"),
-            ("get:or ders", "\"or ders\" is no name of a container"),
-            ("get,monitor:orders", "monitor is about the whole cluster, not about \"orders\""),
+            ("read:orders", "\"read\" in \"read:orders\" is not a permission"),
+            ("", "\"\" in \"\" is not a permission"),
+            ("get,:orders", "\"\" in \"get,:orders\" is not a permission"),
+            ("get:", "\"\" is not a container name"),
+            ("get:*orders", "\"*orders\" is not a container name"),
+            ("get:or ders", "\"or ders\" is not a container name"),
+            ("get,monitor:orders", "monitor applies to the whole cluster and cannot be limited to \"orders\""),
         ] {
             let error = Grant::parse(typed).unwrap_err();
             assert!(error.to_string().starts_with(why), "{typed}: {error}");

@@ -27,7 +27,10 @@ mod tests {
 
     #[test]
     fn a_password_that_is_found_by_trying_gets_no_hash() {
-        assert_eq!(hash("secret").unwrap_err().to_string(), "the password has 6 bytes; it needs 12 to 1024");
+        assert_eq!(
+            hash("secret").unwrap_err().to_string(),
+            "the password is 6 bytes long; it must be 12 to 1024 bytes"
+        );
         assert!(hash(&"x".repeat(PASSWORD_BYTES_MAX + 1)).is_err());
         let hashes = [(); 2].map(|()| hash("correct horse").unwrap());
         assert!(hashes[0].starts_with("$argon2id$v=19$m=19456,t=2,p=1$") && hashes[0] != hashes[1], "{hashes:?}");

@@ -166,7 +166,7 @@ fn a_node_that_joins_gets_its_share_by_itself() {
     assert_eq!((cluster.most_moving, cluster.fewest_votes), (4, 3));
     assert!(cluster.view().balanced && cluster.view().steps.is_empty());
     let events = cluster.events();
-    assert!(events.contains(&"rebalancing begins: one node has 16 copies, another one 0"), "{events:?}");
+    assert!(events.contains(&"rebalancing begins: one node has 16 replicas, another 0"), "{events:?}");
     assert_eq!(events.last(), Some(&"rebalancing ends"));
 }
 
@@ -176,7 +176,7 @@ fn nothing_moves_below_the_threshold_unless_an_operator_wants_it() {
     cluster.join(4);
     cluster.settle();
     assert_eq!(cluster.load()[3], (0, 0));
-    assert_eq!(cluster.view().waits_for, "33.3% is not above the threshold of 50%");
+    assert_eq!(cluster.view().waits_for, "the imbalance of 33.3% does not exceed the threshold of 50%");
     let (balancing, text, by) = (Balancing::Running { moves_max: 1 }, String::new(), String::new());
     cluster.apply(&Command::SetBalancing { balancing, text, by, now_ms: 0 });
     cluster.settle();
@@ -195,7 +195,7 @@ fn a_pause_lasts_until_somebody_ends_it() {
         cluster.settle();
         (cluster.load()[3].0, cluster.view().waits_for)
     };
-    assert_eq!(set(Balancing::Paused), (0, "an operator has paused it".to_owned()));
+    assert_eq!(set(Balancing::Paused), (0, "rebalancing was paused by an operator".to_owned()));
     assert_eq!(set(Balancing::Automatic), (12, String::new()));
 }
 
@@ -209,7 +209,7 @@ fn nothing_begins_while_a_copy_is_missing() {
     for _ in 0..20 {
         assert!(!cluster.step(), "{:?}", cluster.events());
     }
-    assert_eq!(cluster.view().waits_for, "node2 does not answer");
+    assert_eq!(cluster.view().waits_for, "node2 is not responding");
     cluster.silent.clear();
     cluster.settle();
     assert_eq!(cluster.load(), [(12, 4); 4]);
@@ -225,10 +225,13 @@ fn a_move_that_fails_three_times_is_stuck_and_others_go_on() {
     assert!(cluster.load().iter().all(|(copies, _)| *copies <= 12), "{:?}", cluster.load());
     assert_eq!(cluster.fewest_votes, 3);
     let view = cluster.view();
-    assert!(!view.balanced && view.waits_for.ends_with("cannot move to node4: it does not catch up"), "{view:?}");
+    assert!(
+        !view.balanced && view.waits_for.ends_with("cannot move to node4: the new replica is not catching up"),
+        "{view:?}"
+    );
     let problems = cluster.failed.problems();
     assert_eq!((problems.len(), problems[0].subject.as_str()), (1, "node4"));
-    assert!(problems[0].text.starts_with("copies stuck on their way to it, 3 times: shard "), "{problems:?}");
+    assert!(problems[0].text.starts_with("copies stuck moving to this node after 3 attempts: shard "), "{problems:?}");
     // Its disk is mended, and an operator lets everything be tried again.
     cluster.broken.clear();
     cluster.failed.forget();
@@ -252,7 +255,7 @@ fn leaders_that_an_operator_has_chosen_stay_for_a_while() {
     cluster.apply(&Command::Arrange { shards: arranged, clock: Vec::new(), now_ms });
     cluster.settle();
     assert_eq!(cluster.load()[1], (16, 16));
-    assert_eq!(cluster.view().waits_for, "an operator has chosen leaders, who stay for a while");
+    assert_eq!(cluster.view().waits_for, "leaders are temporarily pinned by an operator");
     cluster.now += Duration::from_secs(600);
     cluster.settle();
     let mut leads: Vec<usize> = cluster.load().iter().map(|(_, leads)| *leads).collect();
@@ -272,7 +275,7 @@ fn leaderships_leave_a_node_that_stays_busier_than_the_others() {
     (0..1_200).for_each(|_| cluster.beat());
     let view = cluster.view();
     assert_eq!((view.balanced, view.requests_percent), (false, 200.0));
-    assert!(view.steps[0].reason.ends_with("requests a second, another one 0"), "{view:?}");
+    assert!(view.steps[0].reason.ends_with("requests per second, another 0"), "{view:?}");
     cluster.settle();
     assert_eq!((leaders(&cluster).len(), cluster.most_moving), (3, 0));
     let mut counts: Vec<usize> = cluster.load().into_iter().map(|(_, led)| led).collect();

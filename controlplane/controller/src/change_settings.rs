@@ -84,9 +84,9 @@ mod tests {
 
     #[test]
     fn a_wrong_setting_changes_nothing() {
-        assert_eq!(change(&[("sharding.copies", "3")]), Err("there is no setting \"sharding.copies\"".to_owned()));
+        assert_eq!(change(&[("sharding.copies", "3")]), Err("unknown setting \"sharding.copies\"".to_owned()));
         assert!(change(&[("", "3")]).is_err(), "some settings have no key");
-        let rule = "sharding.replicationFactor: \"many\" is not a whole number";
+        let rule = "sharding.replicationFactor: \"many\" is not a non-negative integer";
         assert_eq!(change(&[("sharding.replicationFactor", "many")]), Err(rule.to_owned()));
         let rule = "raft.electionTimeout: 150 ms is less than twice the heartbeat interval of 100 ms";
         assert_eq!(change(&[("raft.heartbeatInterval", "100ms")]), Err(rule.to_owned()));

@@ -392,7 +392,7 @@ mod tests {
             |_, second| Beat { last: second * 10, matched: [second * 10, 50], ..Beat::default() },
             (
                 "lagging",
-                "3 copies behind for 14 s",
+                "3 replicas behind for 14 s",
                 "",
                 "under-replicated",
                 &["warn node3: copies behind for 14s: shard 0, shard 1, clock"],
@@ -434,7 +434,7 @@ mod tests {
         (
             "its clock is eight hours ahead",
             |node, _| Beat { ahead_ms: if node == 3 { 8 * 3_600_000 } else { 0 }, ..Beat::default() },
-            ("healthy", "", "", "ok", &["notice node3: clock 8h ahead of the others"]),
+            ("healthy", "", "", "ok", &["notice node3: clock 8h ahead of the other nodes"]),
         ),
         (
             "changes of members do not end",
@@ -445,9 +445,9 @@ mod tests {
                 "",
                 "ok",
                 &[
-                    "warn shard 0: members half changed for 14s",
-                    "warn shard 1: members half changed for 14s",
-                    "warn clock: members half changed for 14s",
+                    "warn shard 0: members half changed for 14s: a membership change has not completed",
+                    "warn shard 1: members half changed for 14s: a membership change has not completed",
+                    "warn clock: members half changed for 14s: a membership change has not completed",
                 ],
             ),
         ),

@@ -130,7 +130,7 @@ fn the_copies_of_a_lost_node_are_replaced() {
     assert_eq!(changes, []);
     apply(&mut state, &begun);
     assert_eq!(state.moves.len(), 5, "four shards and the clock");
-    assert_eq!(state.events.back().unwrap().text, "5 copies leave node3: not heard of for 300 s");
+    assert_eq!(state.events.back().unwrap().text, "5 copies leave node3: no heartbeat for 300 s");
 
     let next = steps(&state, &heartbeats, later, 5);
     assert_eq!((next.changes.len(), next.command), (5, None));
@@ -153,7 +153,7 @@ fn a_node_is_removed_once_its_copies_have_moved() {
     let heartbeats = sent(5, &[1, 2, 3]);
     let begun = steps(&state, &heartbeats, NOW, 5).command.unwrap();
     apply(&mut state, &begun);
-    assert_eq!(state.events.back().unwrap().text, "5 copies leave node3: it is being removed");
+    assert_eq!(state.events.back().unwrap().text, "5 copies leave node3: the node is being removed");
     for (group, one) in state.moves.clone() {
         apply(&mut state, &Command::EndMove { group, from: one.from, now_ms: 6 });
     }

@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(chosen(&state, &heard(&[(3, 7), (4, 0)])), Ok("node3".into()));
         assert_eq!(chosen(&state, &heard(&[(4, 0), (5, 0)])), Ok("node4".into()), "no copy is left");
         let refused = chosen(&state, &heard(&[(1, 7), (3, 7)])).unwrap_err();
-        assert!(refused.contains("has a majority, on node1, node3"), "{refused}");
+        assert!(refused.contains("still has a quorum on node1, node3"), "{refused}");
         assert!(chosen(&state, &heard(&[])).unwrap_err().contains("no data node"));
         // While the copy of node3 moves to node4, a majority may need either of them.
         let mut moving = state.clone();

@@ -166,6 +166,6 @@ mod tests {
         bytes[20] ^= 1;
         std::fs::write(&file, bytes).unwrap();
         let message = ControlMachine::open(file).err().unwrap().to_string();
-        assert!(message.contains("control.state") && message.contains("damaged"), "{message}");
+        assert!(message.contains("control.state") && message.contains("corrupt"), "{message}");
     }
 }

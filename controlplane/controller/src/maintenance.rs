@@ -72,7 +72,7 @@ impl Controller {
                 let more = if groups.len() > 1 { format!(" (and {} more)", groups.len() - 1) } else { String::new() };
                 let verb = if silent.len() == 1 { "is" } else { "are" };
                 let message =
-                    format!("only {own} can currently lead {}{more}: {others} {verb} not responding", subject(*first));
+                    format!("only {own} can lead {}{more} right now: {others} {verb} not responding", subject(*first));
                 return Err(PublicError::new(Code::Refused, message).help(format!("start {others} first")));
             }
         }

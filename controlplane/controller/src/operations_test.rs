@@ -63,7 +63,7 @@ fn a_removal_says_which_node_or_rule_it_waits_for() {
     let [all, most] = [&[1, 2, 3, 4][..], &[1, 2, 3]].map(|nodes| heard(&state, nodes, &[1, 2, 3]));
     assert_eq!(lines(&state, &all), ["remove-node3 running 0/3 "]);
     let away =
-        "remove-node3 waiting 0/3 shard 0: no other node can take a copy of it: node4 does not answer (and 2 more)";
+        "remove-node3 waiting 0/3 shard 0: no other node can accept a replica: node4 is not responding (and 2 more)";
     assert_eq!(lines(&state, &most), [away]);
     let mut maintained = state.clone();
     done(&mut maintained, &Command::SetMaintenance { nodes: vec![name(4)], begins: true, now_ms: 8 });
@@ -76,7 +76,7 @@ fn a_removal_says_which_node_or_rule_it_waits_for() {
     let step = &moving.steps[0];
     assert_eq!((step.group.as_str(), step.from.as_str(), step.to.as_str()), ("shard 0", "node3", "node4"));
     assert_eq!((step.percent, moving.steps.len(), moving.since_ms), (41.0, 3, WALL_MS + 7));
-    assert_eq!(lines(&state, &most), ["remove-node3 waiting 0/3 shard 0: node4 does not answer (and 2 more)"]);
+    assert_eq!(lines(&state, &most), ["remove-node3 waiting 0/3 shard 0: node4 is not responding (and 2 more)"]);
     let mut stalls = Stalls::default();
     stalls.record(GroupId(17), "the target lags", Duration::from_secs(1));
     let stalled = seen(&state, &all, &stalls, &BalanceView::default()).remove(0);
@@ -91,7 +91,7 @@ fn a_removal_waits_for_groups_without_a_leader_and_for_votes() {
     let mut first = heartbeats.get(&name(1)).unwrap().clone();
     first.groups.remove(&17);
     heartbeats.record(name(1), first);
-    assert_eq!(lines(&state, &heartbeats), ["remove-node3 waiting 0/3 shard 1: it has no leader to copy from"]);
+    assert_eq!(lines(&state, &heartbeats), ["remove-node3 waiting 0/3 shard 1: no leader to replicate from"]);
     for (group, _) in cluster().shards.groups() {
         let replicas = [1, 2, 4, 3].map(|n| Replica { node: name(n), raft_id: phoenixmldb_types::RaftId(n) });
         let (from, replicas) = (replicas[3].clone(), replicas.to_vec());
@@ -100,7 +100,7 @@ fn a_removal_waits_for_groups_without_a_leader_and_for_votes() {
         done(&mut state, &Command::EndMove { group, from, now_ms: 9 });
     }
     assert_eq!(lines(&state, &heard(&state, &[1, 2, 3], &[1, 2, 4])), ["remove-node3 running 3/3 "]);
-    let needed = "remove-node3 waiting 3/3 control: its vote is needed while others do not answer: node2";
+    let needed = "remove-node3 waiting 3/3 control: its vote is needed while other voters are not responding: node2";
     assert_eq!(lines(&state, &heard(&state, &[1, 3], &[1, 2, 4])), [needed]);
 }
 
@@ -121,7 +121,7 @@ fn maintenance_is_ready_when_the_node_leads_nothing() {
     done(&mut state, &Command::SetMaintenance { nodes: vec![name(1)], begins: true, now_ms: 5 });
     let all = heard(&state, &[1, 2, 3], &[]);
     assert_eq!(lines(&state, &all), ["maintenance-node1 running 0/4 "]);
-    let why = "maintenance-node1 waiting 0/4 shard 0: no other node with a copy of it can lead now (and 3 more)";
+    let why = "maintenance-node1 waiting 0/4 shard 0: no other replica can currently become leader (and 3 more)";
     assert_eq!(lines(&state, &heard(&state, &[1], &[])), [why]);
 
     done(&mut state, &Command::SetMaintenance { nodes: vec![name(1)], begins: false, now_ms: 6 });
@@ -130,9 +130,9 @@ fn maintenance_is_ready_when_the_node_leads_nothing() {
     let warning =
         |heard: &Heartbeats| seen(&state, heard, &Stalls::default(), &BalanceView::default()).remove(0).warning;
     assert_eq!(warning(&all), "");
-    let alone = "shard 0 (and 3 more) cannot be changed while node2 is stopped";
+    let alone = "shard 0 (and 3 more) cannot accept writes while node2 is stopped";
     assert_eq!(warning(&heard(&state, &[1, 2], &[])), alone);
-    let stopped = "the copies of node2 are not made again on other nodes until maintenance ends";
+    let stopped = "the replicas on node2 will not be re-replicated until maintenance ends";
     assert_eq!(warning(&heard(&state, &[1, 3], &[])), stopped);
 }
 
@@ -150,12 +150,12 @@ fn balancing_says_what_the_balancer_says() {
         let found = seen(state, &heartbeats, &Stalls::default(), &balance).into_iter().next();
         found.map(|one| (one.id, one.state, one.waits_for, one.since_ms))
     };
-    let running = set(Balancing::Running { moves_max: 4 }, "rebalancing begins: an operator wants it");
+    let running = set(Balancing::Running { moves_max: 4 }, "rebalancing begins: requested by an operator");
     let (id, word) = ("rebalance".to_owned(), "running".to_owned());
     assert_eq!(view(&running, ""), Some((id.clone(), word, String::new(), 9)));
     let paused = set(Balancing::Paused, "rebalancing is paused");
     assert_eq!(view(&paused, ""), None, "there is nothing to do");
-    let why = "an operator has paused it";
+    let why = "rebalancing was paused by an operator";
     assert_eq!(view(&paused, why), Some((id, "waiting".to_owned(), why.to_owned(), 9)));
 }
 
@@ -168,7 +168,7 @@ fn shards_with_too_few_or_too_many_copies_are_an_operation() {
         done(state, &Command::SetSettings { settings, now_ms: WALL_MS + 9 });
     };
     set(&mut state, 4);
-    let full = "copies waiting 6/8 shard 0: every data node has a copy of it already; add one (and 1 more)";
+    let full = "copies waiting 6/8 shard 0: every data node already holds a replica; add a data node (and 1 more)";
     assert_eq!(lines(&state, &all), [full]);
     join(&mut state, 4, false);
     assert_eq!(lines(&state, &heard(&state, &[1, 2, 3, 4], &[1, 2, 3])), ["copies running 6/8 "]);

@@ -182,9 +182,10 @@ impl Observations<'_> {
     fn half_changed(&self) -> impl Iterator<Item = Problem> {
         self.state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]).filter_map(|group| {
             let joint_ms = self.trends.joint_ms(group);
-            let text = format!("members half changed for {}: a membership change has not completed", span(joint_ms / 1_000));
-            let next = "keep all nodes with a replica of this group running until the change completes, including nodes \
-                 being removed";
+            let text =
+                format!("members half changed for {}: a membership change has not completed", span(joint_ms / 1_000));
+            let next = "keep all nodes with a replica of this group running until the change completes, including \
+                 nodes being removed";
             (joint_ms > 0).then(|| problem("members", "warn", subject(group), text, next.to_owned()))
         })
     }
@@ -296,7 +297,7 @@ mod tests {
             ("node3", "disk 92% full, 8.0 GiB left", 30, false),
             ("node3", "disk 92% full, 8.0 GiB left", 61, true),
             ("node3", "disk full, 0.1 GiB left", 30, true),
-            ("node3", "clock 8h ahead of the others", 30, true),
+            ("node3", "clock 8h ahead of the other nodes", 30, true),
             ("node2", "disk 92% full, 8.0 GiB left", 30, true),
         ];
         for (subject, text, minutes, expected) in cases {
@@ -316,11 +317,11 @@ mod tests {
         let clock = (1..=5).map(|n| Replica { node: name(n), raft_id: RaftId(n) }).collect();
         apply(&mut state, &Command::Arrange { shards: Vec::new(), clock, now_ms: WALL_MS });
         assert_eq!(state.shards.clock.len(), 5);
-        let missing = "timestamps missing, so that nothing is written: 2 of the 5 nodes that give them out are there";
+        let missing = "timestamps missing, so writes are blocked: 2 of 5 timestamp oracle replicas available";
         let cases: [(&[u64], Option<&str>); 5] = [
             (&[], None),
             (&[4], None),
-            (&[4, 5], Some("timestamps need each of node1, node2, node3: without one of them nothing is written")),
+            (&[4, 5], Some("timestamps need all of node1, node2, node3: if one of them fails, writes are blocked")),
             (&[2, 4], None),
             (&[2, 4, 5], Some(missing)),
         ];

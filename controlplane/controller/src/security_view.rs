@@ -52,10 +52,10 @@ mod tests {
         let now = Duration::from_secs(100);
         let ready = Heartbeat { at: now, certificate_ends_ms: Some(1), ..Heartbeat::default() };
         for (last, why) in [
-            (None, "it has not been heard of"),
-            (Some(Heartbeat { at: Duration::ZERO, ..ready.clone() }), "it does not answer"),
+            (None, "no heartbeat has been received from it"),
+            (Some(Heartbeat { at: Duration::ZERO, ..ready.clone() }), "it is not responding"),
             (Some(Heartbeat { certificate_ends_ms: None, ..ready.clone() }), "it has no certificate yet"),
-            (Some(Heartbeat { plain_peers: 2, ..ready.clone() }), "it reaches 2 nodes without encryption"),
+            (Some(Heartbeat { plain_peers: 2, ..ready.clone() }), "it connects to 2 nodes without TLS"),
             (Some(ready), ""),
         ] {
             assert_eq!(obstacle(last.as_ref(), now), why);

@@ -185,7 +185,10 @@ impl Writer {
             }
             match failure {
                 Some(error) if !state.is_broken.swap(true, Ordering::Relaxed) => {
-                    tracing::error!(%error, "cannot write the audit log; administrative requests are rejected until it is writable");
+                    tracing::error!(
+                        %error,
+                        "cannot write the audit log; administrative requests are rejected until it is writable"
+                    );
                 }
                 Some(_) => {}
                 None if is_unsynced || !state.is_broken.load(Ordering::Relaxed) => {}

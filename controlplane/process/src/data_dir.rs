@@ -178,7 +178,7 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(file), text).unwrap();
             let message = open.read::<Identity>(file).unwrap_err().to_string();
-            assert!(message.contains(file) && message.contains("format 2 is not 1"), "{message}");
+            assert!(message.contains(file) && message.contains("unsupported format 2, expected 1"), "{message}");
         }
     }
 

@@ -30,7 +30,10 @@ pub enum Refusal {
     /// A member has the name, so that no other node can join with it.
     #[error("node id {name:?} is already a member at {address}")]
     NameTaken { name: String, address: String },
-    #[error("node {name:?} does not exist{}", if known.is_empty() { String::new() } else { format!("; known nodes: {}", known.join(", ")) })]
+    #[error(
+        "node {name:?} does not exist{}",
+        if known.is_empty() { String::new() } else { format!("; known nodes: {}", known.join(", ")) }
+    )]
     NodeNotFound { name: String, known: Vec<String> },
     #[error("node {name:?} holds {copies} {}", if *copies == 1 { "replica" } else { "replicas" })]
     NodeInUse {
@@ -69,7 +72,10 @@ pub enum Refusal {
     /// With the definition that the index of this name has.
     #[error("container {container:?} already has an index {definition:?}")]
     IndexExists { container: String, definition: String },
-    #[error("container {container:?} has no index {name:?}{}", if known.is_empty() { String::new() } else { format!("; its indexes: {}", known.join(", ")) })]
+    #[error(
+        "container {container:?} has no index {name:?}{}",
+        if known.is_empty() { String::new() } else { format!("; its indexes: {}", known.join(", ")) }
+    )]
     IndexNotFound { container: String, name: String, known: Vec<String> },
     #[error("the limit of {max} {what} has been reached")]
     TooMany { what: String, max: usize },

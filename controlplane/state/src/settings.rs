@@ -274,22 +274,25 @@ mod tests {
             change(&mut settings);
             assert_eq!(check(&settings).unwrap_err().to_string(), rule);
         };
-        wrong(|s| s.shard_count = 0, "sharding.shardCount: 0 is not from 1 to 4096");
-        wrong(|s| s.shard_count = 4097, "sharding.shardCount: 4097 is not from 1 to 4096");
-        wrong(|s| s.replication_factor = 8, "sharding.replicationFactor: 8 is not from 1 to 7");
-        wrong(|s| s.rebalance_threshold = f64::NAN, "sharding.rebalanceThreshold: NaN is not above 0 and at most 1");
-        wrong(|s| s.heartbeat_ms = 0, "raft.heartbeatInterval: it has to be longer than 0");
+        wrong(|s| s.shard_count = 0, "sharding.shardCount: 0 is not between 1 and 4096");
+        wrong(|s| s.shard_count = 4097, "sharding.shardCount: 4097 is not between 1 and 4096");
+        wrong(|s| s.replication_factor = 8, "sharding.replicationFactor: 8 is not between 1 and 7");
+        wrong(
+            |s| s.rebalance_threshold = f64::NAN,
+            "sharding.rebalanceThreshold: NaN must be greater than 0 and at most 1",
+        );
+        wrong(|s| s.heartbeat_ms = 0, "raft.heartbeatInterval: must be greater than 0");
         wrong(
             |s| s.heartbeat_ms = 80,
             "raft.electionTimeout: 150 ms is less than twice the heartbeat interval of 80 ms",
         );
         wrong(
             |s| s.election_timeout_min_ms = 300,
-            "raft.electionTimeout: its upper end, 300 ms, is not above its lower end, 300 ms",
+            "raft.electionTimeout: the upper bound, 300 ms, must be greater than the lower bound, 300 ms",
         );
-        wrong(|s| s.snapshot_threshold = 0, "raft.snapshotThreshold: it has to be at least 1");
-        wrong(|s| s.copy_bytes_per_s = 999_000, "sharding.copyRate: 999kB/s is less than 4MB/s");
-        wrong(|s| s.repair_after_ms = 0, "sharding.repairAfter: it has to be longer than 0");
+        wrong(|s| s.snapshot_threshold = 0, "raft.snapshotThreshold: must be at least 1");
+        wrong(|s| s.copy_bytes_per_s = 999_000, "sharding.copyRate: 999kB/s is below the minimum of 4MB/s");
+        wrong(|s| s.repair_after_ms = 0, "sharding.repairAfter: must be greater than 0");
         wrong(|s| s.max_log_entries = 9_999, "raft.maxLogEntries: 9999 is less than snapshotThreshold, 10000");
     }
 

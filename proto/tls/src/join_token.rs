@@ -88,7 +88,7 @@ mod tests {
         let member = new.sign(&Subject { cluster, identity }, &[], &public, now_ms).unwrap();
         let half = &text[..text.len() / 2];
         for wrong in ["", "pxj_secret", half, &known.concat(), &format!("{member}{key}{}", known[0])] {
-            assert_eq!(JoinToken::read(wrong).unwrap_err().to_string(), "this is no join token, or only a part of one");
+            assert_eq!(JoinToken::read(wrong).unwrap_err().to_string(), "the join token is invalid or incomplete");
         }
     }
 }

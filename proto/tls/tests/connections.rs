@@ -86,9 +86,9 @@ async fn a_wrong_certificate_is_refused_with_its_reason() {
     let (ours, others) = (authority("c", Signs::Nodes), authority("b", Signs::Nodes));
     let client = Connector::new(Trust::Nodes(trusted(&ours)), None).unwrap();
     let cases = [
-        (signed(&others, "b", &node("node1"), now_ms()), "its certificate is one of cluster b, and not from"),
-        (signed(&ours, "c", &node("node1"), now_ms() - 2 * YEAR_MS), "its certificate has ended"),
-        (signed(&ours, "c", &node("node1"), now_ms() + YEAR_MS), "its certificate is not valid yet"),
+        (signed(&others, "b", &node("node1"), now_ms()), "its certificate belongs to cluster b and was not issued by"),
+        (signed(&ours, "c", &node("node1"), now_ms() - 2 * YEAR_MS), "its certificate has expired"),
+        (signed(&ours, "c", &node("node1"), now_ms() + YEAR_MS), "its certificate is not yet valid"),
     ];
     for (shown, reason) in cases {
         let refused = meet(&Acceptor::new(&shown, &[]).unwrap(), &client, "node1.example").await.1.unwrap_err();
@@ -113,7 +113,7 @@ async fn a_port_reads_the_name_of_a_caller_from_its_certificate() {
         "a user is no node, whatever the certificate says"
     );
     let late = signed(&nodes, "c", &node("node2"), now_ms() - 2 * YEAR_MS);
-    assert_eq!(call(late).await.unwrap_err().to_string(), "its certificate has ended");
+    assert_eq!(call(late).await.unwrap_err().to_string(), "its certificate has expired");
 }
 
 #[tokio::test]
@@ -204,8 +204,8 @@ fn keys_that_others_can_read_and_pairs_that_do_not_fit_are_refused() {
     std::fs::write(&key, new_key().unwrap().0).unwrap();
     assert_eq!(Pair::read(&certificate, &key).unwrap_err(), TlsError::OtherKey { path: key.clone() });
     std::fs::write(&key, "no key").unwrap();
-    assert!(Pair::read(&certificate, &key).unwrap_err().to_string().contains("no key in PEM form"));
-    assert!(Pair::read(&key, &key).unwrap_err().to_string().contains("no certificate in PEM form"));
+    assert!(Pair::read(&certificate, &key).unwrap_err().to_string().contains("no PEM private key"));
+    assert!(Pair::read(&key, &key).unwrap_err().to_string().contains("no PEM certificate"));
 }
 
 #[test]
@@ -264,15 +264,15 @@ fn a_chain_that_no_client_would_follow_is_refused() {
     let request = nodes.signing_request(&cluster, Signs::Nodes).unwrap();
     let made = |change: fn(&mut rcgen::CertificateParams)| company_signs(&request, change).2;
     for (text, why) in [
-        (request.clone(), "it holds no certificate in PEM form"),
+        (request.clone(), "it contains no PEM certificate"),
         (nodes.certificate().to_owned(), "it is the cluster's own certificate"),
-        (authority("c", Signs::Nodes).certificate().to_owned(), "no certificate in it has the key"),
-        (made(|_| ()).repeat(6), "it has more than 5 certificates"),
-        (made(|_| ()).replacen("MII", "AAA", 1), "a certificate is damaged"),
+        (authority("c", Signs::Nodes).certificate().to_owned(), "none of its certificates matches the key"),
+        (made(|_| ()).repeat(6), "it exceeds the limit of 5 certificates"),
+        (made(|_| ()).replacen("MII", "AAA", 1), "a certificate is corrupt"),
         (made(|params| params.is_ca = rcgen::IsCa::ExplicitNoCa), "it lacks CA:TRUE"),
-        (made(|params| params.distinguished_name.push(rcgen::DnType::CommonName, "other")), "and has to be for"),
-        (made(|params| params.key_identifier_method = rcgen::KeyIdMethod::Sha256), "another key identifier"),
-        (made(|params| params.not_after = rcgen::date_time_ymd(2020, 1, 1)), "it has ended"),
+        (made(|params| params.distinguished_name.push(rcgen::DnType::CommonName, "other")), "but must be issued for"),
+        (made(|params| params.key_identifier_method = rcgen::KeyIdMethod::Sha256), "its key identifier differs"),
+        (made(|params| params.not_after = rcgen::date_time_ymd(2020, 1, 1)), "it has expired"),
     ] {
         let refused = Chain::read(&text, nodes.certificate(), now_ms()).unwrap_err().to_string();
         assert!(refused.contains(why), "{why}: {refused}");

@@ -352,13 +352,13 @@ mod tests {
     fn a_wrong_definition_names_its_rule() {
         let many: Vec<String> = (0..=INDEX_PATHS_MAX).map(|number| format!("a{number}")).collect();
         for (text, rule) in [
-            ("", "name of an element"),
-            ("a, ", "name of an element"),
+            ("", "expected an element name"),
+            ("a, ", "expected an element name"),
             ("two words: a", "before the colon"),
-            ("o:total[1]", "name of an element"),
+            ("o:total[1]", "expected an element name"),
             (&many.join(","), "16 paths"),
-            ("total as money", "none of string, number"),
-            ("total, metadata(total)", "make two indexes"),
+            ("total as money", "must be string, number"),
+            ("total, metadata(total)", "create two indexes"),
             ("note as text in tlh", "in a language"),
             ("note as text without stop words", "in a language"),
             (&"a".repeat(INDEX_DEFINITION_BYTES_MAX + 1), "1024 bytes"),

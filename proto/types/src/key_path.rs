@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The help for a path that is not valid.
-const HELP: &str = "use an absolute path of child steps, optionally ending in an attribute: /order/customerId, /order/@customer; \
-     for names in a namespace: /Q{urn:shop}order/Q{urn:shop}customerId";
+const HELP: &str = "use an absolute path of child steps, optionally ending in an attribute: /order/customerId, \
+                    /order/@customer; for names in a namespace: /Q{urn:shop}order/Q{urn:shop}customerId";
 
 /// Why a text is not a shard key path. The same text is never valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -204,8 +204,8 @@ mod tests {
             ("order/customerId", 1, "relative"),
             ("/", 2, "a step is missing"),
             ("/order/", 8, "a step is missing"),
-            ("//order", 2, "more than one level"),
-            ("/order//customerId", 8, "more than one level"),
+            ("//order", 2, "'//' is not allowed"),
+            ("/order//customerId", 8, "'//' is not allowed"),
             ("/order[1]/customerId", 7, "predicates"),
             ("/é[1]", 3, "predicates"),
             ("/*/customerId", 2, "wildcards"),
@@ -213,10 +213,10 @@ mod tests {
             ("/order/text()", 12, "kind tests"),
             ("/child::order", 7, "axes"),
             ("/o:order/x", 3, "prefix"),
-            ("/@id", 2, "a document has no attributes"),
+            ("/@id", 2, "a document node has no attributes"),
             ("/order/@id/x", 11, "last step"),
-            ("/order/customer id", 16, "a name of an element"),
-            ("/1order", 2, "a name of an element"),
+            ("/order/customer id", 16, "expected an element or attribute name"),
+            ("/1order", 2, "expected an element or attribute name"),
             ("/Q{urn:x", 2, "ends with }"),
             ("/order/@", 9, "a step is missing"),
         ] {

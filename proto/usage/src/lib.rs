@@ -254,30 +254,30 @@ mod tests {
     #[test]
     fn every_error_says_why_and_what_to_type_next() {
         for (line, why, next) in [
-            ("px statsu", "there is no command \"statsu\"", "px status"),
-            ("/bin/px -c 'a b' statsu", "there is no command \"statsu\"", "px -c 'a b' status"),
-            ("px xyz", "there is no command \"xyz\"", "px --help"),
-            ("px restore-node node3", "there is no command \"restore-node\"", "px --help"),
-            ("px rmm", "there is no command \"rmm\"", "px --help"),
-            ("px status --wacth 2s", "--wacth is not known", "px status --watch 2s"),
-            ("px status --xyz", "--xyz is not known", "px status --help"),
-            ("px status more", "more is not known", "px status --help"),
+            ("px statsu", "unknown command \"statsu\"", "px status"),
+            ("/bin/px -c 'a b' statsu", "unknown command \"statsu\"", "px -c 'a b' status"),
+            ("px xyz", "unknown command \"xyz\"", "px --help"),
+            ("px restore-node node3", "unknown command \"restore-node\"", "px --help"),
+            ("px rmm", "unknown command \"rmm\"", "px --help"),
+            ("px status --wacth 2s", "unknown argument --wacth", "px status --watch 2s"),
+            ("px status --xyz", "unknown argument --xyz", "px status --help"),
+            ("px status more", "unknown argument more", "px status --help"),
             (
                 "px status --wait perfect",
-                "--wait: \"perfect\" is not known; there are healthy, balanced",
+                "--wait: invalid value \"perfect\"; possible values: healthy, balanced",
                 "px status --help",
             ),
             (
                 "px status --wait balance",
-                "--wait: \"balance\" is not known; there are healthy, balanced",
+                "--wait: invalid value \"balance\"; possible values: healthy, balanced",
                 "px status --wait balanced",
             ),
-            ("px status --wait", "--wait needs a value", "px status --help"),
-            ("px status --wait healthy --watch", "--wait and --watch do not go together", "px status --help"),
+            ("px status --wait", "--wait requires a value", "px status --help"),
+            ("px status --wait healthy --watch", "--wait cannot be used with --watch", "px status --help"),
             ("px init", "--node-id is missing", "px init --help"),
             ("px init --node-id a --node-id b", "--node-id is given more than once", "px init --help"),
             ("px init --node-id a --port 99999", "--port: 99999 is not in 0..=65535", "px init --help"),
-            ("px init --node-id a --port x", "--port: \"x\": it is not a whole number", "px init --help"),
+            ("px init --node-id a --port x", "--port: \"x\": expected an integer", "px init --help"),
             ("px --context status init", "--node-id is missing", "px init --help"),
         ] {
             assert_eq!(explained(line), (why.to_owned(), next.to_owned()), "{line}");

@@ -359,26 +359,26 @@ mod tests {
         for (text, what, rule) in [
             ("{", ":1:1", "EOF"),
             ("{\n  \"raft\": {},\n}", ":3:1", "trailing comma"),
-            ("{\"raft\":{\"maxLogEntries\":1,\n \"maxLogEntries\":2}}", ":2:19", "\"maxLogEntries\" stands twice"),
+            ("{\"raft\":{\"maxLogEntries\":1,\n \"maxLogEntries\":2}}", ":2:19", "duplicate key \"maxLogEntries\""),
             (r#"{"cluster":{"enabled":1}}"#, ": cluster.enabled", "1 is not true or false"),
             (r#"{"cluster":{"enabled":"yes"}}"#, "cluster.enabled", "true or false"),
             (r#"{"cluster":{"nodeID":"a"}}"#, "cluster.nodeID", "did you mean \"nodeId\""),
             (r#"{"raft":{"electiontimeout":"1ms"}}"#, "raft.electiontimeout", "did you mean \"electionTimeout\""),
             (r#"{"raft":{"electionTimeout":"300-150ms"}}"#, "raft.electionTimeout", "larger than the first"),
             (r#"{"raft":{"electionTimeout":"60-90ms"}}"#, "raft.electionTimeout", "twice the heartbeat"),
-            (r#"{"raft":{"heartbeatInterval":"0ms"}}"#, "raft.heartbeatInterval", "longer than 0"),
-            (r#"{"raft":{"snapshotThreshold":-1}}"#, "raft.snapshotThreshold", "whole number"),
+            (r#"{"raft":{"heartbeatInterval":"0ms"}}"#, "raft.heartbeatInterval", "greater than 0"),
+            (r#"{"raft":{"snapshotThreshold":-1}}"#, "raft.snapshotThreshold", "non-negative integer"),
             (r#"{"raft":{"maxLogEntries":5}}"#, "raft.maxLogEntries", "less than snapshotThreshold"),
-            (r#"{"sharding":{"shardCount":0}}"#, "sharding.shardCount", "from 1 to"),
-            (r#"{"sharding":{"shardCount":5000}}"#, "sharding.shardCount", "from 1 to"),
-            (r#"{"sharding":{"replicationFactor":8}}"#, "sharding.replicationFactor", "from 1 to 7"),
+            (r#"{"sharding":{"shardCount":0}}"#, "sharding.shardCount", "between 1 and"),
+            (r#"{"sharding":{"shardCount":5000}}"#, "sharding.shardCount", "between 1 and"),
+            (r#"{"sharding":{"replicationFactor":8}}"#, "sharding.replicationFactor", "between 1 and 7"),
             (r#"{"sharding":{"rebalanceThreshold":"110%"}}"#, "sharding.rebalanceThreshold", "at most 100%"),
-            (r#"{"sharding":{"rebalanceThreshold":"0%"}}"#, "sharding.rebalanceThreshold", "above 0%"),
+            (r#"{"sharding":{"rebalanceThreshold":"0%"}}"#, "sharding.rebalanceThreshold", "greater than 0%"),
             (r#"{"cluster":{"peers":["node2:99999"]}}"#, "cluster.peers", "1 to 65535"),
-            (r#"{"cluster":{"roles":["data","king"]}}"#, "cluster.roles", "a list of controller and data"),
+            (r#"{"cluster":{"roles":["data","king"]}}"#, "cluster.roles", "a list of roles (controller, data)"),
             (r#"{"server":{"advertise":"::1"}}"#, "server.advertise", "needs brackets"),
             (r#"{"raft":{"profile":"moon"}}"#, "raft.profile", "\"moon\" is not lan or wan"),
-            (r#"{"server":{"bind":"::1","host":"::"}}"#, "server.host", "keep one of them"),
+            (r#"{"server":{"bind":"::1","host":"::"}}"#, "server.host", "set only one of them"),
             (
                 r#"{"cluster":{"peers":[{"id":"a","address":"x"},{"id":"a","address":"y"}]}}"#,
                 "cluster.peers[1]",
@@ -474,6 +474,6 @@ mod tests {
         let config =
             FileConfig::parse(r#"{"sharding":{"enabled":false,"shardCount":16,"replicationFactor":2}}"#, "f").unwrap();
         assert_eq!(config.settings.shard_count, 1);
-        assert_eq!(config.warnings, ["sharding.enabled is false: shardCount is ignored, there is one shard"]);
+        assert_eq!(config.warnings, ["sharding.enabled is false: shardCount is ignored and the cluster has one shard"]);
     }
 }

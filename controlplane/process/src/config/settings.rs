@@ -100,7 +100,7 @@ mod tests {
         let close = Settings { snapshot_threshold: 4_000, max_log_entries: 4_000, ..Settings::default() };
         assert_eq!(check_settings(&close), Ok(()));
         let note = short_log(&close).unwrap();
-        assert!(note.starts_with("maxLogEntries 4000 counts as 5000"), "{note}");
+        assert!(note.starts_with("maxLogEntries 4000 is raised to 5000"), "{note}");
         assert_eq!(short_log(&Settings::default()), None);
     }
 

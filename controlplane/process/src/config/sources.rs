@@ -169,7 +169,7 @@ mod tests {
         let mut notes = Vec::new();
         let settings = flags.settings(&file, &mut notes).unwrap();
         assert_eq!((settings.shard_count, settings.replication_factor), (8, 2));
-        assert_eq!(notes, ["replicationFactor 2 is even: it bears no more losses than 1"]);
+        assert_eq!(notes, ["replicationFactor 2 is even: it tolerates no more failures than 1"]);
         let sources = Sources { matches: &matches, file: &file, file_name: "c.json".into() };
         assert_eq!(sources.of("shards", "sharding.shardCount").to_string(), "flag --shards");
         assert_eq!(sources.of("replicas", "sharding.replicationFactor").to_string(), "file c.json");

@@ -89,8 +89,8 @@ impl GivenAccess {
             None => given.users.values_mut().for_each(|user| user.roles = [roles::ADMIN.to_owned()].into()),
         }
         if !given.users.values().any(|user| user.password.is_some() && given.is_admin(user)) {
-            let rule = "no administrator with a password is defined, so nobody could manage users; give a user the admin \
-                 role in authorization.userRoles";
+            let rule = "no administrator with a password is defined, so nobody could manage users; give a user the \
+                 admin role in authorization.userRoles";
             return Err(wrong(path, rule));
         }
         Ok(given)
@@ -190,14 +190,22 @@ mod tests {
     #[test]
     fn a_file_that_would_shut_everybody_out_or_protect_nothing_is_refused() {
         for (text, what, rule) in [
-            (r#"{"authentication":{"enabled":true,"type":"basic"}}"#, "authentication", "no user with a password"),
-            (r#"{"authentication":{"users":{"anna":"secret"}}}"#, "authentication.users.anna", "no hash"),
+            (
+                r#"{"authentication":{"enabled":true,"type":"basic"}}"#,
+                "authentication",
+                "no administrator with a password",
+            ),
+            (
+                r#"{"authentication":{"users":{"anna":"secret"}}}"#,
+                "authentication.users.anna",
+                "expected a password hash",
+            ),
             (r#"{"authentication":{"type":"ldap"}}"#, "authentication.type", "not basic or apikey"),
             (r#"{"authentication":{"usres":{}}}"#, "authentication.usres", "did you mean \"users\""),
             (
                 r#"{"authentication":{"users":{"anna":"HASH"}},"authorization":{"userRoles":{"anna":"reader"}}}"#,
                 "authentication",
-                "give one the role admin",
+                "give a user the admin role",
             ),
             (
                 r#"{"authentication":{"users":{"anna":"HASH"}},"authorization":{"roles":{"reader":["put"]}}}"#,
@@ -207,9 +215,9 @@ mod tests {
             (
                 r#"{"authentication":{"users":{"anna":"HASH"}},"authorization":{"userRoles":{"bob":"admin"}}}"#,
                 "authorization.userRoles.bob",
-                "no such user",
+                "user is not defined",
             ),
-            (r#"{"authorization":{"roles":{}}}"#, "authorization", "it needs authentication"),
+            (r#"{"authorization":{"roles":{}}}"#, "authorization", "requires an authentication section"),
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.what == format!("f: {what}") && error.rule.contains(rule), "{text}: {error}");

@@ -338,7 +338,7 @@ mod tests {
         };
         let only_self = ask(&[("10.0.0.1:5433", Some(1)), ("[fd00::1]:5433", None)]);
         let Some(Step::Wait(text)) = only_self.nobody_else() else { panic!("{only_self:?}") };
-        assert!(text.contains("name:5433 leads to this node alone"), "{text}");
+        assert!(text.contains("name:5433 resolves only to this node"), "{text}");
         let other = ask(&[("10.0.0.2:5433", Some(2)), ("[fd00::2]:5433", None)]);
         assert_eq!((other.addresses.as_slice(), other.shares_name), (&["name:5433".to_owned()][..], false));
         let silent = ask(&[("name:5433", None)]);
@@ -361,7 +361,7 @@ mod tests {
         one.cluster_id = Some(ClusterId::parse("x").unwrap());
         two.cluster_id = Some(ClusterId::parse("my-cluster").unwrap());
         let Step::WrongCluster(text) = run(&one, &[], &[&two]) else { panic!() };
-        assert!(text.contains("says \"my-cluster\", you said \"x\""), "{text}");
+        assert!(text.contains("has \"my-cluster\", this node has \"x\""), "{text}");
 
         let (one, two, three) = (hello(1, &[2, 3]), hello(2, &[]), hello(3, &[]));
         let life = |own: &Hello, other: &Hello| {
@@ -375,7 +375,7 @@ mod tests {
         assert!(text.contains("two different incarnations"), "{text}");
 
         let (one, two) = (hello(1, &[2]), hello(2, &[1, 3]));
-        assert!(matches!(run(&one, &[], &[&two]), Step::Wait(text) if text.contains("same list")));
+        assert!(matches!(run(&one, &[], &[&two]), Step::Wait(text) if text.contains("same peer list")));
         let mut twin = hello(1, &[1]);
         twin.peers = vec!["node1:6000".into()];
         let mut other = hello(1, &[]);

@@ -96,10 +96,10 @@ mod tests {
         let certificate = CallerRules { require_client_cert: true, ..CallerRules::default() };
         for (rules, has_users, by, why) in [
             (&CallerRules::default(), false, &stranger, ""),
-            (&login, false, &stranger, "this node wants a login, and the cluster has no user yet"),
+            (&login, false, &stranger, "this node requires authentication, but the cluster has no users yet"),
             (&login, false, &own, ""),
             (&login, true, &stranger, ""),
-            (&certificate, true, &stranger, "this node wants the certificate of a user"),
+            (&certificate, true, &stranger, "this node requires a client certificate"),
             (&certificate, true, &anna, ""),
             (&certificate, false, &own, ""),
         ] {

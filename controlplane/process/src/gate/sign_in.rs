@@ -287,7 +287,7 @@ mod tests {
     #[tokio::test]
     async fn a_plain_password_is_refused_unless_the_operator_allows_it() {
         let (access, anna) = (cluster(None).0, basic("anna", PASSWORD));
-        let refused = "this password came over a connection that is not encrypted, and others may have read it";
+        let refused = "this password was sent over an unencrypted connection and may have been intercepted";
         for (allow_plain_passwords, from, expected) in [
             (false, "127.0.0.1:7", "anna"),
             (false, "10.0.0.1:7", refused),
@@ -302,7 +302,7 @@ mod tests {
     #[tokio::test]
     async fn a_key_that_has_ended_is_refused() {
         for (ends_ms, expected) in
-            [(None, "anna"), (Some(u64::MAX), "anna"), (Some(1), "this key is not valid, or has ended")]
+            [(None, "anna"), (Some(u64::MAX), "anna"), (Some(1), "this API key is invalid or has expired")]
         {
             let (access, key) = cluster(ends_ms);
             assert_eq!(who(&sign_in(CallerRules::default()), &access, Some(&key), "127.0.0.1:7").await, expected);
@@ -311,7 +311,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_may_want_a_login_before_the_cluster_does() {
-        for (require_auth, expected) in [(false, "a caller without login"), (true, "this cluster wants a login")] {
+        for (require_auth, expected) in [(false, "an anonymous client"), (true, "this cluster requires authentication")]
+        {
             let sign_in = sign_in(CallerRules { require_auth, ..CallerRules::default() });
             assert_eq!(who(&sign_in, &cluster(None).0, None, "127.0.0.1:7").await, expected);
         }

@@ -187,6 +187,6 @@ mod tests {
         let refused = encryption.refuse(Users::Clients, &by, &request).unwrap();
         assert_eq!(refused.status(), StatusCode::BAD_REQUEST);
         let body = axum::body::to_bytes(refused.into_body(), 1_000).await.unwrap();
-        assert_eq!(body, "this port wants encrypted connections: https://node1:5432/metrics\n");
+        assert_eq!(body, "this port requires TLS: https://node1:5432/metrics\n");
     }
 }

@@ -163,6 +163,6 @@ mod tests {
             async { tonic::Status::from_header_map(answer.await.unwrap().headers()).unwrap().message().to_owned() }
         };
         assert_eq!(ask("/phoenixmldb.internal.v1.ShardService/Hash").await, "starting");
-        assert!(ask("/phoenixmldb.v1.DocumentService/PutDocument").await.starts_with("that is the raft port"));
+        assert!(ask("/phoenixmldb.v1.DocumentService/PutDocument").await.starts_with("this is the Raft port"));
     }
 }

@@ -137,7 +137,7 @@ mod tests {
         }
         for host in ["::", "0.0.0.0", "127.0.0.1"] {
             let taken = Port::open(Users::Clients, (host, number), router(), 8, &here).await.err().unwrap();
-            assert_eq!(taken.to_string(), format!("port {number} in use"), "{host}");
+            assert_eq!(taken.to_string(), format!("port {number} is already in use"), "{host}");
         }
         port.stop(tokio::time::Instant::now()).await;
     }

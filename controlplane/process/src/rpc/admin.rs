@@ -328,7 +328,7 @@ mod tests {
         let (first, _second) = (admit(&permits, 2).unwrap(), admit(&permits, 2).unwrap());
         let refused = PublicError::from(&admit(&permits, 2).unwrap_err());
         assert_eq!(refused.code, Code::Overloaded);
-        assert_eq!(refused.message, "2 others watch the cluster through this node already");
+        assert_eq!(refused.message, "the limit of 2 clients watching the cluster through this node has been reached");
         drop(first);
         assert!(admit(&permits, 2).is_ok());
     }

@@ -260,15 +260,15 @@ mod tests {
         };
         assert_eq!(check(&state, "node4", 4), Ok(()));
         for (asked, disk, why) in [
-            ("node5", 4, "this token lets node4 join, and nobody else"),
-            ("node4", 1, "this token lets node4 join, and nobody else"),
-            ("node4", 0, "this token lets node4 join, and nobody else"),
+            ("node5", 4, "this join token is valid only for node4"),
+            ("node4", 1, "this join token is valid only for node4"),
+            ("node4", 0, "this join token is valid only for node4"),
             ("node4", 9, "node4 was removed with this disk"),
         ] {
             assert_eq!(check(&state, asked, disk), Err(why.to_owned()));
         }
         apply(&mut state, &Command::Register { node: node("node4", 4), version: String::new(), now_ms: 1 });
         assert_eq!(check(&state, "node4", 4), Ok(()), "its first answer was lost");
-        assert!(check(&state, "node4", 5).unwrap_err().contains("this token was used"));
+        assert!(check(&state, "node4", 5).unwrap_err().contains("the token has been used"));
     }
 }

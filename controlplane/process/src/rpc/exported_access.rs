@@ -68,11 +68,11 @@ mod tests {
         let written = String::from_utf8(write(&read(good.as_bytes()).unwrap()).unwrap()).unwrap();
         assert!(written.contains(hash) && !written.contains("ours"), "{written}");
         for (from, to, why) in [
-            (r#"{"anna""#, r#"{"an\nna""#, "is no name of a user or a role"),
-            (r#"{"anna""#, r#"{"Anna""#, "is no name of a user or a role"),
-            ("$2b$05", "$2b$31", "the password of anna is no hash"),
-            ("0a", "no id", "a key of \"anna\" is damaged"),
-            ("[\"admin\"]", "7", "cannot be read"),
+            (r#"{"anna""#, r#"{"an\nna""#, "is not a valid user or role name"),
+            (r#"{"anna""#, r#"{"Anna""#, "is not a valid user or role name"),
+            ("$2b$05", "$2b$31", "the password of anna is not a hash"),
+            ("0a", "no id", "an API key of \"anna\" is corrupt"),
+            ("[\"admin\"]", "7", "parse error at column"),
         ] {
             let refused = read(good.replace(from, to).as_bytes()).unwrap_err().message;
             assert!(refused.contains(why), "{refused}");

@@ -187,7 +187,7 @@ mod tests {
             (&itself, &process(3, 7), false, duplicate("old:5433")),
             (&process(3, 7), &nobody, false, duplicate("new:5433")),
             (&nobody, &process(3, 7), false, duplicate("old:5433")),
-            (&process(4, 9), &nobody, false, unreachable("other answers there")),
+            (&process(4, 9), &nobody, false, unreachable("that address belongs to other")),
             (&nobody, &nobody, false, unreachable("refused")),
         ] {
             assert_eq!(check(here, before, sent_heartbeat), verdict, "{here:?} {before:?} {sent_heartbeat}");

@@ -128,7 +128,7 @@ mod tests {
         assert!(!files.shown.same(&shown));
         let ends_ms = files.shown.certificate().ends_ms;
         assert_eq!(files.ending(ends_ms - CERTIFICATE_WARN_MS), None);
-        assert!(files.ending(ends_ms - 1_000).unwrap().contains("ends in 0 days"));
-        assert!(files.ending(ends_ms).unwrap().contains("has ended"));
+        assert!(files.ending(ends_ms - 1_000).unwrap().contains("expires in 0 days"));
+        assert!(files.ending(ends_ms).unwrap().contains("has expired"));
     }
 }

@@ -113,6 +113,6 @@ mod tests {
         let mut cluster = last_known(["healthy"; 3]);
         mark_silent_nodes(&mut cluster, "node3", &["node1".to_owned()].into());
         let node = &cluster.nodes[0];
-        assert_eq!((node.since_ms, node.reason.as_str()), (58_000, "does not answer node3"));
+        assert_eq!((node.since_ms, node.reason.as_str()), (58_000, "not responding to node3"));
     }
 }

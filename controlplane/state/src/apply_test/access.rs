@@ -64,20 +64,20 @@ fn a_removed_user_takes_its_keys_along() {
     }
     apply(&mut state, &change(AccessChange::RemoveUser { name: "bob".into() }));
     assert_eq!(state.access.keys.keys().collect::<Vec<_>>(), ["k2"]);
-    assert_eq!(refusal(&mut state, &add_key("k3", "bob")), "there is no user \"bob\"");
+    assert_eq!(refusal(&mut state, &add_key("k3", "bob")), "user \"bob\" does not exist");
 }
 
 #[test]
 fn roles_are_checked_when_they_are_set_and_removed() {
     let mut state = with_admin();
-    assert_eq!(refusal(&mut state, &set_role("admin", &["get"])), "role \"admin\" is built in, and stays as it is");
+    assert_eq!(refusal(&mut state, &set_role("admin", &["get"])), "role \"admin\" is built in and cannot be changed");
     assert!(refusal(&mut state, &set_role("clerk", &["read:orders"])).contains("\"read\""));
-    assert_eq!(refusal(&mut state, &add_user("bob", &["clerk"])), "there is no role \"clerk\"");
+    assert_eq!(refusal(&mut state, &add_user("bob", &["clerk"])), "role \"clerk\" does not exist");
     assert_eq!(apply(&mut state, &set_role("clerk", &["Query, put:orders*"])), Outcome::Done);
     assert_eq!(state.access.roles["clerk"], ["put,query:orders*"]);
     assert_eq!(apply(&mut state, &add_user("bob", &["clerk"])), Outcome::Done);
     let remove = |name: &str| change(AccessChange::RemoveRole { name: name.into() });
-    assert_eq!(refusal(&mut state, &remove("clerk")), "role \"clerk\" belongs to bob");
+    assert_eq!(refusal(&mut state, &remove("clerk")), "role \"clerk\" is assigned to bob");
     assert_eq!(refusal(&mut state, &set_role("anonymous", &["*"])), AccessRefusal::AnonymousAdmin.to_string());
     assert_eq!(apply(&mut state, &set_role("anonymous", &[])), Outcome::Done, "it may be left with nothing");
 }

@@ -164,7 +164,7 @@ fn forming_refuses_invalid_settings() {
     let refusal = refusal(&mut ClusterState::default(), &form);
     assert_eq!(
         (refusal.code(), refusal.to_string().as_str()),
-        (Code::InvalidArgument, "sharding.shardCount: 0 is not from 1 to 4096")
+        (Code::InvalidArgument, "sharding.shardCount: 0 is not between 1 and 4096")
     );
 }
 
@@ -196,7 +196,7 @@ fn settings_keep_their_rules_and_the_number_of_shards() {
     assert_eq!(apply(&mut state, &set(settings.clone())), Outcome::Done);
     assert_eq!(state, before);
     let wrong = refusal(&mut state, &set(Settings { heartbeat_ms: 0, ..settings.clone() }));
-    assert_eq!(wrong.to_string(), "raft.heartbeatInterval: it has to be longer than 0");
+    assert_eq!(wrong.to_string(), "raft.heartbeatInterval: must be greater than 0");
     assert_eq!(apply(&mut state, &set(Settings { shard_count: 4, ..settings.clone() })), Outcome::Done);
     assert_eq!(apply(&mut state, &place("node1", 1)), Outcome::Done);
     let fixed = refusal(&mut state, &set(settings));
@@ -234,7 +234,7 @@ fn nodes_and_containers_are_bounded() {
     let refused = refusal(&mut state, &register("more", u64::MAX));
     assert_eq!(
         (refused.code(), refused.to_string().as_str()),
-        (Code::TooLarge, "there are 1000 nodes already, the bound")
+        (Code::TooLarge, "the limit of 1000 nodes has been reached")
     );
     let mut state = formed();
     for n in 0..CONTAINERS_MAX {

@@ -81,7 +81,7 @@ fn a_removed_disk_stays_out_and_its_name_is_free() {
     let unknown = refusal(&mut state, &forget("node7"));
     assert_eq!(
         (unknown.code(), unknown.to_string().as_str()),
-        (Code::NodeNotFound, "there is no node \"node7\"; there are node4")
+        (Code::NodeNotFound, "node \"node7\" does not exist; known nodes: node4")
     );
 }
 

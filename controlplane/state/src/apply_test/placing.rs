@@ -23,7 +23,7 @@ fn shards_are_placed_once_by_a_valid_plan() {
     wrong(&plan(vec![copies(1..=3); 4], copies(1..=2)), "the clock group has 2 copies on 2 nodes, not an odd number");
     let twice = vec![replica("node1", 1); 3];
     wrong(&plan(vec![copies(1..=3); 4], twice.clone()), "the clock group has 3 copies on 1 nodes, not an odd number");
-    wrong(&plan(vec![twice; 4], copies(1..=3)), "shard 0 has two copies on one node");
+    wrong(&plan(vec![twice; 4], copies(1..=3)), "shard 0 has two replicas on one node");
     assert_eq!(apply(&mut state, &plan(vec![copies(1..=3); 4], copies(1..=5))), Outcome::Done);
     let map = state.map().unwrap();
     assert_eq!(map.shards.epoch, Epoch(1));
