@@ -193,9 +193,7 @@ impl Writer {
                 Some(_) => {}
                 None if is_unsynced || !state.is_broken.load(Ordering::Relaxed) => {}
                 // Tries by itself, because nothing that would be logged is let in meanwhile.
-                None => match self
-                    .write(&Entry { call: "the audit log is writable again".to_owned(), ..Entry::default() })
-                {
+                None => match self.write(&Entry { call: "the log is written again".to_owned(), ..Entry::default() }) {
                     Ok(()) => state.is_broken.store(false, Ordering::Relaxed),
                     Err(error) => tracing::debug!(%error, "the audit log still cannot be written"),
                 },
