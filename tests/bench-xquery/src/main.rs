@@ -25,6 +25,7 @@ use std::process::ExitCode;
 
 /// Measures the twenty XMark queries, or ordinary ones.
 #[derive(Parser)]
+#[command(version = phoenixmldb_usage::version())]
 struct Arguments {
     /// Size of the document: 1 is 77.6 MB.
     #[arg(long, default_value_t = 0.1)]
@@ -136,7 +137,8 @@ fn measure(arguments: &Arguments) -> Result<(), String> {
             }
         }
     }
-    let report = report::Report { factor: arguments.factor, bytes, engines };
+    let (budget_ms, cap_ms) = (arguments.budget_ms, arguments.cap_ms);
+    let report = report::Report { factor: arguments.factor, bytes, budget_ms, cap_ms, engines };
     println!("{}", if arguments.json { report.json() } else { report.table() });
     report.differences().map_or(Ok(()), Err)
 }

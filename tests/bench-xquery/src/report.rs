@@ -32,6 +32,8 @@ pub(crate) struct Engine {
 pub(crate) struct Report {
     pub(crate) factor: f64,
     pub(crate) bytes: usize,
+    pub(crate) budget_ms: u64,
+    pub(crate) cap_ms: u64,
     pub(crate) engines: Vec<Engine>,
 }
 
@@ -96,6 +98,8 @@ impl Report {
         let report = json!({
             "factor": self.factor,
             "document_bytes": self.bytes,
+            "budget_ms": self.budget_ms,
+            "cap_ms": self.cap_ms,
             "engines": engines,
             "compared": compared,
         });

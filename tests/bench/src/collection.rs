@@ -28,37 +28,37 @@ const QUERIES: [(&str, &str, &str); 12] = [
         "select sum(cardinality(xpath('//line', doc))) from orders",
     ),
     (
-        "find by a value",
+        "equality lookup",
         "count(collection('orders')//order[customerId = 'C00026'])",
         "select count(*) from orders where xpath_exists('//order[customerId = \"C00026\"]', doc)",
     ),
     (
-        "find a value that nobody has",
+        "equality lookup, no match",
         "collection('orders')//order[customerId = 'nobody']",
         "select doc from orders where xpath_exists('//order[customerId = \"nobody\"]', doc)",
     ),
     (
-        "find by a number",
+        "range filter",
         "count(collection('orders')//order[total > 1000])",
         "select count(*) from orders where xpath_exists('//order[total > 1000]', doc)",
     ),
     (
-        "five largest",
+        "top five by total",
         "subsequence(for $o in collection('orders')//order order by xs:decimal($o/total) descending, $o/@id return string($o/@id), 1, 5)",
         "select id from orders, xmltable('//order' passing doc columns id text path '@id', total numeric) order by total desc, id limit 5",
     ),
     (
-        "groups by country, counted",
+        "group by country",
         "for $o in collection('orders')//order group by $c := string($o/shipTo/@country) order by $c return $c || ' ' || count($o)",
         "select c || ' ' || count(*) from orders, xmltable('//order' passing doc columns c text path 'shipTo/@country') group by c order by c",
     ),
     (
-        "groups by customer, counted",
+        "group by customer",
         "max(for $o in collection('orders')//order group by $c := string($o/customerId) return count($o))",
         "select max(count(*)) over () from orders, xmltable('//order' passing doc columns c text path 'customerId') group by c limit 1",
     ),
     (
-        "different values",
+        "distinct values",
         "count(distinct-values(collection('orders')//order/customerId))",
         "select count(distinct c) from orders, xmltable('//order' passing doc columns c text path 'customerId')",
     ),
@@ -68,7 +68,7 @@ const QUERIES: [(&str, &str, &str); 12] = [
         "select trim_scale(round(avg(total), 2)) from orders, xmltable('//order' passing doc columns total numeric)",
     ),
     (
-        "found orders in a new element",
+        "lookup inside a constructor",
         "let $c := 'C00026' return <r>{collection('orders')//order[customerId = $c]/total}</r> ! count(total)",
         "select count(*) from orders where xpath_exists('//order[customerId = \"C00026\"]', doc)",
     ),
@@ -80,7 +80,7 @@ const QUERIES: [(&str, &str, &str); 12] = [
 ];
 
 /// A query that is also measured on a node whose container has an index for it: its place in [`QUERIES`], and the index.
-const INDEXED: (usize, &str) = (4, "total");
+pub(crate) const INDEXED: (usize, &str) = (4, "total");
 
 /// Documents in one call, and calls at once, while the documents are stored.
 const LOAD: (u32, usize) = (256, 4);

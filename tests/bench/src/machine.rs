@@ -1,6 +1,7 @@
 //! Describes the machine of a run, and measures the CPU time of processes. Reads `/proc`.
 
 use anyhow::{Context, Result};
+use phoenixmldb_local::sibling;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use serde::Serialize;
 use std::fmt;
@@ -16,7 +17,7 @@ pub(crate) struct Machine {
     pub(crate) cores: usize,
     pub(crate) cpu: String,
     pub(crate) kernel: String,
-    /// Commit of the checkout, with `-dirty` if files were changed. Empty outside of a checkout.
+    /// The commit that the measured server reports, which need not be that of the checkout.
     pub(crate) commit: String,
     /// Median time to write 4 KiB to the disk and call `fdatasync`, in microseconds.
     pub(crate) fdatasync_us: u64,
@@ -46,16 +47,22 @@ pub(crate) fn describe(folder: &Path) -> Result<Machine> {
     let model = cpuinfo.lines().find_map(|line| line.strip_prefix("model name"));
     let kernel = read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let load = read_to_string("/proc/loadavg").unwrap_or_default();
-    let commit = Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"]).output();
-    let commit = commit.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
     Ok(Machine {
         cores: std::thread::available_parallelism().map_or(0, usize::from),
         cpu: model.unwrap_or_default().trim_matches([' ', '\t', ':']).to_owned(),
         kernel: kernel.trim().to_owned(),
-        commit: commit.unwrap_or_default(),
+        commit: server_commit().unwrap_or_default(),
         fdatasync_us: fdatasync_us(folder).context("writing to the disk")?,
         load_average: load.split(' ').next().unwrap_or_default().to_owned(),
     })
+}
+
+fn server_commit() -> Option<String> {
+    let output = Command::new(sibling("phoenixmldb-server").ok()?).arg("--version").output().ok()?;
+    let version = String::from_utf8(output.stdout).ok()?;
+    let (_, rest) = version.split_once("(commit ")?;
+    let (commit, _) = rest.split_once([',', ')'])?;
+    Some(commit.to_owned())
 }
 
 fn fdatasync_us(folder: &Path) -> std::io::Result<u64> {

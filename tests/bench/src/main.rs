@@ -18,19 +18,24 @@
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
 //! | [`logins`] | `--logins`: what a login costs |
 //! | [`transactions`] | `--transactions`: transactions over one shard and over two |
+//! | [`failover`] | `--failover`: write unavailability when a node stops |
+//! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod basex;
 mod busy_machine;
 mod collection;
 mod encrypted;
 mod etcd;
+mod failover;
 mod growth;
 mod index_costs;
 mod large_document;
 mod load;
 mod logins;
 mod machine;
+mod markdown;
 mod measured;
+mod page;
 mod phoenixmldb;
 mod postgresql;
 mod report;
@@ -45,10 +50,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const EXAMPLES: &str = "Examples:
-  cargo build --release -p phoenixmldb-server -p phoenixmldb-bench && target/release/phoenixmldb-bench
   phoenixmldb-bench --clients 16,64 --seconds 3 --rounds 5 --json
   phoenixmldb-bench --systems phoenixmldb,tls --clients 1,16,64
   phoenixmldb-bench --transactions --clients 1,16,64
+  phoenixmldb-bench --failover 6
   phoenixmldb-bench --logins --clients 16,64
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
   phoenixmldb-bench --grow 1000 --nodes 3,5
@@ -58,7 +63,7 @@ const EXAMPLES: &str = "Examples:
 
 /// Measures a cluster, and etcd beside it when it is installed.
 #[derive(Parser, Debug)]
-#[command(version, after_help = EXAMPLES)]
+#[command(version = phoenixmldb_usage::version(), after_help = EXAMPLES)]
 struct Args {
     /// Numbers of clients to measure with
     #[arg(long, value_delimiter = ',', default_values_t = CLIENTS)]
@@ -97,6 +102,13 @@ struct Args {
     /// Put, get and update one document of so many megabytes on one node, beside BaseX
     #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
     large: Option<u32>,
+    /// Measure write unavailability over this many node kills and as many graceful shutdowns
+    #[arg(long, value_name = "ROUNDS")]
+    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large"])]
+    failover: Option<usize>,
+    /// Print the benchmarks page for the results that tests/bench/run has stored, without measuring
+    #[arg(long, value_name = "FILE")]
+    render: Option<PathBuf>,
     /// For --grow: the number of nodes before and after
     #[arg(long, value_delimiter = ',', num_args = 1..=2, default_value = "3,5")]
     nodes: Vec<usize>,
@@ -122,6 +134,12 @@ fn say(text: &str) {
 #[tokio::main]
 async fn main() -> Result<()> {
     let args = Args::parse();
+    if let Some(file) = &args.render {
+        let stored = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
+        let results: serde_json::Value = serde_json::from_str(&stored).context("parsing the results")?;
+        let text = page::render(&results)?;
+        return std::io::stdout().write_all(text.as_bytes()).context("writing the page");
+    }
     ensure!(args.seconds > 0.0 && args.seconds <= SECONDS_MAX, "--seconds is between 0 and {SECONDS_MAX}");
     ensure!(args.rounds > 0 && args.clients.iter().all(|&clients| clients > 0), "--rounds and --clients begin at 1");
     for system in &args.systems {
@@ -145,6 +163,12 @@ async fn main() -> Result<()> {
     let length = Duration::from_secs_f64(args.seconds);
     if args.transactions {
         let report = transactions::measure(folder.path(), &args.clients, (args.rounds, length), say).await?;
+        let text = if args.json { report.json()? } else { report.table() };
+        return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
+    }
+    if let Some(rounds) = args.failover {
+        ensure!(rounds > 0, "--failover needs at least one round");
+        let report = Box::pin(failover::measure(folder.path(), rounds, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }

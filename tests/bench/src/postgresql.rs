@@ -14,7 +14,7 @@ use std::process::Command;
 pub(crate) const NAME: &str = "postgresql";
 
 /// Runs after the first one, of which the median counts. Each parses all documents, and takes seconds.
-const RUNS: usize = 3;
+pub(crate) const RUNS: usize = 3;
 
 /// The programs of the newest version that Debian's packages have installed.
 fn programs() -> Option<PathBuf> {
