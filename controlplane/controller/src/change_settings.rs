@@ -14,7 +14,7 @@ fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, 
     let mut found: Vec<(&Setting, &String)> = Vec::new();
     for (key, value) in &request.changes {
         let known = SETTINGS.iter().find(|setting| !setting.key.is_empty() && setting.key.eq_ignore_ascii_case(key));
-        found.push((known.ok_or_else(|| invalid(format!("there is no setting {key:?}")))?, value));
+        found.push((known.ok_or_else(|| invalid(format!("unknown setting {key:?}")))?, value));
     }
     // A preset stands for several values, and each of them may be given as well.
     found.sort_by_key(|(setting, _)| !matches!(setting.read, Read::Preset { .. }));
@@ -84,9 +84,9 @@ mod tests {
 
     #[test]
     fn a_wrong_setting_changes_nothing() {
-        assert_eq!(change(&[("sharding.copies", "3")]), Err("there is no setting \"sharding.copies\"".to_owned()));
+        assert_eq!(change(&[("sharding.copies", "3")]), Err("unknown setting \"sharding.copies\"".to_owned()));
         assert!(change(&[("", "3")]).is_err(), "some settings have no key");
-        let rule = "sharding.replicationFactor: \"many\" is not a whole number";
+        let rule = "sharding.replicationFactor: \"many\" is not a non-negative integer";
         assert_eq!(change(&[("sharding.replicationFactor", "many")]), Err(rule.to_owned()));
         let rule = "raft.electionTimeout: 150 ms is less than twice the heartbeat interval of 100 ms";
         assert_eq!(change(&[("raft.heartbeatInterval", "100ms")]), Err(rule.to_owned()));

@@ -30,7 +30,7 @@ impl ControlMachine {
         let fault = |reason: String| StateFault::new(format!("reading {}", file.display()), reason);
         let (state, position) = match fs::read(&file) {
             Ok(bytes) => {
-                let (position, state) = split(&bytes).ok_or_else(|| fault("it is damaged".to_owned()))?;
+                let (position, state) = split(&bytes).ok_or_else(|| fault("the file is corrupt".to_owned()))?;
                 let state = ClusterState::from_bytes(state).map_err(|error| fault(error.to_string()))?;
                 (state, Some(Bytes::copy_from_slice(position)))
             }
@@ -166,6 +166,6 @@ mod tests {
         bytes[20] ^= 1;
         std::fs::write(&file, bytes).unwrap();
         let message = ControlMachine::open(file).err().unwrap().to_string();
-        assert!(message.contains("control.state") && message.contains("damaged"), "{message}");
+        assert!(message.contains("control.state") && message.contains("corrupt"), "{message}");
     }
 }

@@ -49,13 +49,14 @@ pub(super) fn check_connection(
     if rules.require_auth && !has_users {
         return Err(PublicError::new(
             Code::Unauthenticated,
-            "this node wants a login, and the cluster has no user yet",
+            "this node requires authentication, but the cluster has no users yet",
         )
-        .help("on the node's own machine: phoenixmldb-cluster user add NAME --role admin"));
+        .help("on the node's host, run: phoenixmldb-cluster user add NAME --role admin"));
     }
     if rules.require_client_cert && !by.is_some_and(|by| matches!(by.identity, Some(Identity::User(_)))) {
-        return Err(PublicError::new(Code::Unauthenticated, "this node wants the certificate of a user").help(
-            "--tls-cert and --tls-key; an admin makes them: phoenixmldb-cluster key certificate NAME --to NAME.pem",
+        return Err(PublicError::new(Code::Unauthenticated, "this node requires a client certificate").help(
+            "pass --tls-cert and --tls-key; an administrator issues them with: phoenixmldb-cluster key certificate \
+             NAME --to NAME.pem",
         ));
     }
     Ok(())
@@ -95,10 +96,10 @@ mod tests {
         let certificate = CallerRules { require_client_cert: true, ..CallerRules::default() };
         for (rules, has_users, by, why) in [
             (&CallerRules::default(), false, &stranger, ""),
-            (&login, false, &stranger, "this node wants a login, and the cluster has no user yet"),
+            (&login, false, &stranger, "this node requires authentication, but the cluster has no users yet"),
             (&login, false, &own, ""),
             (&login, true, &stranger, ""),
-            (&certificate, true, &stranger, "this node wants the certificate of a user"),
+            (&certificate, true, &stranger, "this node requires a client certificate"),
             (&certificate, true, &anna, ""),
             (&certificate, false, &own, ""),
         ] {

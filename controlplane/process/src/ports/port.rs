@@ -66,7 +66,7 @@ impl Port {
     ) -> Result<Self, StartError> {
         let fault = |error: Error| {
             let reason = match error.kind() {
-                ErrorKind::AddrInUse => "in use".to_owned(),
+                ErrorKind::AddrInUse => "is already in use".to_owned(),
                 _ => format!("on {host}: {error}"),
             };
             StartError::Port { port, reason }
@@ -80,7 +80,7 @@ impl Port {
         let task = runtime.spawn(async move {
             match TcpListener::from_std(listener) {
                 Ok(listener) => connections::serve(listener, users, connections_max, follows).await,
-                Err(error) => tracing::error!(%error, "a port cannot be served"),
+                Err(error) => tracing::error!(%error, "cannot serve a port"),
             }
         });
         Ok(Self { address, router, encryption, stop, task })
@@ -137,7 +137,7 @@ mod tests {
         }
         for host in ["::", "0.0.0.0", "127.0.0.1"] {
             let taken = Port::open(Users::Clients, (host, number), router(), 8, &here).await.err().unwrap();
-            assert_eq!(taken.to_string(), format!("port {number} in use"), "{host}");
+            assert_eq!(taken.to_string(), format!("port {number} is already in use"), "{host}");
         }
         port.stop(tokio::time::Instant::now()).await;
     }
