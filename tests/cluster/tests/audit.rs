@@ -50,12 +50,12 @@ async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
         });
         cli(&[], &["audit", "verify", &files[0], &files[1]])
     };
-    assert!(ok(&verify(newer)).starts_with(&format!("{} lines as they were written", lines.len())));
+    assert!(ok(&verify(newer)).starts_with(&format!("{} lines verified; the last is", lines.len())));
     let (code, error) = refused(&verify(&newer.replacen("anna", "anne", 1)));
-    assert!(code == 1 && error.contains("line 2 was changed"), "{code} {error}");
+    assert!(code == 1 && error.contains("line 2 has been modified"), "{code} {error}");
 
     // Operators see who calls without a login, and who was refused.
-    assert_eq!(refusal(open.query("1").await).message, "this cluster wants a login");
+    assert_eq!(refusal(open.query("1").await).message, "this cluster requires authentication");
     until("the refusal is shown", || async {
         let seen = anna.get_cluster().await.unwrap().security_details.unwrap();
         let is_shown =

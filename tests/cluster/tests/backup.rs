@@ -147,7 +147,7 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
             formed(&mut cluster).await
         };
         let said = ok(&cli(&client.nodes(), &["restore", "--from", &file]));
-        assert!(said.starts_with("72 documents of 4 containers restored"), "{said}");
+        assert!(said.starts_with("72 documents in 4 containers restored"), "{said}");
         assert_eq!(contents(&client, None).await, expected, "{nodes} nodes");
         assert_eq!(total(&client).await, (ACCOUNTS * BALANCE).to_string());
     }
@@ -181,17 +181,17 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     }
     let before = contents(&client, None).await;
     let plan = ok(&restore(&["--dry-run"]));
-    assert!(plan.contains("THERE ALREADY") && plan.contains("accounts"), "{plan}");
+    assert!(plan.contains("EXISTING") && plan.contains("accounts"), "{plan}");
     assert_eq!(contents(&client, None).await, before, "a dry run writes nothing");
 
     // Somebody has changed a document, added one, or added a container.
     put(&client, "accounts", "a1", "<account>7</account>", &[]).await;
     let (code, why) = refused(&restore(&[]));
-    assert!(code == 1 && why.contains("container accounts exists, and its document a1 is not that"), "{why}");
+    assert!(code == 1 && why.contains("container accounts exists, and its document a1 differs from the backup"), "{why}");
     client.delete_document("accounts", "a1", false).await.unwrap();
     put(&client, "accounts", "new.xml", "<a/>", &[]).await;
     let (code, why) = refused(&restore(&[]));
-    assert!(code == 1 && why.contains("with 1 documents that are not in the backup"), "{why}");
+    assert!(code == 1 && why.contains("with 1 document not in the backup"), "{why}");
     client.delete_document("accounts", "new.xml", false).await.unwrap();
     client.create_container("other", ContainerOptions::default(), false).await.unwrap();
     let (code, why) = refused(&restore(&[]));
@@ -199,17 +199,17 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     client.delete_container("other", false).await.unwrap();
 
     let said = ok(&restore(&[]));
-    assert!(said.contains("were there already"), "{said}");
+    assert!(said.contains("already present"), "{said}");
     assert_eq!(contents(&client, None).await, expected);
     // There was nothing at the time of the old list: its next page would be empty.
     let error = client.list_documents("orders", "", 5, &page.next_page_token).await.unwrap_err();
-    assert!(error.to_string().contains("from before a restore"), "{error}");
+    assert!(error.to_string().contains("predates a restore"), "{error}");
 
     // One container goes into a cluster with others, under another name.
     drop(ok(&restore(&["--container", "orders", "--as", "orders-before"])));
     assert_eq!(contents(&client, None).await["orders-before"], expected["orders"]);
     let (code, why) = refused(&restore(&["--container", "orders", "--as", "notes"]));
-    assert!(code == 1 && why.contains("container notes exists, with other settings"), "{why}");
+    assert!(code == 1 && why.contains("container notes exists, with settings that differ"), "{why}");
     let (code, why) = refused(&restore(&["--container", "none"]));
     assert!(code == 1 && why.contains("the backup has no container none"), "{why}");
 }
@@ -244,7 +244,7 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
     assert!(listed.contains("full.tar") && listed.contains("changes.tar"), "{listed}");
 
     let (code, why) = refused(&cli(&at, &["backup", "--to", &path("x.tar"), "--since", &changes]));
-    assert!(code == 1 && why.contains("name a complete backup"), "{why}");
+    assert!(code == 1 && why.contains("pass a full backup"), "{why}");
     let (code, why) = refused(&cli(&at, &["restore", "--from", &changes]));
     assert!(code == 1 && why.contains("--base FILE"), "{why}");
     for (args, expected) in [(&["--from", &full][..], before), (&["--from", &changes, "--base", &full], after)] {
@@ -282,7 +282,7 @@ async fn a_backup_that_fails_leaves_no_file() {
     until("it asks the node", || async { listens_for_interrupt(backup.id()) }).await;
     signal("INT", &[backup.id()]);
     let (code, why) = refused(&backup.wait_with_output().unwrap());
-    assert!(code == 130 && why.contains("nothing is left of the backup"), "{code}: {why}");
+    assert!(code == 130 && why.contains("the partial backup was removed"), "{code}: {why}");
     assert_eq!(files(folder.path()), [""; 0]);
     signal("CONT", &[node.pid().unwrap()]);
 
@@ -297,7 +297,7 @@ async fn a_backup_that_fails_leaves_no_file() {
     assert_eq!(files(folder.path()), [""; 0]);
 
     let (code, why) = refused(&cli(&at, &["backup", "--to", &path, "--at", "2026-01-31T12:00:00Z"]));
-    assert!(code == 1 && why.contains("at 2026-01-31T12:00:00Z there was no container"), "{why}");
+    assert!(code == 1 && why.contains("no container existed at 2026-01-31T12:00:00Z"), "{why}");
     assert_eq!(files(folder.path()), [""; 0]);
 
     // An existing file is replaced on demand only, and a damaged one is refused before anything is written.
@@ -313,7 +313,7 @@ async fn a_backup_that_fails_leaves_no_file() {
     }
     for command in [&["backup", "verify", &path][..], &["restore", "--from", &path]] {
         let (code, why) = refused(&cli(&at, command));
-        assert!(code == 1 && why.contains("documents-00000001.ndjson.zst is damaged"), "{why}");
+        assert!(code == 1 && why.contains("documents-00000001.ndjson.zst is corrupt"), "{why}");
     }
     assert!(client.list_containers(false).await.unwrap().is_empty());
 }

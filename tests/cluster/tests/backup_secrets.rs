@@ -33,8 +33,8 @@ async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
     };
     drop(ok(&backup("otto", &["--to", &plain])));
     for (user, flags, exit, why) in [
-        ("otto", &["--passphrase-file", &passphrase][..], 4, "otto may not do that: it needs admin"),
-        ("anna", &["--passphrase-file", &short], 2, "the passphrase has 6 bytes; it needs 12 or more"),
+        ("otto", &["--passphrase-file", &passphrase][..], 4, "permission denied: otto needs admin"),
+        ("anna", &["--passphrase-file", &short], 2, "the passphrase has 6 bytes; the minimum is 12"),
         ("anna", &[], 8, "--passphrase-file FILE"),
     ] {
         let (code, error) = refused(&backup(user, &[&["--to", &whole, "--with-secrets"], flags].concat()));
@@ -51,9 +51,9 @@ async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
     };
     open.set_role("clerk", vec!["delete".into()]).await.unwrap();
     for (from, phrase, exit, why) in [
-        (&plain, &passphrase, 1, "the backup was taken without --with-secrets, and has no users"),
-        (&whole, &password, 1, "the passphrase is not that of the backup"),
-        (&whole, &passphrase, 8, "role \"clerk\" allows something else here than in the backup"),
+        (&plain, &passphrase, 1, "the backup was taken without --with-secrets and contains no users"),
+        (&whole, &password, 1, "wrong passphrase for this backup"),
+        (&whole, &passphrase, 8, "role \"clerk\" has different permissions in this cluster and in the backup"),
     ] {
         let (code, error) = refused(&restore(from, phrase, &[]));
         assert!(code == exit && error.contains(why), "{code} {error}");

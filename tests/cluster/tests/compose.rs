@@ -120,7 +120,7 @@ async fn compose_clusters_form_and_survive_a_killed_container() {
     let (home, program) = (format!("HOME={}", closed.folder.path().display()), sibling("phoenixmldb-cluster").unwrap());
     let outside = |args: &[&str]| run("env", &[&["-i", &home, program.to_str().unwrap()], args].concat());
     let (is_served, text) = outside(&["status"]);
-    assert!(!is_served && text.contains("this port wants encrypted connections"), "{text}");
+    assert!(!is_served && text.contains("this port requires TLS"), "{text}");
     let (signed_in, text) =
         outside(&["login", "admin", "--secret-file", closed.password().to_str().unwrap(), "--trust", fingerprint]);
     assert!(signed_in, "{text}");

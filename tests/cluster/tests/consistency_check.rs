@@ -60,7 +60,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
         let output = cli(std::slice::from_ref(node), &["status", "--check"]);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert_eq!(output.status.code(), Some(5), "{text}");
-        assert!(text.contains("Shards: 16 (1 inconsistent)\nAttention: copies of shard 1 differ: "), "{text}");
+        assert!(text.contains("Shards: 16 (1 inconsistent)\nAttention: replicas of shard 1 differ: "), "{text}");
         assert!(text.contains(" on node1, node2; ") || text.contains(" on node3; "), "{text}");
     }
     let led = client.get_cluster().await.unwrap();
@@ -73,10 +73,10 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     let (from, to) = (names().max_by_key(|name| leads(name)).unwrap(), names().min_by_key(|name| leads(name)).unwrap());
     let moves = led.shards.iter().find(|shard| shard.leader == from).unwrap().id.to_string();
     let moved = ok(&cli(&at, &["transfer-leadership", "--to", to, "--shard", &moves]));
-    assert_eq!(moved, format!("{to} leads shards {moves}\n"));
+    assert_eq!(moved, format!("{to} leads shard {moves}\n"));
     let (code, error) = refused(&cli(&at, &["transfer-leadership", "--to", "node2", "--shard", "99"]));
     assert_eq!(code, 2, "{error}");
-    assert!(error.contains("shard 99 does not exist; there are 16"), "{error}");
+    assert!(error.contains("shard 99 does not exist; the shard count is 16"), "{error}");
     // The new control leader reports it too, once it has heard from the nodes.
     until("the next control leader knows of it", || async {
         ok(&cli(&at, &["shards", "1"])).contains("1      inconsistent  ")

@@ -20,9 +20,9 @@ async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
     let typed = lost.iter().map(|shard| format!("shard={shard}")).collect::<Vec<_>>().join(",");
 
     let (code, error) = refused(&cli(&at, &["remove-node", &a, "--accept-data-loss", "shard=0"]));
-    assert!(code == 8 && error.contains("shard 0 has a majority"), "{code} {error}");
+    assert!(code == 8 && error.contains("shard 0 still has a quorum"), "{code} {error}");
     let (code, error) = refused(&cli(&at, &["remove-node", &a, "--accept-data-loss", "shard=99"]));
-    assert!(code == 2 && error.contains("shard 99 does not exist; there are 16"), "{code} {error}");
+    assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 16"), "{code} {error}");
 
     for victim in [&a, &b] {
         cluster.node(victim).unwrap().kill().unwrap();
@@ -41,7 +41,7 @@ async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
     let removed = cli(&at, &["remove-node", &a, &b, "--accept-data-loss", &typed, "--timeout", "60s"]);
     assert_eq!(ok(&removed), format!("{a} is removed\n{b} is removed\n"));
     let notes = String::from_utf8_lossy(&removed.stderr).into_owned();
-    assert!(notes.contains(&format!("shard {} goes on with the copy on node", lost[0])), "{notes}");
+    assert!(notes.contains(&format!("shard {} recovers from its replica on node", lost[0])), "{notes}");
 
     // What the copies that are left had is all there, and every shard gets its three copies again.
     check_documents(&client, 1).await;

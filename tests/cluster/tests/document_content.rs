@@ -126,13 +126,13 @@ async fn ids_and_links_lead_to_stored_documents() {
     client.delete_document("c", "docs/new.xml", false).await.unwrap();
 
     let error = client.query("doc('urn:isbn:0451450523')").await.unwrap_err().to_string();
-    assert!(error.contains("nothing but stored documents is read"), "{error}");
+    assert!(error.contains("only stored documents can be read"), "{error}");
 
     // What only another file can declare is no fault of the text.
     let text = "<!DOCTYPE book SYSTEM 'book.dtd'><book>&version;</book>";
     let error = client.put_document("c", "book.xml", text).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::MalformedDocument));
-    assert!(error.to_string().contains("cannot be read without other files"), "{error}");
+    assert!(error.to_string().contains("depends on external files"), "{error}");
 
     // The document in which a query failed is named, on the shards as well as here. Only one fails: of several, any may be named.
     let failing = "collection('c')//t/(1 idiv string-length(.[. != 'D']))";

@@ -48,7 +48,7 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     fill(&hosts, 2, Some(24));
     until("writes are refused with the reason", || async {
         let (code, _, error) = put(1, 41);
-        code != 0 && error.contains("the disk of node") && error.contains("is full: it can only be read")
+        code != 0 && error.contains("the disk of node") && error.contains("is full: the node is read-only")
     })
     .await;
     assert_eq!(cli(2, "query \"count(collection('c'))\" --consistency strong").0, 0);

@@ -200,9 +200,9 @@ async fn every_file_of_a_large_folder_is_stored_or_named() {
     let pty = crate::pty::Pty::start(&line, (250, 40), &[]).end();
     let shown = String::from_utf8_lossy(&pty.bytes);
     assert!(shown.contains("% of "), "no bar: {}", pty.text());
-    assert_eq!(shown.matches("refused: ").count(), 400);
+    assert_eq!(shown.matches("rejected: ").count(), 400);
     let end = pty.text();
-    assert!(end.contains("1000 documents stored") && end.contains("; 400 refused, 600 passed over"), "{end}");
+    assert!(end.contains("1000 documents stored") && end.contains("; 400 rejected, 600 skipped"), "{end}");
 
     let output = cli(std::slice::from_ref(&node.client), &["import", "all", &files.display().to_string(), "--json"]);
     assert_eq!(output.status.code(), Some(9));
@@ -246,6 +246,6 @@ async fn imports_survive_the_loss_of_nodes() {
         import.wait_with_output().unwrap()
     });
     let said = ok(&ended.await.unwrap());
-    assert!(said.starts_with(&format!("{DOCUMENTS} documents stored")) && said.contains("; 0 refused"), "{said}");
+    assert!(said.starts_with(&format!("{DOCUMENTS} documents stored")) && said.contains("; 0 rejected"), "{said}");
     assert_eq!(stored().await, DOCUMENTS);
 }

@@ -73,7 +73,7 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
         assert!(looked_at < orders / 4, "{looked_at} of {orders} documents were looked at");
     }
     let plan = ok(&cli(&endpoints, &["query", "--explain", "collection('orders')//order[total = 5]"]));
-    assert!(plan.contains("total: by the index total"), "{plan}");
+    assert!(plan.contains("total: uses index total"), "{plan}");
 
     // An index of its own name over elements and attributes, built anew, and gone.
     let created = ok(&cli(&endpoints, &["index", "create", "orders", "numbers: price, @id"]));
@@ -116,7 +116,7 @@ async fn a_building_that_was_cancelled_goes_on() {
     if client.cancel_index_build("orders").await.unwrap() {
         until("the index is listed as cancelled", || async { state().await == "cancelled" }).await;
         let listed = ok(&cli(&endpoints, &["ops", "ls"]));
-        assert!(listed.contains("it was cancelled"), "{listed}");
+        assert!(listed.contains("the build was cancelled"), "{listed}");
         assert_eq!(count(&client, 7).await.0, OLD / 100);
     }
     let rebuilt = ok(&cli(&endpoints, &["index", "rebuild", "orders"]));
@@ -188,5 +188,5 @@ async fn typed_indexes_change_no_result_and_no_error() {
     let expected = [("day", 1), ("at", 1), ("@paid", 1), ("prices", 1), ("/order/price", 0), ("metadata(status)", 0)];
     assert_eq!(unfit, expected);
     let (code, error) = refused(&cli(&endpoints, &["index", "create", "with", "price as money"]));
-    assert!(code == 2 && error.contains("string, number, date, dateTime, boolean and text"), "{code} {error}");
+    assert!(code == 2 && error.contains("string, number, date, dateTime, boolean, text"), "{code} {error}");
 }

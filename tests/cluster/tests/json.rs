@@ -63,7 +63,7 @@ async fn json_is_queried_like_xml_and_returned_as_json() {
     assert!(stored(&client, "2").await.contains(r#""profile":{"age":18,"city":"Oslo"}"#));
     assert!(stored(&client, "alice.json").await.contains(r#""roles":["admin","user","user"]"#));
     let error = client.execute("insert node <!--old--> into doc('users/2')/map/name").await.unwrap_err();
-    assert!(error.to_string().contains("users/2 is no JSON: /map/name has a comment"), "{error}");
+    assert!(error.to_string().contains("users/2 as invalid JSON: /map/name contains a comment"), "{error}");
 
     // Emptied lists and objects stay what they are, and a copy of a JSON document is JSON.
     client.execute("delete node doc('users/alice.json')/map/(roles/_ | profile/*)").await.unwrap();

@@ -179,7 +179,7 @@ async fn a_query_reads_the_blocks_that_it_needs_of_a_document() {
     assert_eq!(ask(&at[2], queries[3]).await.unwrap()[0].0, "500000");
     assert!(skipped().await > before + 350);
     assert!(
-        run(&["query", "--explain", queries[3]]).contains("of a large document it reads only: age with its content")
+        run(&["query", "--explain", queries[3]]).contains("projection read from large documents: age with its content")
     );
 }
 

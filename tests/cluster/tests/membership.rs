@@ -31,7 +31,7 @@ async fn joins_are_checked_before_anything_changes() {
 
     let (code, error) = refused(&join(home, "node4", &peer, &["--cluster-id", "x"]));
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("peer says \"my-cluster\", you said \"x\""), "{error}");
+    assert!(error.contains("the peer has \"my-cluster\", the request has \"x\""), "{error}");
     let (code, error) = refused(&join(home, "stranger/node2", &peer, &[]));
     assert_eq!(code, 2, "a name is no path: {error}");
     let data = home.join("other").display().to_string();
@@ -55,7 +55,7 @@ async fn joins_are_checked_before_anything_changes() {
     assert!(!ok(&cli(&at, &["members"])).contains("node4"));
     let (code, error) = refused(&cli(&at, &["remove-node", "node4"]));
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("there is no node \"node4\"; there are node1, node2, node3"), "{error}");
+    assert!(error.contains("node \"node4\" does not exist; known nodes: node1, node2, node3"), "{error}");
 
     // `init` checks with its peers as `join` does, and a refusal leaves nothing behind either.
     let data = home.join("node5").display().to_string();
@@ -65,12 +65,12 @@ async fn joins_are_checked_before_anything_changes() {
     };
     let (code, error) = init("my-cluster", &peer);
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains(&format!("node1 ({peer}) is a member of cluster \"my-cluster\" already")), "{error}");
+    assert!(error.contains(&format!("node1 ({peer}) is already a member of cluster \"my-cluster\"")), "{error}");
     let next = format!("next: phoenixmldb-cluster join --node-id node5 --bootstrap-peer {peer}\n");
     assert!(error.ends_with(&next), "{error}");
     let (code, error) = init("x", &format!("{third},127.0.0.1:1"));
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("peer says \"my-cluster\", you said \"x\""), "{error}");
+    assert!(error.contains("the peer has \"my-cluster\", the request has \"x\""), "{error}");
     let (code, error) = init("my-cluster", &at[0]);
     assert_eq!(code, 1, "{error}");
     assert!(error.contains("that is the client port; use the raft port (5433)"), "{error}");
@@ -81,7 +81,7 @@ async fn joins_are_checked_before_anything_changes() {
     let waited = join(home, "node4", &third, &["--wait", "1s"]);
     let (code, error) = refused(&waited);
     assert_eq!(code, 7, "{error}");
-    assert!(error.contains("why:  it takes longer than was to be waited; node4: not started\n"), "{error}");
+    assert!(error.contains("why:  timed out waiting for the node; node4: not started\n"), "{error}");
     std::fs::remove_dir_all(home.join("node4")).unwrap();
 
     let ports = free_ports(2).unwrap();
@@ -113,12 +113,12 @@ async fn joins_are_checked_before_anything_changes() {
     assert_eq!(waited.status.code(), Some(0), "{steps}");
     let steps: Vec<&str> = steps.lines().filter(|line| line.starts_with("node4: ")).collect();
     assert_eq!(steps.first(), Some(&format!("node4: waiting for {third}").as_str()));
-    assert_eq!(steps.last(), Some(&"node4: joined (no vote), 0 of 0 shards received"), "{steps:?}");
+    assert_eq!(steps.last(), Some(&"node4: joined (non-voter), 0 of 0 shards received"), "{steps:?}");
     assert_eq!(ok(&cli(&at, &["remove-node", "node4"])), "node4 is removed\n");
     let (code, error) = refused(&cli(&at, &["remove-node", "node3"]));
     assert_eq!(code, 8, "{error}");
     assert!(error.contains("next: add a data node first: phoenixmldb-cluster join"), "{error}");
-    assert_eq!(ok(&cli(&at, &["remove-node", "node4"])), "node4 was removed before\n");
+    assert_eq!(ok(&cli(&at, &["remove-node", "node4"])), "node4 was already removed\n");
     until("node4 says that it was removed", || async {
         http::get(&fourth.client, "/ready").await.body.contains("was removed from the cluster with this disk")
     })
@@ -158,7 +158,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     let (code, error) =
         run_server("phoenixmldb-server", &[&restart[..], &["--raft-port", "0", "--shards", "32"]].concat());
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("sharding.shardCount is 16 since the cluster formed; flag --shards says 32"), "{error}");
+    assert!(error.contains("sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"), "{error}");
 
     // The peer has another name than the configuration file says.
     let file = folder.path().join("cluster.json");
@@ -168,7 +168,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     std::fs::write(&file, text).unwrap();
     let (code, error) = new(&["--config", file.to_str().unwrap()]);
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("answers as node2, the configuration says node7"), "{error}");
+    assert!(error.contains("identifies itself as node2, but the configuration expects node7"), "{error}");
 
     // A node that joins gets the cluster's settings at its first start, and refuses flags that contradict them.
     let late = folder.path().join("late").display().to_string();
@@ -178,7 +178,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
         &[&args[..], &["--raft-port", "0", "--peers", second, "--shards", "32"]].concat(),
     );
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("sharding.shardCount is 16 since the cluster formed; flag --shards says 32"), "{error}");
+    assert!(error.contains("sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"), "{error}");
 }
 
 #[tokio::test]
@@ -308,7 +308,7 @@ async fn joined_controllers_vote_and_replace_the_first() {
 
     let joined = join(home, "node2", &first.peer, &["--as-controller"]);
     let warned = String::from_utf8_lossy(&joined.stderr).into_owned();
-    assert!(warned.contains("warning: 2 controllers bear as many losses as 1; use 1, 3 or 5\n"), "{warned}");
+    assert!(warned.contains("warning: 2 controllers tolerate no more failures than 1; use 1, 3 or 5\n"), "{warned}");
     ok(&joined).clear();
     let second = start("phoenixmldb-server", "node2", &ports[2..4], &["--cluster"]);
     // A controller always votes, so this `join` does not ask for it.
@@ -384,7 +384,7 @@ async fn an_unreachable_node_is_told_so_and_stays_out() {
     let mut lost = LocalNode::new("phoenixmldb-server", "node2", home, (ports[0], ports[1]), &args).unwrap();
     lost.start().unwrap();
     // The reason is only in the leader's log: a stranger must not learn which addresses answer inside the network.
-    let why = "control1 cannot reach node2 at 127.0.0.1:1; give an address that other nodes can use: --advertise HOST, or \
+    let why = "control1 cannot reach node2 at 127.0.0.1:1; specify an address that other nodes can reach: --advertise HOST, or \
                --advertise-raft HOST:PORT\n";
     until("node2 says so", || async {
         let up = std::net::TcpStream::connect(&lost.client).is_ok();
@@ -394,7 +394,7 @@ async fn an_unreachable_node_is_told_so_and_stays_out() {
     let log = || std::fs::read_to_string(home.join("node2.log")).unwrap();
     until("so does its log", || async { log().contains("control1 cannot reach node2") }).await;
     let leader = std::fs::read_to_string(home.join("control1.log")).unwrap();
-    assert!(leader.contains("where it registers: Connection refused"), "{leader}");
+    assert!(leader.contains("at its advertised address 127.0.0.1:1: Connection refused"), "{leader}");
     assert!(!ok(&cli(&at, &["members"])).contains("node2"));
     lost.stop().unwrap();
     lost.set_arg("--advertise-raft", "127.0.0.1");
@@ -538,10 +538,10 @@ async fn only_controllers_can_lead_the_control_plane() {
     let (code, error) = refused(&cli(&at, &["transfer-leadership", "--to", "node1"]));
     assert_eq!(code, 1, "{error}");
     let lines = "error: cannot make node1 the leader\n  \
-                 why:  node1 has no vote in the control group; control1 has\n  \
+                 why:  node1 is not a voter in the control group; the voter is control1\n  \
                  next: for shards: phoenixmldb-cluster transfer-leadership --to node1 --shards\n";
     assert_eq!(error, lines);
     let (code, error) = refused(&cli(&at, &["transfer-leadership", "--to", "node9"]));
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("there is no node \"node9\"; there are control1, node1"), "{error}");
+    assert!(error.contains("node \"node9\" does not exist; known nodes: control1, node1"), "{error}");
 }

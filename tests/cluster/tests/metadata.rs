@@ -127,7 +127,7 @@ async fn an_index_saves_reads_and_changes_no_result() {
         assert_eq!(with.0, without.0, "{query}");
     }
     let plan = ok(&cli(&cluster.endpoints(), &["query", "--explain", "collection('with')//order[total = 5]"]));
-    assert!(plan.contains("total: by the index total"), "{plan}");
+    assert!(plan.contains("total: uses index total"), "{plan}");
     // A value that is no number is an error, with or without an index.
     client.put_document("with", "bad.xml", "<order><total>n/a</total></order>").await.unwrap();
     let error = client.query("collection('with')//order[total > 1000]").await.unwrap_err();

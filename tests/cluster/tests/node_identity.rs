@@ -66,7 +66,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     hosts.start(4, &line(3));
     within(LONG, "the copy ends", || std::future::ready(hosts.has_ended(4))).await;
     let said = log(&hosts, 4);
-    assert!(said.contains("node3 runs at node3:5433 already: another process"), "{said}");
+    assert!(said.contains("node3 is already running at node3:5433: another process"), "{said}");
     assert_eq!(logs(4), before, "its Raft logs were opened");
     assert!(log(&hosts, 3).contains("another process at 10.0.0.4:5433 has the identity of node3"));
     hosts.healthy().await;
@@ -126,7 +126,7 @@ async fn one_host_name_for_all_peers_forms_one_cluster() {
     };
     // The name resolves to this node alone at first.
     start(&mut hosts, 1, &[1]);
-    until("it makes no cluster of one", || async { log(&hosts, 1).contains("all.test:5433 leads to this node alone") })
+    until("it makes no cluster of one", || async { log(&hosts, 1).contains("all.test:5433 resolves only to this node") })
         .await;
     hosts.kill(1);
     (1..=3).for_each(|host| start(&mut hosts, host, &[1, 2, 3]));

@@ -30,7 +30,7 @@ async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
 
     let drained = ok(&run(&["node", "drain", &name, "--timeout", "60s"]));
-    assert_eq!(drained, format!("{name} leads nothing, and may be stopped\n"));
+    assert_eq!(drained, format!("{name} holds no leadership and can be stopped\n"));
     assert_eq!(led(&client, &name).await, 0);
     assert!(ok(&run(&["status"])).contains(&format!("  {name}: maintenance ")), "{}", ok(&run(&["status"])));
     let others: Vec<String> =
@@ -56,7 +56,7 @@ async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
     let id = format!("maintenance-{name}");
     let listed = ok(&run(&["ops", "ls"]));
     assert!(listed.contains(&format!("{id}  ready ")), "{listed}");
-    assert_eq!(ok(&run(&["ops", "cancel", &id])), format!("{name} is in service again\n"));
+    assert_eq!(ok(&run(&["ops", "cancel", &id])), format!("{name} is back in service\n"));
     until("it leads shards again", || async { led(&client, &name).await > 1 }).await;
     healthy(&client).await;
     let events = ok(&run(&["events"]));
@@ -95,12 +95,12 @@ async fn a_wait_goes_on_after_the_control_leader_was_killed() {
     })
     .await;
     let begun = ok(&run(&["remove-node", "node4", "--no-wait"]));
-    assert!(begun.starts_with("node4 goes once its "), "{begun}");
+    assert!(begun.starts_with("node4 will be removed after moving "), "{begun}");
     let waiting = {
         let at = at.clone();
         std::thread::spawn(move || cli(&at, &["ops", "wait", "remove-node4", "--timeout", "60s"]))
     };
-    let why = format!("{leader} does not answer");
+    let why = format!("{leader} is not responding");
     until("it says why it waits", || async { ok(&run(&["ops", "ls"])).contains(&why) }).await;
     let (code, error) = refused(&run(&["ops", "wait", "remove-node4", "--timeout", "1s"]));
     assert!(code == 7 && error.contains(&why), "{code} {error}");
@@ -117,11 +117,11 @@ async fn a_wait_goes_on_after_the_control_leader_was_killed() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.node(&second).unwrap().start().unwrap();
     let ended = tokio::task::block_in_place(|| waiting.join().unwrap());
-    assert_eq!(ok(&ended), "node4 is no member\n");
+    assert_eq!(ok(&ended), "node4 is not a member\n");
     assert!(String::from_utf8_lossy(&ended.stderr).contains(" of 1"), "it has told how far it was: {ended:?}");
-    assert_eq!(ok(&run(&["ops", "ls"])), "nothing runs\n");
+    assert_eq!(ok(&run(&["ops", "ls"])), "no operations are running\n");
     check_documents(&client, 1).await;
 
     let (code, error) = refused(&run(&["ops", "cancel", "remove-node4"]));
-    assert!(code == 1 && error.contains("remove-node4 does not run"), "{code} {error}");
+    assert!(code == 1 && error.contains("remove-node4 is not running"), "{code} {error}");
 }

@@ -19,21 +19,21 @@ async fn each_shard_says_how_it_found_its_documents() {
     let by_id = "collection('orders')/o[@id = 'c07']";
     let joined = "count(for $a in collection('orders')/o, $b in collection('orders')/o where $a is $b return 1)";
     for (query, found_by, expected, looked_at, bytes) in [
-        ("collection('orders')/o[total = 107]", "the index total", Some(1), 1, one),
+        ("collection('orders')/o[total = 107]", "index total", Some(1), 1, one),
         (
             "<r>{collection('orders')/o[total = (107, 109)]}</r>",
-            "the index total; matches sent to the node that was asked",
+            "index total; matches sent to the coordinator",
             Some(2),
             2,
             2 * one,
         ),
-        (by_id, "all documents", None, 40, all),
-        (by_id, "the known values of @id", Some(1), 1, one),
-        ("sum(collection('orders')/o/total)", "the parts that the shard keeps", None, 40, all),
-        ("max(collection('orders')/o/total)", "the parts that the shard keeps", None, 0, 0),
-        ("count(collection('orders'))", "names alone", None, 40, 0),
-        ("count(uri-collection('orders'))", "names alone", None, 40, 0),
-        (joined, "all documents, sent to the node that was asked", None, 40, all),
+        (by_id, "full scan", None, 40, all),
+        (by_id, "cached values of @id", Some(1), 1, one),
+        ("sum(collection('orders')/o/total)", "cached projection", None, 40, all),
+        ("max(collection('orders')/o/total)", "cached projection", None, 0, 0),
+        ("count(collection('orders'))", "document names only", None, 40, 0),
+        ("count(uri-collection('orders'))", "document names only", None, 40, 0),
+        (joined, "full scan, sent to the coordinator", None, 40, all),
     ] {
         let shards = client.query(query).await.unwrap().summary.shards;
         let ways: BTreeSet<&str> = shards.iter().map(|shard| shard.found_by.as_str()).collect();
@@ -48,14 +48,14 @@ async fn each_shard_says_how_it_found_its_documents() {
     let profile = String::from_utf8_lossy(&profiled.stderr);
     assert_eq!(ok(&profiled), "c07\n");
     assert!(
-        ["total: by the index total", "FOUND BY", "the index total\n", "1 items in "]
+        ["total: uses index total", "ACCESS PATH", " index total\n", "1 item in "]
             .iter()
             .all(|part| profile.contains(part)),
         "{profile}"
     );
     let explained = ok(&run(&["query", "--explain", "delete node collection('orders')/o[total = 107]/@id"]));
     assert!(
-        explained.contains("the documents in which the shards find:") && explained.contains("by the index total"),
+        explained.contains("pushed down to the shards:") && explained.contains("uses index total"),
         "{explained}"
     );
     assert_eq!(refused(&run(&["query", "--profile", "--local", "1"])).0, 2);
@@ -96,9 +96,9 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
     assert_eq!(largest.items[0].text, "39");
     assert!(largest.summary.shards.iter().all(|shard| shard.documents <= 1), "{:?}", largest.summary);
     for (key, said) in [
-        ("number($o/total[1]) descending", "the order of total: by the index total"),
-        ("number($o/total) descending", "the order of total: not by an index: it does not know where there are two"),
-        ("$o/@id descending", "the order of @id: by no index; phoenixmldb-cluster index create orders @id adds one"),
+        ("number($o/total[1]) descending", "order by total: uses index total"),
+        ("number($o/total) descending", "order by total: cannot use an index: the index cannot detect documents with several values"),
+        ("$o/@id descending", "order by @id: no index; create one with phoenixmldb-cluster index create orders @id"),
     ] {
         let query = format!("head(for $o in collection('orders')/o order by {key} return $o)");
         let explained = ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "--explain", &query])));

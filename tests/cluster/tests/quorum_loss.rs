@@ -88,8 +88,8 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
         let put = within(1_300, "put", last.put_document("orders", "never.xml", "<never/>")).await;
         let (code, message, help, shard) = refused(put);
         assert_eq!(code, Code::NoQuorum, "{message}");
-        assert!(message.contains(&format!("shard {shard} has no quorum within reach of node3")), "{message}");
-        assert!(message.contains("1 of 3 replicas answer (node3); read-only since 20"), "{message}");
+        assert!(message.contains(&format!("shard {shard} has no quorum reachable from node3")), "{message}");
+        assert!(message.contains("1 of 3 replicas responding (node3); read-only since 20"), "{message}");
         assert!(help.contains("node1 or node2"), "{help}");
         let deleted = last.delete_document("orders", "07.xml", false).await;
         assert_eq!(refused(deleted).0, Code::NoQuorum);

@@ -70,12 +70,12 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
 
     // Who is no node.
     let plain = Endpoint::from_shared(format!("http://{controller}")).unwrap().connect_lazy();
-    let wants_certificate = (Code::TlsRequired, "this cluster takes nodes with a certificate only".to_owned());
+    let wants_certificate = (Code::TlsRequired, "this cluster requires nodes to present a certificate".to_owned());
     until("the level holds", || async { ask(plain.clone()).await.is_err() }).await;
     assert_eq!(told(ask(plain).await), wants_certificate);
     assert_eq!(
         told(ask(connect(&controller, None)).await),
-        (Code::TlsRequired, "this call needs the certificate of a node".into())
+        (Code::TlsRequired, "this call requires a node certificate".into())
     );
     let other = ClusterId::parse("other").unwrap();
     let subject = Subject { cluster: other.clone(), ..node2.certificate().subject.clone().unwrap() };
@@ -91,8 +91,8 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     let join = ["join", "--node-id", "node9", "--bootstrap-peer", &controller, "--data", &data_folder];
     let token = run(&["token", "--for", "node9"]);
     for (more, why) in [
-        (&[][..], "nodes with a certificate only"),
-        (&["--token-file", &token], "--token-file takes the name of a file"),
+        (&[][..], "requires nodes to present a certificate"),
+        (&["--token-file", &token], "--token-file expects a file name"),
     ] {
         let (_, error) = refused(&tokio::task::block_in_place(|| cli(&at, &[&join, more].concat())));
         assert!(error.contains(why) && !error.contains("PRIVATE") && !folder.path().join("node9").exists(), "{error}");
@@ -100,7 +100,7 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
 
     // A node that speaks for another one, or as a controller.
     let mismatch =
-        format!("the certificate of the caller belongs to {}, and the message to {}", disk(&node2), disk(&node3));
+        format!("the caller's certificate belongs to {}, but the message is from {}", disk(&node2), disk(&node3));
     let mut control = ControlServiceClient::new(connect(&controller, Some(&node2)));
     let node = Some(NodeDescription { name: "node3".into(), raft_id: disk(&node3).0, ..NodeDescription::default() });
     let registered = control.register(RegisterRequest { node, ..RegisterRequest::default() }).await;
@@ -115,7 +115,7 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
         ShardServiceClient::new(connect(&data, Some(&node2))).change_members(ChangeMembersRequest::default()).await;
     assert_eq!(
         told(moved),
-        (Code::PermissionDenied, format!("only controllers move copies, and {} is none", disk(&node2)))
+        (Code::PermissionDenied, format!("only controllers may move replicas, and {} is not a controller", disk(&node2)))
     );
 
     // A removed node, also on a connection from before.
@@ -151,7 +151,7 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     .await;
     let again = refusal(anna.replace_authorities().await);
     assert!(
-        again.message.starts_with("these nodes would be shut out: ") && again.message.contains("node3: "),
+        again.message.starts_with("these nodes would be locked out: ") && again.message.contains("node3: "),
         "{again:?}"
     );
 }

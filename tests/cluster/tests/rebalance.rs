@@ -89,7 +89,7 @@ async fn a_fourth_node_gets_its_share_while_clients_write() {
     assert_eq!(ok(&cli(&at, &["check", "--shards"])).matches("3 equal").count(), 16);
     assert!(ok(&cli(&at, &["status", "--wait", "balanced"])).ends_with("Shards: 16 (balanced)\n"));
     let events = ok(&cli(&at, &["events"]));
-    assert!(events.contains("rebalancing begins: one node has 16 copies, another one 0"), "{events}");
+    assert!(events.contains("rebalancing begins: one node has 16 replicas, another 0"), "{events}");
     assert!(events.contains("rebalancing ends"), "{events}");
 }
 
@@ -102,7 +102,7 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     let client = formed(&mut cluster).await;
     join(folder.path(), &mut cluster, "node4");
     let at = cluster.endpoints();
-    let waits = "Shards: 16 (unbalanced 33%: 33.3% is not above the threshold of 50%)\n";
+    let waits = "Shards: 16 (unbalanced 33%: the imbalance of 33.3% does not exceed the threshold of 50%)\n";
     until("node4 stays empty", || async { ok(&cli(&at, &["status"])).ends_with(waits) }).await;
 
     let epoch = client.get_cluster().await.unwrap().epoch;
@@ -110,12 +110,12 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 17), "{plan}");
     let why = ok(&cli(&at, &["rebalance", "--explain"]));
     assert!(
-        why.starts_with("Uneven: copies 33.3%, leaders 0%, bytes 0%, requests 0%; it begins by itself above 50%\n"),
+        why.starts_with("Imbalance: replicas 33.3%, leaders 0%, bytes 0%, requests 0%; automatic rebalancing starts above 50%\n"),
         "{why}"
     );
-    assert!(why.contains("Waits: 33.3% is not above the threshold of 50%\n"), "{why}");
+    assert!(why.contains("Blocked: the imbalance of 33.3% does not exceed the threshold of 50%\n"), "{why}");
     assert_eq!(ok(&cli(&at, &["rebalance", "--pause"])), "rebalancing is paused\n");
-    assert!(ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: an operator has paused it)\n"));
+    assert!(ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: rebalancing was paused by an operator)\n"));
     let (code, error) = refused(&cli(&at, &["rebalance"]));
     assert_eq!(code, 1, "{error}");
     assert!(error.ends_with("next: phoenixmldb-cluster rebalance --resume\n"), "{error}");
@@ -123,14 +123,14 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert_eq!(client.get_cluster().await.unwrap().epoch, epoch, "nothing has moved");
 
     let done = ok(&cli(&at, &["rebalance", "--max-concurrent", "8", "--timeout", "60s"]));
-    assert_eq!(done, "balanced, after 16 steps\n");
+    assert_eq!(done, "balanced after 16 steps\n");
     assert_eq!(load(&client.get_cluster().await.unwrap()), [(12, 4); 4]);
 
     // Leaders stay where an operator has put them, and then return.
     let led = ok(&cli(&at, &["transfer-leadership", "--to", "node2", "--shards", "--pin", "15s"]));
     assert!(led.starts_with("node2 leads shards "), "{led}");
     let status = ok(&cli(&at, &["status"]));
-    assert!(status.ends_with("%: an operator has chosen leaders, who stay for a while)\n"), "{status}");
+    assert!(status.ends_with("%: leaders are temporarily pinned by an operator)\n"), "{status}");
     within(LIMIT, "the leaders are even again", || async {
         load(&client.get_cluster().await.unwrap()) == [(12, 4); 4]
     })

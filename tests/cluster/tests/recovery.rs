@@ -45,7 +45,7 @@ async fn a_node_is_restored_with_a_backup_at_hand() {
 
     cluster.node("node3").unwrap().start().unwrap();
     let said = ok(&cli(&at, &["restore-node", "node3", "--from", &file, "--timeout", "60s"]));
-    assert!(said.starts_with("node3 is restored: 17 copies (") && said.contains(&file), "{said}");
+    assert!(said.starts_with("node3 is restored: 17 replicas (") && said.contains(&file), "{said}");
     check_documents(&client, 2).await;
 }
 
@@ -80,7 +80,7 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     assert!([5, 7].contains(&code), "{code}: {error}");
     assert!(error.contains("next: ") && error.contains("--stale"), "{error}");
     let said = ok(&cli(&at, &["backup", "--to", &file, "--stale"]));
-    assert!(said.starts_with("60 documents of 1 containers backed up"), "{said}");
+    assert!(said.starts_with("60 documents in 1 container backed up"), "{said}");
 
     let mut new = LocalCluster::split(&new, 1, 1, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut new).await;

@@ -49,7 +49,7 @@ async fn copies_of_a_lost_node_are_made_again_elsewhere() {
     .await;
     let at: Vec<String> = cluster.endpoints();
     let events = ok(&cli(&at, &["events"]));
-    assert!(events.contains(&format!("copies leave {first}: not heard of for 5 s")), "{events}");
+    assert!(events.contains(&format!("copies leave {first}: no heartbeat for 5 s")), "{events}");
     let equal = ok(&cli(&at, &["check", "--shards"]));
     assert_eq!(equal.matches("3 equal").count(), 16, "{equal}");
     cluster.node(&second).unwrap().kill().unwrap();
@@ -126,7 +126,7 @@ async fn removing_a_node_never_costs_a_shard_a_copy() {
     let removed = removing.join().unwrap();
     let steps = String::from_utf8_lossy(&removed.stderr).into_owned();
     assert_eq!(ok(&removed), format!("{leaves} is removed\n"));
-    assert!(steps.contains(&format!("{leaves}: ")) && steps.contains("copies of shards left"), "{steps}");
+    assert!(steps.contains(&format!("{leaves}: ")) && steps.contains("replicas left"), "{steps}");
     stop.store(true, Ordering::Relaxed);
     assert_eq!(watching.await.unwrap(), [], "shards with fewer than three copies");
     assert!(is_replicated_without(&client.get_cluster().await.unwrap(), &leaves));

@@ -74,11 +74,11 @@ async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
         assert_eq!(table.lines().count(), 2, "a query takes one line: {table}");
 
         let begun = Instant::now();
-        assert_eq!(ok(&cli(&at[2..], &["kill", &seen.id])), format!("{} ended\n", seen.id));
+        assert_eq!(ok(&cli(&at[2..], &["kill", &seen.id])), format!("{} cancelled\n", seen.id));
         let told = refusal(asks.await.unwrap().unwrap_err());
         println!("{query:?}: its caller was told after {:?}", begun.elapsed());
-        assert_eq!((told.code, told.message.as_str()), (Code::QueryKilled, "an operator ended the query"));
-        assert!(told.help.contains("whoever runs the cluster"), "{}", told.help);
+        assert_eq!((told.code, told.message.as_str()), (Code::QueryKilled, "the query was killed by an operator"));
+        assert!(told.help.contains("contact the cluster operator"), "{}", told.help);
         until("the shards have stopped", idle).await;
         println!("{query:?}: all work had ended after {:?}", begun.elapsed());
         // Repeating it is no error.
@@ -103,15 +103,15 @@ async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
     let quick = tokio::spawn(async move { first.query("1 + 1").await });
     quick.await.unwrap().unwrap();
     for (id, code, why) in [
-        ("1@node2", 1, "query 1@node2 does not run"),
-        ("1@node9", 1, "query 1@node9 does not run"),
-        ("17", 2, "names no query"),
+        ("1@node2", 1, "query 1@node2 is not running"),
+        ("1@node9", 1, "query 1@node9 is not running"),
+        ("17", 2, "is not a valid query ID"),
     ] {
         let (exit, text) = refused(&cli(&at, &["kill", id]));
         assert!(exit == code && text.contains(why), "{id}: {exit} {text}");
     }
     cluster.nodes[2].kill().unwrap();
     let (exit, text) = refused(&cli(&at[..1], &["kill", "1@node3"]));
-    assert!(exit == 8 && text.contains("node3, which coordinates query 1@node3, does not answer"), "{exit} {text}");
+    assert!(exit == 8 && text.contains("node3, the coordinator of query 1@node3, is not responding"), "{exit} {text}");
     assert_eq!(second.list_queries().await.unwrap().missing_nodes, ["node3"]);
 }

@@ -19,7 +19,7 @@ async fn with_users(folder: &Path, at: &[String]) -> (Client, Client) {
     let file = password_file(folder);
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(at, args));
     let (code, error) = refused(&run(&["user", "add", "bob", "--role", "reader", "--password-file", &file]));
-    assert!(code == 8 && error.contains("no user would be left who has the permission admin"), "{code} {error}");
+    assert!(code == 8 && error.contains("this would leave no user who has the admin permission"), "{code} {error}");
     assert_eq!(ok(&run(&["user", "add", "Anna", "--role", "admin", "--password-file", &file])), "");
     let anna = user(at, "anna");
     anna.set_role("clerk", vec!["query,put:orders*".into(), "get:prices".into()]).await.unwrap();
@@ -86,16 +86,16 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
     let denied = refusal(bob.put_document("prices", "a.xml", "<p/>").await);
     assert_eq!(
         (denied.code, denied.message.as_str()),
-        (Code::PermissionDenied, "bob may not do that: it needs put:prices")
+        (Code::PermissionDenied, "permission denied: bob needs put:prices")
     );
-    assert_eq!(refusal(bob.query("collection('prices')").await).message, "bob may not do that: it needs query:prices");
+    assert_eq!(refusal(bob.query("collection('prices')").await).message, "permission denied: bob needs query:prices");
     let caught = "try { collection('prices') } catch * { 'caught' }";
     assert_eq!(refusal(bob.query(caught).await).code, Code::PermissionDenied, "a query cannot hide the refusal");
     let read = refusal(bob.get_document("orders", "a.xml", Consistency::Strong).await);
-    assert_eq!(read.message, "bob may not do that: it needs get:orders", "put does not read");
-    assert_eq!(refusal(bob.get_cluster().await).message, "bob may not do that: it needs monitor");
+    assert_eq!(read.message, "permission denied: bob needs get:orders", "put does not read");
+    assert_eq!(refusal(bob.get_cluster().await).message, "permission denied: bob needs monitor");
     let deleting = refusal(bob.delete_container("orders", false).await);
-    assert_eq!(deleting.message, "bob may not do that: it needs container:orders");
+    assert_eq!(deleting.message, "permission denied: bob needs container:orders");
     anna.create_container("orders-2026", ContainerOptions::default(), false).await.unwrap();
     bob.put_document("orders-2026", "a.xml", "<o/>").await.unwrap();
     let joined = "count(for $a in collection('orders')/o, $b in collection('orders-2026')/o return $b)";
@@ -142,17 +142,17 @@ async fn a_transaction_belongs_to_who_began_it() {
 
     // An update needs the right on each document that it changes.
     let update = "delete node doc('orders/a.xml')";
-    assert_eq!(refusal(txn.execute(update).await).message, "bob may not do that: it needs delete:orders");
+    assert_eq!(refusal(txn.execute(update).await).message, "permission denied: bob needs delete:orders");
     anna.set_role("reviewer", vec!["query".into()]).await.unwrap();
     anna.add_user("ray", Some(PASSWORD), vec!["reviewer".into()]).await.unwrap();
     let reviewing = user(&at, "ray").begin(Default::default()).await.unwrap();
     let denied = refusal(reviewing.execute("insert node <x/> into doc('archive/a.xml')/o").await);
-    assert_eq!(denied.message, "ray may not do that: it needs put:archive");
+    assert_eq!(denied.message, "permission denied: ray needs put:archive");
     drop(reviewing.commit().await);
     assert_eq!(anna.query("count(doc('archive/a.xml')//x)").await.unwrap().items[0].text, "0");
     // The right is lost before the commit: nothing is written.
     anna.set_role("clerk", vec!["query:orders".into()]).await.unwrap();
-    assert_eq!(refusal(txn.commit().await).message, "bob may not do that: it needs put:orders");
+    assert_eq!(refusal(txn.commit().await).message, "permission denied: bob needs put:orders");
     assert_eq!(anna.query("count(collection('orders')/o)").await.unwrap().items[0].text, "1");
 
     // An operator can end the transaction of another.
@@ -174,7 +174,7 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     // Programs that do not sign in yet go on working, and make no admin.
     open.put_document("orders", "a.xml", "<o/>").await.unwrap();
     let denied = refusal(open.add_user("eve", Some(PASSWORD), vec!["admin".into()]).await);
-    assert_eq!(denied.message, "a caller without login may not do that: it needs admin");
+    assert_eq!(denied.message, "permission denied: an anonymous client needs admin");
     let too_early = refusal(open.require_login(true).await);
     assert_eq!(too_early.code, Code::PermissionDenied);
     let key = anna.create_key("bob", None).await.unwrap().key;
@@ -184,7 +184,7 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
         let asked = refusal(client(vec![node.clone()]).get_document("orders", "a.xml", Consistency::Strong).await);
         assert_eq!(
             (asked.message.as_str(), asked.help.as_str()),
-            ("this cluster wants a login", "phoenixmldb-cluster login")
+            ("this cluster requires authentication", "phoenixmldb-cluster login")
         );
         assert_eq!(http::get(node, "/ready").await.status, 200, "programs that watch nodes need no login");
         let page = http::get(node, "/metrics").await;
@@ -192,7 +192,7 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     }
     let (code, error) = refused(&tokio::task::block_in_place(|| cli(&at, &["status"])));
     assert!(
-        code == 4 && error.ends_with("  why:  this cluster wants a login\n  next: phoenixmldb-cluster login\n"),
+        code == 4 && error.ends_with("  why:  this cluster requires authentication\n  next: phoenixmldb-cluster login\n"),
         "{error}"
     );
     let wrong = |name: &str| {
@@ -265,13 +265,13 @@ async fn users_of_a_file_of_the_original_product_sign_in() {
     admin.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     until("the program can sign in", || async { app.put_document("orders", "a.xml", "<o/>").await.is_ok() }).await;
     assert_eq!(refusal(app.add_user("eve", Some(PASSWORD), Vec::new()).await).code, Code::PermissionDenied);
-    assert_eq!(refusal(client(at.clone()).query("1").await).message, "this cluster wants a login");
+    assert_eq!(refusal(client(at.clone()).query("1").await).message, "this cluster requires authentication");
 
     // The admin forgets the password: the owner of the folder gives a new one, and nobody else can.
     let (password, data) = (password_file(folder.path()), folder.path().join("local").display().to_string());
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     let (code, error) = refused(&run(&["user", "reset", "nobody", "--data", &data, "--password-file", &password]));
-    assert!(code == 8 && error.contains("there is no user \"nobody\""), "{code} {error}");
+    assert!(code == 8 && error.contains("user \"nobody\" does not exist"), "{code} {error}");
     drop(ok(&run(&["user", "reset", "admin", "--data", &data, "--password-file", &password])));
     assert_eq!(with("admin", PASSWORD).who_am_i().await.unwrap().user, "admin");
     assert_eq!(refusal(with("admin", "U*U").who_am_i().await).code, Code::Unauthenticated);

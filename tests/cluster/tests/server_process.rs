@@ -76,7 +76,7 @@ async fn a_server_raises_its_file_limit_and_protects_its_files() {
         limits.lines().find(|line| line.starts_with("Max open files")).unwrap().split_whitespace().collect();
     assert_eq!(files[3], files[4], "soft and hard limit: {limits}");
     let log = std::fs::read_to_string(folder.path().join("log")).unwrap();
-    assert!(log.contains("every user of this machine can read"), "{log}");
+    assert!(log.contains("is readable by every user of this machine"), "{log}");
     let mode = |name: &str| data.join(name).metadata().unwrap().permissions().mode() & 0o077;
     assert_eq!((mode("node.json"), mode("raftdb"), mode("datadb/CURRENT")), (0, 0, 0));
     // The health check of the image takes the port from the same variable as the server.

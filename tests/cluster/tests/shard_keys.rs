@@ -70,7 +70,7 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
     let at = cluster.endpoints();
 
     for (path, words) in [
-        ("order/customerId", "character 1: it is relative"),
+        ("order/customerId", "character 1: the path is relative"),
         ("/order[1]/customerId", "character 7: predicates are not allowed"),
         ("/o:order/id", "Q{namespace-uri}name"),
     ] {

@@ -27,12 +27,12 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     let password = write_private(&hosts.folder().join("password"), PASSWORD);
     hosts.start(1, "phoenixmldb-server --data /data/d --require-auth");
     until("the node is ready", || async { run(&hosts, 1, "ready").0 == 0 }).await;
-    assert_ends(run(&hosts, 2, "-e node1 status"), 4, "this node wants a login, and the cluster has no user yet");
+    assert_ends(run(&hosts, 2, "-e node1 status"), 4, "this node requires authentication, but the cluster has no users yet");
 
     let close = format!("secure --all --user anna --secret-file {password} --ca /data/ca.crt");
     assert_ends(run(&hosts, 1, &close), 8, "add --yes");
     let short = write_private(&hosts.folder().join("short"), "secret");
-    assert_ends(run(&hosts, 1, &format!("{close} --yes").replace(&password, &short)), 2, "it needs 12 to 1024");
+    assert_ends(run(&hosts, 1, &format!("{close} --yes").replace(&password, &short)), 2, "it must be 12 to 1024 bytes");
     assert_ends(run(&hosts, 1, "secure"), 0, "Level: open");
     for _ in 0..2 {
         assert_ends(run(&hosts, 1, &format!("{close} --yes")), 0, "Level: clients");
@@ -42,9 +42,9 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
 
     // The other machine trusts the cluster once somebody has compared the fingerprint, and sends no password before.
     let login = format!("-e node1 login anna --secret-file {password}");
-    assert_ends(run(&hosts, 2, &login), 4, &format!("the fingerprint {fingerprint}, which nobody has vouched for"));
-    assert_ends(run(&hosts, 2, &format!("{login} --trust 00")), 4, "which nobody has vouched for");
-    assert_ends(run(&hosts, 2, &format!("{login} --trust {}", fingerprint.to_uppercase())), 0, "signed in as anna");
+    assert_ends(run(&hosts, 2, &login), 4, &format!("has fingerprint {fingerprint}, which has not been confirmed"));
+    assert_ends(run(&hosts, 2, &format!("{login} --trust 00")), 4, "which has not been confirmed");
+    assert_ends(run(&hosts, 2, &format!("{login} --trust {}", fingerprint.to_uppercase())), 0, "logged in as anna");
     assert_ends(run(&hosts, 2, "whoami"), 0, "anna");
 }
 
@@ -60,8 +60,8 @@ async fn clients_of_a_file_without_tls_go_on_with_plain_passwords() {
     hosts.start(1, &format!("phoenixmldb-server --data /data/d --config {config}"));
     let whoami = format!("-e node1 whoami --user anna --secret-file {password}");
     until("anna can sign in", || async { run(&hosts, 2, &format!("{whoami} --allow-plain-passwords")).0 == 0 }).await;
-    assert_ends(run(&hosts, 2, &whoami), 4, "not encrypted, so that no password or key was sent");
-    assert!(std::fs::read_to_string(hosts.log(1)).unwrap().contains("passwords are taken without encryption"));
+    assert_ends(run(&hosts, 2, &whoami), 4, "not encrypted, so no password or API key was sent");
+    assert!(std::fs::read_to_string(hosts.log(1)).unwrap().contains("passwords are accepted without TLS"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,7 +72,7 @@ async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
     let at = vec![node.client.clone()];
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
     let too_early = refusal(open.require_login(true).await);
-    assert_eq!(too_early.message, "a caller without login may not do that: it needs admin");
+    assert_eq!(too_early.message, "permission denied: an anonymous client needs admin");
     let anna = user(&at, "anna");
     anna.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     let term = anna.get_cluster().await.unwrap().control_term;
@@ -97,7 +97,7 @@ async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
         refusals.extend(mistyping.try_join_next().into_iter().flat_map(Result::unwrap));
     }
     assert!(refusals.iter().all(|refused| matches!(refused.code, Code::Unauthenticated | Code::Overloaded)));
-    assert!(refusals.iter().any(|refused| refused.message == "several wrong passwords came from this address"));
+    assert!(refusals.iter().any(|refused| refused.message == "too many failed login attempts from this address"));
     let after = anna.get_cluster().await.unwrap();
     assert!(
         after.control_term == term && !after.events.iter().any(|event| event.text.contains("is down")),
@@ -109,6 +109,6 @@ async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
     let [old, new] = keys.clone().map(|key| signed_in(at.clone(), Credentials::Key(key.key)));
     assert!(old.who_am_i().await.is_ok() && new.who_am_i().await.is_ok());
     anna.remove_key(&keys[0].id).await.unwrap();
-    assert_eq!(refusal(old.who_am_i().await).message, "this key is not valid, or has ended");
+    assert_eq!(refusal(old.who_am_i().await).message, "this API key is invalid or has expired");
     new.who_am_i().await.unwrap();
 }

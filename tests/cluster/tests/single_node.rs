@@ -32,8 +32,8 @@ async fn a_list_is_one_snapshot(client: &Client) {
     assert_eq!(names(&list(None, "").await.unwrap()), ["s/a", "s/b", "s/cc", "s/d"]);
     for (at, token, words) in [
         (Some(at + (86_400_000 << 18)), "", "is in the future"),
-        (Some(before), first.next_page_token.as_str(), "the page before was read"),
-        (None, "s/b", "is not the token of a page"),
+        (Some(before), first.next_page_token.as_str(), "the timestamp of the previous page"),
+        (None, "s/b", "is not a valid page token"),
     ] {
         let error = list(at, token).await.unwrap_err();
         assert_eq!(error.code(), Some(Code::InvalidArgument));
@@ -117,7 +117,7 @@ async fn the_command_line_handles_documents_and_errors() {
     ok(&cli(&at, &["container", "create", "orders"])).clear();
     let (code, error) = refused(&cli(&at, &["container", "create", "orders"]));
     assert_eq!(code, 1);
-    assert!(error.contains("container \"orders\" exists"), "{error}");
+    assert!(error.contains("container \"orders\" already exists"), "{error}");
     ok(&cli(&at, &["container", "create", "orders", "--if-not-exists"])).clear();
     ok(&cli(&at, &["put", "orders", "a.xml", file])).clear();
     assert_eq!(ok(&cli(&at, &["get", "orders", "a.xml"])), "<a>1</a>\n");
@@ -179,7 +179,7 @@ fn a_full_disk_is_named_with_the_system_error() {
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{text}");
     let why = format!(
-        "  why:  {data}: No space left on device (os error 28)\n  next: check the path, its owner and the space"
+        "  why:  {data}: No space left on device (os error 28)\n  next: check the path, its ownership and the free disk space"
     );
     assert!(text.contains(&why), "{text}");
 }
@@ -200,5 +200,5 @@ async fn a_folder_or_port_in_use_is_refused() {
     let output = run(folder.path().join("other").to_str().unwrap(), &port);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
-    assert!(text.contains(&format!("port {port} in use")), "{text}");
+    assert!(text.contains(&format!("port {port} is already in use")), "{text}");
 }

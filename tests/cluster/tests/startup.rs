@@ -83,7 +83,7 @@ async fn a_waiting_node_says_for_whom_and_why() {
     node.start().unwrap();
     let at = [node.client.clone()];
     let log = || std::fs::read_to_string(folder.path().join("node1.log")).unwrap();
-    until("the log says why", || async { log().contains("nobody.invalid:5433 does not answer: ") }).await;
+    until("the log says why", || async { log().contains("nobody.invalid:5433 is not responding: ") }).await;
     until("it says for whom", || async {
         http::get(&at[0], "/ready").await.body == "forming, 1/2, waiting for nobody.invalid\n"
     })
@@ -93,12 +93,12 @@ async fn a_waiting_node_says_for_whom_and_why() {
     let text = String::from_utf8_lossy(&status.stdout).into_owned();
     assert_eq!(status.status.code(), Some(0), "{text}");
     assert!(text.starts_with("Cluster: c (forming, 1/2, waiting for nobody.invalid)\nLeader: none\n"), "{text}");
-    assert!(text.contains("Attention: nothing is served yet, for ") && text.contains("--peers"), "{text}");
+    assert!(text.contains("Attention: not serving requests yet, for ") && text.contains("--peers"), "{text}");
     assert_eq!(cli(&at, &["status", "--check"]).status.code(), Some(5));
 
     let (code, error) = refused(&cli(std::slice::from_ref(&node.peer), &["status"]));
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("that is the raft port") && error.contains("next: --endpoint host:5432"), "{error}");
+    assert!(error.contains("this is the Raft port") && error.contains("next: --endpoint host:5432"), "{error}");
     let page = http::get(&node.peer, "/ready").await;
     assert!(page.status == 404 && page.body.contains("clients use the client port (5432)"), "{}", page.body);
 }

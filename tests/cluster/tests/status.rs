@@ -62,7 +62,7 @@ async fn dead_nodes_are_never_shown_as_healthy_without_quorum() {
         assert!(text.starts_with("Cluster: my-cluster (view from node3, "), "{text}");
         assert!(text.contains("\nLeader: none ("), "{text}");
         assert!(text.contains("  node1: down ") && text.contains("  node2: suspect "), "{text}");
-        assert!(text.contains(", does not answer node3)\n") && text.contains("  node3: healthy ("), "{text}");
+        assert!(text.contains(", not responding to node3)\n") && text.contains("  node3: healthy ("), "{text}");
         assert!(text.contains("\nShards: 16 (16 unavailable)\n"), "{text}");
         assert_eq!(asked.status.code(), Some(5), "{text}");
     }

@@ -58,7 +58,7 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     let elsewhere = tempfile::tempdir().unwrap();
     let [other, ..] = write_pair(elsewhere.path());
     let (code, error) = refused(&run(&["get", "orders", "o1.xml", "--tls-ca", &other.display().to_string()]));
-    assert!(code == 6 && error.contains("not from an authority that is trusted here"), "{code} {error}");
+    assert!(code == 6 && error.contains("was not issued by a trusted CA"), "{code} {error}");
 
     node.stop().unwrap();
     node.add_args(&["--require-tls"]);
@@ -97,7 +97,7 @@ async fn a_client_with_tls_is_told_when_a_port_has_none() {
     let (node, client) = phoenixmldb_cluster_tests::single(folder.path()).await;
     assert!(client.is_ready().await.unwrap());
     let refused = encrypted(vec![node.client.clone()], &ca).is_ready().await.unwrap_err().to_string();
-    assert!(refused.contains("this port speaks no TLS"), "{refused}");
+    assert!(refused.contains("this port does not use TLS"), "{refused}");
 }
 
 /// An open cluster under load goes to `tls` and to `peers`. At each level one node is killed. Its clients know nothing of it.
@@ -126,9 +126,9 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         assert_eq!(lost(&client, "drill", &seen.acknowledged).await, Ok(0));
     }
 
-    // The raft port takes nodes with a certificate only.
+    // The raft port takes requires nodes to present a certificate.
     let (code, error) = refused(&run(&["join", "--node-id", "node4", "--bootstrap-peer", &cluster.nodes[0].peer]));
-    assert!(code != 0 && error.contains("nodes with a certificate only"), "{code} {error}");
+    assert!(code != 0 && error.contains("requires nodes to present a certificate"), "{code} {error}");
     let ca = folder.path().join("ca.crt");
     assert!(ok(&run(&["secure", "--ca", &ca.display().to_string()])).contains("Level: peers"));
     assert!(encrypted(at.clone(), &ca).is_ready().await.unwrap(), "clients may encrypt");
@@ -138,7 +138,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     std::fs::remove_dir_all(folder.path().join("node3/tls")).unwrap();
     cluster.nodes[2].start().unwrap();
     // A new control leader has never heard of it.
-    let misses = |shown: &str| ["it does not answer", "it has not been heard of"].iter().any(|why| shown.contains(why));
+    let misses = |shown: &str| ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why));
     until("the others miss it", || async { misses(&ok(&run(&["secure"]))) }).await;
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
     until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("it ") }).await;
@@ -161,14 +161,14 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
         .await;
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     let (code, error) = refused(&run(&["token", "--for", "node2"]));
-    assert!(code == 8 && error.contains("nodes need no token to join this cluster: it is open"), "{code} {error}");
+    assert!(code == 8 && error.contains("this cluster is unsecured, so nodes do not need a token to join"), "{code} {error}");
     drop(ok(&run(&["secure", "tls"])));
     let ca = folder.join("ca.crt");
     drop(ok(&run(&["secure", "peers", "--ca", &ca.display().to_string()])));
     (cluster, client, ca)
 }
 
-/// Nodes join a cluster that takes nodes with a certificate only, each with a token of its own.
+/// Nodes join a cluster that takes requires nodes to present a certificate, each with a token of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_a_closed_cluster_with_a_token() {
     let _turn = turn().await;
@@ -215,7 +215,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
         &for_node3,
     ];
     let (code, error) = run_server("phoenixmldb-server", &wrong);
-    assert!(code == 1 && error.contains("this token is for node3, and not for node2"), "{code} {error}");
+    assert!(code == 1 && error.contains("this token was issued for node3, not for node2"), "{code} {error}");
 
     // Nor does one that has ended, or one of another cluster: then the node trusts nobody here.
     let (ours, name, now_ms) =
@@ -226,13 +226,13 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     let mut server = std::process::Command::new(phoenixmldb_local::sibling("phoenixmldb-server").unwrap());
     let (code, error) =
         refused(&server.args(&wrong[..wrong.len() - 2]).env("PHOENIXMLDB_JOIN_TOKEN_FILE", old).output().unwrap());
-    assert!(code == 1 && error.contains("this token has ended"), "{code} {error}");
+    assert!(code == 1 && error.contains("this token has expired"), "{code} {error}");
     let foreign = write_private(&folder.path().join("foreign.token"), &made(now_ms));
     let mut misled = start("node2", &ports[..2], &["--peers", &peer, "--join-token-file", &foreign]);
     misled.start().unwrap();
     until("the node says that it does not trust its peer", || async {
         tokio::net::TcpStream::connect(&misled.client).await.is_ok()
-            && get(&misled.client, "/ready").await.body.contains("not from an authority that is trusted here")
+            && get(&misled.client, "/ready").await.body.contains("was not issued by a trusted CA")
     })
     .await;
     misled.kill().unwrap();
@@ -266,7 +266,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
     cluster.nodes[1].start().unwrap();
     until("the used token is refused", || async {
         let log = std::fs::read_to_string(folder.path().join("node2.log")).unwrap();
-        log.contains("node2 is a member with another disk: this token was used")
+        log.contains("node2 is already a member with a different disk: the token has been used")
     })
     .await;
 }
@@ -282,7 +282,7 @@ async fn plain_clients_are_shut_out_and_authorities_replaced() {
     let trusting = |args: &[&str]| run(&[args, &["--tls-ca", &ca.display().to_string()]].concat());
     until("its clients are known", || async { ok(&run(&["secure"])).contains("in the last hour: 127.0.0.1") }).await;
     let (code, error) = refused(&trusting(&["secure", "clients"]));
-    assert!(code == 8 && error.contains("these clients have called without encryption lately: 127.0.0.1"), "{error}");
+    assert!(code == 8 && error.contains("these clients recently connected without TLS: 127.0.0.1"), "{error}");
     assert!(ok(&trusting(&["secure", "clients", "--yes"])).starts_with("Level: clients "));
     until("plain clients are refused", || async {
         let refused = client_without_retries(at.clone()).put_document("orders", "o.xml", "<o/>").await;

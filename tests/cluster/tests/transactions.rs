@@ -285,7 +285,7 @@ async fn ends_and_limits(client: &Client, cluster: &LocalCluster) {
     let mut raw = TransactionServiceClient::connect(format!("http://{}", cluster.nodes[0].client)).await.unwrap();
     let request = BeginTransactionRequest { isolation: 7, ..BeginTransactionRequest::default() };
     let status = raw.begin_transaction(request).await.unwrap_err();
-    assert!(status.message().contains("snapshot, serializable"), "{status}");
+    assert!(status.message().contains("snapshot or serializable"), "{status}");
     // A write that makes the transaction too large is refused. The earlier writes can still be committed.
     let large = client.begin(TransactionOptions::default()).await.unwrap();
     let content = format!("<l>{}</l>", "x".repeat(40 << 20));

@@ -166,7 +166,7 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
     let mut seen: BTreeSet<String> = until_holding(&nodes, &["PhoenixmlDbBackupOld"]).await.into_keys().collect();
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     let backed_up = ok(&cli(&nodes, &["backup", "--to", folder.path().join("backup.tar").to_str().unwrap()]));
-    assert!(backed_up.contains("1 containers backed up"), "{backed_up}");
+    assert!(backed_up.contains(" in 1 container backed up"), "{backed_up}");
     until_holding(&nodes, &[]).await;
 
     // No test can bring about these states on any machine. The real page gets the value that it would have.

@@ -71,7 +71,7 @@ fn a_late_message_cannot_apply_a_refused_put() {
         let refused = write(1, "<late/>", 2).await.unwrap_err();
         assert_eq!(
             (refused.code(), refused.help().as_str()),
-            (Code::TxnConflict, "try again: nothing has been written")
+            (Code::TxnConflict, "retry the write: nothing was written")
         );
         assert!(refused.to_string().contains(&holder.handle().to_string()), "{refused}");
         roll_back(&world, holder).await;
@@ -164,6 +164,6 @@ fn a_keyed_put_is_not_called_refused_when_quorums_are_lost() {
         // A copy of the attempt that met the lock may still arrive.
         let (refused, ()) = tokio::join!(write(2), others_die);
         let refused = refused.unwrap_err().to_string();
-        assert!(refused.contains("may still be carried out"), "{refused}");
+        assert!(refused.contains("may still be applied"), "{refused}");
     });
 }

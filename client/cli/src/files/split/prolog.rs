@@ -67,7 +67,7 @@ mod tests {
         let odd = "<!-- < -> --><?p >?><!DOCTYPE a SYSTEM '[>' [<!-- ]> <' --><!ENTITY e \"]->'\"><?p ]>\"?>] >";
         assert_eq!(read(&format!("{odd}<a/>")), (String::new(), true, odd.len() as u64));
         assert_eq!(read("text"), (String::new(), false, 4));
-        for (text, why) in [("<!-- a", "ends before"), ("<!DOCTYPE a [<!ENTITY>]><a/>", "white space")] {
+        for (text, why) in [("<!-- a", "ends before"), ("<!DOCTYPE a [<!ENTITY>]><a/>", "whitespace")] {
             let error = Prolog::read(&mut text.as_bytes(), false).map(drop).unwrap_err();
             assert!(error.contains(why), "{text}: {error}");
         }

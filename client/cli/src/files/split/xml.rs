@@ -257,7 +257,7 @@ mod tests {
         let page = split("/html/body/p", b"<!DOCTYPE html><html><body><p>&nbsp;</p></body></html>");
         assert_eq!(page, ["<!DOCTYPE html><p>&nbsp;</p>"]);
         let all = split("/a/b", b"<!DOCTYPE a [<!ENTITY>]><a><b/><b/></a>");
-        assert!(all.len() == 1 && all[0].contains("white space"), "one refusal for the file: {all:?}");
+        assert!(all.len() == 1 && all[0].contains("whitespace"), "one refusal for the file: {all:?}");
     }
 
     #[test]
