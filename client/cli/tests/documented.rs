@@ -82,7 +82,7 @@ fn outputs_in_the_documentation_are_current() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let read = |name: &str| std::fs::read_to_string(root.join(name)).unwrap();
     let shown = format!("$ phoenixmldb-cluster status\n{}```", read("tests/golden/status.txt"));
-    assert!(read("README.md").contains(&shown), "{shown}");
+    assert!(read("docs/operate/deployment.md").contains(&shown), "{shown}");
     let shown = format!("$ phoenixmldb-cluster exit-codes\n{}```", phoenixmldb_cli::exit::text());
     assert!(read("docs/reference/errors.md").contains(&shown), "{shown}");
 }

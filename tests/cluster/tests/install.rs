@@ -1,4 +1,4 @@
-//! The install command of the README installs every program, each with its version.
+//! The install script and the tarball deliver every shipped binary.
 //!
 //! The test installs the programs that it was built with, so nothing is compiled.
 
@@ -21,8 +21,8 @@ fn instead_of(folder: &Path, program: &str, script: &str) -> String {
 
 #[test]
 fn the_install_command_installs_every_program() {
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    assert!(readme.contains("\n./deploy/build/install.sh\n"), "the README shows the install line");
+    let page = std::fs::read_to_string(root().join("docs/start/installation.md")).unwrap();
+    assert!(page.contains("\n./deploy/build/install.sh\n"), "the manual shows the install command");
     let prefix = tempfile::tempdir().unwrap();
     let target = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
     let mut install = Command::new(root().join("deploy/build/install.sh"));

@@ -26,6 +26,7 @@ mod fair_sharing;
 mod filtered_queries;
 mod full_disk;
 mod grpc;
+mod grpcurl;
 mod import_export;
 mod index_equivalence;
 mod indexes;

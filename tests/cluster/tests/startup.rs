@@ -1,4 +1,4 @@
-//! How nodes start and what they answer before they serve, and the example of the README.
+//! How nodes start and what they answer before they serve.
 
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, skipped, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports, sibling};
@@ -125,43 +125,3 @@ async fn a_cluster_works_on_ipv6_only() {
     assert!(peers.iter().all(|peer| members.contains(peer)), "{members}");
 }
 
-/// The shell block below a heading of the README.
-fn readme_block(heading: &str) -> String {
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md");
-    let text = std::fs::read_to_string(readme).unwrap();
-    let (_, section) = text.split_once(&format!("\n## {heading}\n")).unwrap();
-    let (_, code) = section.split_once("```sh\n").unwrap();
-    code.split_once("```").unwrap().0.to_owned()
-}
-
-#[tokio::test]
-async fn the_single_node_example_of_the_readme_works() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("order.xml"), "<order><total>1200</total></order>").unwrap();
-    let programs = sibling("phoenixmldb-server").unwrap().parent().unwrap().to_owned();
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    let port = free_ports(1).unwrap()[0].to_string();
-    let shell = |line: &str| {
-        let mut command = Command::new("sh");
-        // Only the port differs from the README, so that tests can run side by side.
-        command.args(["-c", &line.replace("5432", &port)]).current_dir(folder.path());
-        command.env("PATH", &path).env("PHOENIXMLDB_ENDPOINTS", format!("127.0.0.1:{port}"));
-        command
-    };
-    let text = readme_block("A database on one machine");
-    let (server, commands): (Vec<&str>, Vec<&str>) =
-        text.lines().partition(|line| line.starts_with("phoenixmldb-server "));
-    let log = std::fs::File::create(folder.path().join("log")).unwrap();
-    let mut running = shell(&format!("exec {}", server[0])).stderr(log).spawn().unwrap();
-    healthy(&client(vec![format!("127.0.0.1:{port}")])).await;
-    let mut last = String::new();
-    for line in commands {
-        let output = shell(line).output().unwrap();
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        last = String::from_utf8_lossy(&output.stdout).into_owned();
-    }
-    assert_eq!(last, "<order><total>1200</total></order>\n");
-    running.kill().unwrap();
-    running.wait().unwrap();
-}

@@ -1,4 +1,4 @@
-//! Runs the commands of the tutorial in one shell, and compares their output with the page.
+//! Runs the commands of the tutorial and of the README, and compares their output with the page.
 //!
 //! Only ports and directories differ from what a reader types. `PHOENIXMLDB_GOLDEN=write` rewrites the outputs that differ.
 
@@ -129,12 +129,22 @@ impl Drop for Shell {
 
 #[tokio::test]
 async fn the_tutorial_shows_the_real_output_of_its_commands() {
+    follow("docs/start/tutorial.md", 30).await;
+}
+
+#[tokio::test]
+async fn the_readme_shows_the_real_output_of_its_commands() {
+    follow("README.md", 7).await;
+}
+
+/// Runs the `console` blocks of a page in one shell.
+async fn follow(page: &str, steps_min: usize) {
     let _turn = turn().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let path = root.join("docs/start/tutorial.md");
+    let path = root.join(page);
     let is_writing = std::env::var("PHOENIXMLDB_GOLDEN").is_ok_and(|mode| mode == "write");
     let (steps, rest) = parse(&std::fs::read_to_string(&path).unwrap());
-    assert!(steps.len() >= 30, "only {} commands were found", steps.len());
+    assert!(steps.len() >= steps_min, "only {} commands were found", steps.len());
 
     let home = tempfile::tempdir().unwrap();
     let mut shell = Shell::start(&root, home.path());
