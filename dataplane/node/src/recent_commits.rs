@@ -3,6 +3,7 @@
 
 use crate::limits::RECENT_COMMITS_BYTES_MAX;
 use parking_lot::Mutex;
+use phoenixmldb_shard::safe_point;
 use phoenixmldb_store::{Batch, Cf, KvError, Snapshot, Write, keyspace, mvcc};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeSet, VecDeque};
@@ -50,17 +51,19 @@ impl RecentCommits {
     }
 
     /// The documents of a container with a commit above `from` and not above `to`, and perhaps others. `last_commit` is the last
-    /// one in a view that was taken before.
+    /// one in a view that was taken before. `None` if they are unknown, so that anything cached at `from` is useless.
     pub(crate) fn between(
         &self,
         view: &dyn Snapshot,
         last_commit: Timestamp,
         place: (ShardId, ContainerId),
         (from, to): (Timestamp, Timestamp),
-    ) -> Result<BTreeSet<DocumentName>, KvError> {
+    ) -> Result<Option<BTreeSet<DocumentName>>, KvError> {
         match self.listed(last_commit, place, (from, to))? {
-            Some(listed) => Ok(listed),
-            None => mvcc::changed(view, place.0, place.1, from, to),
+            Some(listed) => Ok(Some(listed)),
+            // Garbage collection removes tombstones below the safe point, so a scan would miss deletions.
+            None if !safe_point::is_readable(view, place.0, from)? => Ok(None),
+            None => mvcc::changed(view, place.0, place.1, from, to).map(Some),
         }
     }
 
@@ -107,7 +110,7 @@ mod tests {
         let (kv, commits) = (MemoryKv::default(), RecentCommits::default());
         let between = |last, from, to| {
             let range = (Timestamp(from), Timestamp(to));
-            let found = commits.between(&*kv.snapshot(), Timestamp(last), PLACE, range).unwrap();
+            let found = commits.between(&*kv.snapshot(), Timestamp(last), PLACE, range).unwrap().unwrap();
             assert_eq!(found, mvcc::changed(&*kv.snapshot(), PLACE.0, PLACE.1, range.0, range.1).unwrap());
             found.iter().map(|name| name.as_str()).collect::<Vec<_>>().concat()
         };
@@ -132,7 +135,7 @@ mod tests {
         let count = 2 * RECENT_COMMITS_BYTES_MAX / ENTRY_BYTES;
         let names = |last: usize, from: usize| {
             let range = (Timestamp(from as u64), Timestamp::MAX);
-            commits.between(&*kv.snapshot(), Timestamp(last as u64), PLACE, range).unwrap().len()
+            commits.between(&*kv.snapshot(), Timestamp(last as u64), PLACE, range).unwrap().unwrap().len()
         };
         commit(&kv, &commits, PLACE.1, "1", 1);
         assert_eq!(names(1, 0), 1);

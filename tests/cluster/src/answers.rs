@@ -13,7 +13,8 @@ pub type Answer = Result<Vec<(String, String, String)>, (Code, String)>;
 pub async fn answer(client: &Client, query: &str, options: QueryOptions) -> (Answer, bool) {
     match client.query_with(query, Vec::new(), options).await {
         Ok(result) => {
-            let is_split = result.summary.shards.iter().any(|shard| !shard.found_by.contains("sent to the coordinator"));
+            let is_split =
+                result.summary.shards.iter().any(|shard| !shard.found_by.contains("sent to the coordinator"));
             (Ok(result.items.into_iter().map(|item| (item.text, item.kind, item.document)).collect()), is_split)
         }
         Err(ClientError::Refused { error, .. }) if !matches!(error.code, Code::DeadlineExceeded | Code::Internal) => {

@@ -187,7 +187,10 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     // Somebody has changed a document, added one, or added a container.
     put(&client, "accounts", "a1", "<account>7</account>", &[]).await;
     let (code, why) = refused(&restore(&[]));
-    assert!(code == 1 && why.contains("container accounts exists, and its document a1 differs from the backup"), "{why}");
+    assert!(
+        code == 1 && why.contains("container accounts exists, and its document a1 differs from the backup"),
+        "{why}"
+    );
     client.delete_document("accounts", "a1", false).await.unwrap();
     put(&client, "accounts", "new.xml", "<a/>", &[]).await;
     let (code, why) = refused(&restore(&[]));

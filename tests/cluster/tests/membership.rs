@@ -158,7 +158,12 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     let (code, error) =
         run_server("phoenixmldb-server", &[&restart[..], &["--raft-port", "0", "--shards", "32"]].concat());
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"), "{error}");
+    assert!(
+        error.contains(
+            "sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"
+        ),
+        "{error}"
+    );
 
     // The peer has another name than the configuration file says.
     let file = folder.path().join("cluster.json");
@@ -178,7 +183,12 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
         &[&args[..], &["--raft-port", "0", "--peers", second, "--shards", "32"]].concat(),
     );
     assert_eq!(code, 1, "{error}");
-    assert!(error.contains("sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"), "{error}");
+    assert!(
+        error.contains(
+            "sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"
+        ),
+        "{error}"
+    );
 }
 
 #[tokio::test]

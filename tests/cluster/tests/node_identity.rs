@@ -126,8 +126,10 @@ async fn one_host_name_for_all_peers_forms_one_cluster() {
     };
     // The name resolves to this node alone at first.
     start(&mut hosts, 1, &[1]);
-    until("it makes no cluster of one", || async { log(&hosts, 1).contains("all.test:5433 resolves only to this node") })
-        .await;
+    until("it makes no cluster of one", || async {
+        log(&hosts, 1).contains("all.test:5433 resolves only to this node")
+    })
+    .await;
     hosts.kill(1);
     (1..=3).for_each(|host| start(&mut hosts, host, &[1, 2, 3]));
     hosts.healthy().await;

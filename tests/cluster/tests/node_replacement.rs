@@ -17,7 +17,8 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
     let (code, error) = refused(&cli(&at, &["rebuild-node", "node2"]));
     assert_eq!(code, 8, "{error}");
     assert!(
-        error.contains("node2 is still running with its disk") && error.contains("next: stop node2, empty its data directory"),
+        error.contains("node2 is still running with its disk")
+            && error.contains("next: stop node2, empty its data directory"),
         "{error}"
     );
     let (code, error) = refused(&cli(&at, &["rebuild-node", "node9"]));
@@ -37,10 +38,7 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
         write(&client, round).await;
         // An operator who ends the command may type it again.
         let begun = ok(&cli(&at, &["rebuild-node", name, "--no-wait"]));
-        assert!(
-            begun.ends_with(&format!(" replicas of {name}; start it with an empty data directory\n")),
-            "{begun}"
-        );
+        assert!(begun.ends_with(&format!(" replicas of {name}; start it with an empty data directory\n")), "{begun}");
         assert_eq!(ok(&cli(&at, &["rebuild-node", name, "--timeout", "60s"])), format!("{name} is rebuilt\n"));
         healthy(&client).await;
         let status = || ok(&cli(&at, &["status"]));

@@ -50,6 +50,10 @@ const QUERIES: &[(&str, &str)] = &[
     ("(collection('odds')//none)[3]", ""),
     ("(collection('odds')/odd[x > 1 or s > 1])[1]", "FORG0001"),
     ("collection('odds')/odd/position()", "1"),
+    ("string-join(collection('odds')/odd ! (20-position()), ' ')", "19 18"),
+    ("collection('odds')/odd ! (2e1-position())", "19"),
+    ("collection('odds')/odd/@n ! (.-last())", "-12"),
+    ("for $o in collection('odds')/odd return $o/@n*2-doc('odds/01.xml')/odd/@n", "-1"),
     ("for $o at $p in collection('orders')//order where $p mod 50 = 0 return ($p, $o/@id/string())", "50"),
     ("let $all := collection('orders')//order return ($all[1], $all[last()])/@id/string()", "O0000000"),
     ("declare variable $x := <x/>; collection('odds')/odd/$x", "<x/>"),
@@ -134,7 +138,13 @@ const QUERIES: &[(&str, &str)] = &[
     ("(for $o in collection('odds')/odd order by (if ($o/x) then 1.5 else 1e0) return string($o/@n))[1]", "0"),
     ("(for $o in collection('odds')/odd order by $o/@n return $o/xs:integer(s))[1]", "FORG0001"),
     ("subsequence(for $o in collection('odds')/odd order by $o/@n return $o, 1, 100000)/@n/string()", "0"),
+    (
+        "head(for $n in collection('odds')/odd ! (x, 'none')[1] order by string($n) descending return string($n))",
+        "none",
+    ),
     // Groups and joins.
+    ("for $o in collection('odds')/odd group by $k := 1 return count($o/@n[. > avg($o/@n)])", "6"),
+    ("for $o in collection('odds')/odd let $n := number($o/@n) group by $k := 1 return max($n ! (. * sum($n)))", "726"),
     (
         "for $o in collection('orders')/order group by $s := string($o/status) order by $s \
          return <g s='{$s}'>{count($o)}</g>",

@@ -54,10 +54,7 @@ async fn each_shard_says_how_it_found_its_documents() {
         "{profile}"
     );
     let explained = ok(&run(&["query", "--explain", "delete node collection('orders')/o[total = 107]/@id"]));
-    assert!(
-        explained.contains("pushed down to the shards:") && explained.contains("uses index total"),
-        "{explained}"
-    );
+    assert!(explained.contains("pushed down to the shards:") && explained.contains("uses index total"), "{explained}");
     assert_eq!(refused(&run(&["query", "--profile", "--local", "1"])).0, 2);
 
     // Each takes far longer than the threshold. The line is written before the answer.
@@ -97,7 +94,10 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
     assert!(largest.summary.shards.iter().all(|shard| shard.documents <= 1), "{:?}", largest.summary);
     for (key, said) in [
         ("number($o/total[1]) descending", "order by total: uses index total"),
-        ("number($o/total) descending", "order by total: cannot use an index: the index cannot detect documents with several values"),
+        (
+            "number($o/total) descending",
+            "order by total: cannot use an index: the index cannot detect documents with several values",
+        ),
         ("$o/@id descending", "order by @id: no index; create one with phoenixmldb-cluster index create orders @id"),
     ] {
         let query = format!("head(for $o in collection('orders')/o order by {key} return $o)");

@@ -115,7 +115,10 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
         ShardServiceClient::new(connect(&data, Some(&node2))).change_members(ChangeMembersRequest::default()).await;
     assert_eq!(
         told(moved),
-        (Code::PermissionDenied, format!("only controllers may move replicas, and {} is not a controller", disk(&node2)))
+        (
+            Code::PermissionDenied,
+            format!("only controllers may move replicas, and {} is not a controller", disk(&node2))
+        )
     );
 
     // A removed node, also on a connection from before.

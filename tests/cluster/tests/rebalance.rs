@@ -110,12 +110,16 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 17), "{plan}");
     let why = ok(&cli(&at, &["rebalance", "--explain"]));
     assert!(
-        why.starts_with("Imbalance: replicas 33.3%, leaders 0%, bytes 0%, requests 0%; automatic rebalancing starts above 50%\n"),
+        why.starts_with(
+            "Imbalance: replicas 33.3%, leaders 0%, bytes 0%, requests 0%; automatic rebalancing starts above 50%\n"
+        ),
         "{why}"
     );
     assert!(why.contains("Blocked: the imbalance of 33.3% does not exceed the threshold of 50%\n"), "{why}");
     assert_eq!(ok(&cli(&at, &["rebalance", "--pause"])), "rebalancing is paused\n");
-    assert!(ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: rebalancing was paused by an operator)\n"));
+    assert!(
+        ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: rebalancing was paused by an operator)\n")
+    );
     let (code, error) = refused(&cli(&at, &["rebalance"]));
     assert_eq!(code, 1, "{error}");
     assert!(error.ends_with("next: phoenixmldb-cluster rebalance --resume\n"), "{error}");

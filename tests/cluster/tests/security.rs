@@ -192,7 +192,8 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     }
     let (code, error) = refused(&tokio::task::block_in_place(|| cli(&at, &["status"])));
     assert!(
-        code == 4 && error.ends_with("  why:  this cluster requires authentication\n  next: phoenixmldb-cluster login\n"),
+        code == 4
+            && error.ends_with("  why:  this cluster requires authentication\n  next: phoenixmldb-cluster login\n"),
         "{error}"
     );
     let wrong = |name: &str| {

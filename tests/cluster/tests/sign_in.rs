@@ -27,7 +27,11 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     let password = write_private(&hosts.folder().join("password"), PASSWORD);
     hosts.start(1, "phoenixmldb-server --data /data/d --require-auth");
     until("the node is ready", || async { run(&hosts, 1, "ready").0 == 0 }).await;
-    assert_ends(run(&hosts, 2, "-e node1 status"), 4, "this node requires authentication, but the cluster has no users yet");
+    assert_ends(
+        run(&hosts, 2, "-e node1 status"),
+        4,
+        "this node requires authentication, but the cluster has no users yet",
+    );
 
     let close = format!("secure --all --user anna --secret-file {password} --ca /data/ca.crt");
     assert_ends(run(&hosts, 1, &close), 8, "add --yes");

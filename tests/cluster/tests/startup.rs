@@ -124,4 +124,3 @@ async fn a_cluster_works_on_ipv6_only() {
     let members = ok(&cli(&cluster.endpoints(), &["members"]));
     assert!(peers.iter().all(|peer| members.contains(peer)), "{members}");
 }
-

@@ -138,7 +138,9 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     std::fs::remove_dir_all(folder.path().join("node3/tls")).unwrap();
     cluster.nodes[2].start().unwrap();
     // A new control leader has never heard of it.
-    let misses = |shown: &str| ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why));
+    let misses = |shown: &str| {
+        ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why))
+    };
     until("the others miss it", || async { misses(&ok(&run(&["secure"]))) }).await;
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
     until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("it ") }).await;
@@ -161,7 +163,10 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
         .await;
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     let (code, error) = refused(&run(&["token", "--for", "node2"]));
-    assert!(code == 8 && error.contains("this cluster is unsecured, so nodes do not need a token to join"), "{code} {error}");
+    assert!(
+        code == 8 && error.contains("this cluster is unsecured, so nodes do not need a token to join"),
+        "{code} {error}"
+    );
     drop(ok(&run(&["secure", "tls"])));
     let ca = folder.join("ca.crt");
     drop(ok(&run(&["secure", "peers", "--ca", &ca.display().to_string()])));

@@ -72,20 +72,21 @@ impl Evaluation<'_> {
                 KeptProjection::Whole(projection) if known.helps(documents.read_ts, last_commit) => {
                     let since = (known.at, documents.read_ts);
                     let changed = documents.guard.commits().between(&*view, last_commit, place, since);
-                    let changed = changed.map_err(|error| failed(&error))?;
-                    if changed.is_empty() {
-                        return Ok(Ok(known.what));
+                    if let Some(changed) = changed.map_err(|error| failed(&error))? {
+                        if changed.is_empty() {
+                            return Ok(Ok(known.what));
+                        }
+                        let _permit = documents.host.slots.cpu_permit();
+                        let updated = projection.updated(parts, &changed, |name, sink| {
+                            let info = read::info(&*view, place.0, place.1, name, documents.read_ts);
+                            let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(()) };
+                            let found = documents.found(&*view, name.clone(), info);
+                            self.count(&found, summary);
+                            found.reserve_memory()?;
+                            found.send_parts(parts, sink)
+                        })?;
+                        return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
                     }
-                    let _permit = documents.host.slots.cpu_permit();
-                    let updated = projection.updated(parts, &changed, |name, sink| {
-                        let info = read::info(&*view, place.0, place.1, name, documents.read_ts);
-                        let Some(info) = info.map_err(|error| failed(&error))? else { return Ok(()) };
-                        let found = documents.found(&*view, name.clone(), info);
-                        self.count(&found, summary);
-                        found.reserve_memory()?;
-                        found.send_parts(parts, sink)
-                    })?;
-                    return Ok(Ok(self.keep_projection(parts, KeptProjection::Whole(updated))));
                 }
                 KeptProjection::Postponed(documents) => looked_at = *documents,
                 KeptProjection::Whole(_) | KeptProjection::TooLarge => {}

@@ -24,6 +24,7 @@ use phoenixmldb_xdm::{Item, Node, Sequence, Str};
 use phoenixmldb_xquery::Query;
 use phoenixmldb_xquery::distribute::{Combine, Kinds, SortKeys, Sorting};
 use std::collections::HashSet;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 impl Evaluation<'_> {
@@ -145,6 +146,7 @@ impl Evaluation<'_> {
     ) -> Result<Left, TransportError> {
         let columns = self.request.sort_keys;
         let mut kinds = Kinds::default();
+        let mut knows_documents = true;
         let (mut first, mut keys): (Vec<(String, u64)>, Vec<SortKeys>) = Default::default();
         self.each_segment(projection, query, |_, segment, found| {
             let mut items = 0;
@@ -152,7 +154,11 @@ impl Evaluation<'_> {
                 let (these, of_tuple) = tuple(&result, columns)?;
                 kinds.add(&these);
                 if items < items_max {
-                    let node = last_member(&result).ok_or_else(|| failed(&"a tuple does not identify its document"))?;
+                    // The loop variable can also be an atomic value or a constructed node, which names no document.
+                    let Some(node) = last_member(&result).filter(|node| Arc::ptr_eq(&node.tree, &segment.tree)) else {
+                        knows_documents = false;
+                        break;
+                    };
                     items += of_tuple.len() as u64;
                     first.push((segment.document_of(node.pre).to_owned(), of_tuple.len() as u64));
                     keys.push(these);
@@ -161,7 +167,7 @@ impl Evaluation<'_> {
             Ok(())
         })?;
         // How keys of several kinds compare depends on all of them.
-        if !kinds.are_uniform() {
+        if !knows_documents || !kinds.are_uniform() {
             return self.select().map(Left::Documents);
         }
         let (mut items, mut names) = (0, Vec::new());

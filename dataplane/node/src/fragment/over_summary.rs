@@ -74,13 +74,14 @@ impl Evaluation<'_> {
             return Ok(None);
         }
         let changed = guard.commits().between(&*view, last_commit, place, (known.at, *read_ts)).map_err(broken)?;
-        if changed.is_empty() {
-            return Ok(Some(known.what.clone()));
-        }
-        if !safe_point::is_readable(&*view, *shard, known.at).map_err(broken)? {
-            host.paths.remove(&(*shard, *container, ()));
-            return Ok(None);
-        }
+        let changed = match changed {
+            Some(changed) if changed.is_empty() => return Ok(Some(known.what.clone())),
+            Some(changed) if safe_point::is_readable(&*view, *shard, known.at).map_err(broken)? => changed,
+            Some(_) | None => {
+                host.paths.remove(&(*shard, *container, ()));
+                return Ok(None);
+            }
+        };
         let (_permit, mut paths) = (host.slots.cpu_permit(), (*known.what).clone());
         for name in changed {
             if !self.should_continue() {

@@ -121,7 +121,7 @@ pub(super) fn answer_with_summary(
 }
 
 /// Aggregates, different values, groups and first results, over names that some documents have and others lack.
-const QUERIES: [&str; 39] = [
+const QUERIES: [&str; 41] = [
     "count(collection('c')//o)",
     "count(collection('c')/r/o)",
     "count(collection('c')//o//v)",
@@ -161,6 +161,8 @@ const QUERIES: [&str; 39] = [
     "(for $o in collection('c')//o where $o/v = '1' order by $o/@k empty greatest return ($o/v, $o/@k/string()))[position() <= 4]",
     "(for $o in collection('c')/r/o order by count($o//v) descending return <n>{$o/v}</n>)[1]",
     "subsequence(for $v in collection('c')//v order by $v return 1, 1, 2)",
+    "head(for $n in collection('c')//o ! (v, 'none')[1] order by string($n) descending return string($n))",
+    "head(for $n in collection('c')//o ! (v, <v>z</v>)[1] order by string($n) descending return string($n))",
 ];
 
 fn document() -> impl Strategy<Value = String> {

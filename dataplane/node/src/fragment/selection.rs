@@ -193,15 +193,19 @@ impl Documents {
             let nodes = NamedNodes { name: name.clone(), is_attribute: *is_attribute };
             let nodes = (self.shard, self.container, nodes);
             let known = self.host.values.get(&nodes, self.guard.state());
-            let Some(known) = known.filter(|known| known.helps(self.read_ts, last_commit)) else {
+            let known = known.filter(|known| known.helps(self.read_ts, last_commit));
+            let place = (self.shard, self.container);
+            let changed = match &known {
+                Some(known) => self.guard.commits().between(view, last_commit, place, (known.at, self.read_ts))?,
+                None => None,
+            };
+            let Some((known, changed)) = known.zip(changed) else {
                 selection.note_later(nodes.clone(), None);
                 if selection.notes(&nodes) {
                     selection.unknown.push((nodes.2, values.clone()));
                 }
                 continue;
             };
-            let (place, since) = ((self.shard, self.container), (known.at, self.read_ts));
-            let changed = self.guard.commits().between(view, last_commit, place, since)?;
             // Looking for a document costs more than reading the next one.
             let most = SELECTED_DOCUMENTS_MIN.max(known.what.documents / SELECTED_PART_MAX);
             let add = |mut found: BTreeSet<DocumentName>, range| {

@@ -235,15 +235,19 @@ impl Rest<'_> {
         if mentions(self.source.text_of(expr.span), &self.behind) {
             return false;
         }
+        // A shard binds these variables to a part of the group, so only the head of the expression may use one.
+        let sees_the_group = |part: &Expr| mentions(self.source.text_of(part.span), &self.before);
         match &expr.kind {
             ExprKind::Variable(name) => self.before.contains(&name.local),
             ExprKind::Path(path) if !path.absolute => {
                 let Some((first, rest)) = path.steps.split_first() else { return false };
                 matches!(&first.expr.kind, ExprKind::Variable(name) if self.nodes.contains(&name.local))
                     && self.source.steps_are_local(rest)
+                    && !rest.iter().any(|step| sees_the_group(&step.expr))
             }
             ExprKind::SimpleMap(parts) => parts.split_first().is_some_and(|(first, rest)| {
-                self.is_local(first) && !rest.iter().any(|part| asks_for_position(self.source.text, part))
+                self.is_local(first)
+                    && !rest.iter().any(|part| asks_for_position(self.source.text, part) || sees_the_group(part))
             }),
             _ => false,
         }

@@ -210,10 +210,15 @@ fn calls(text: &str, function: &str) -> bool {
 
 /// For each place that [`calls`] finds: the text behind the name.
 pub(super) fn after_calls<'a>(text: &'a str, function: &'a str) -> impl Iterator<Item = &'a str> {
-    let is_part_of_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '$');
     text.match_indices(function).filter_map(move |(at, _)| {
-        let before = text[..at].chars().next_back();
         let after = text[at + function.len()..].trim_start();
-        (!before.is_some_and(is_part_of_name) && after.starts_with(['(', '#'])).then_some(after)
+        (after.starts_with(['(', '#']) && !ends_within_name(&text[..at])).then_some(after)
     })
+}
+
+/// Whether letters that follow this text belong to a variable or to a longer name. A name cannot start with a digit, a
+/// dot or a hyphen, so `10-` and `.-` end in an operator.
+fn ends_within_name(text: &str) -> bool {
+    let before = text.trim_end_matches(|c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.'));
+    before.ends_with('$') || text[before.len()..].starts_with(|c: char| c.is_alphabetic() || c == '_')
 }

@@ -10,7 +10,7 @@
 use super::selection::{MatchOptions, Selection, Which};
 use phoenixmldb_xdm::error::{Result, fail};
 
-/// Most parentheses that one search has inside each other.
+/// Maximum nesting of parentheses and `NOT`, in levels. Parsing and matching recurse once per level.
 const DEPTH_MAX: usize = 100;
 
 /// The part of a search that has not been read yet.
@@ -104,16 +104,21 @@ impl<'a> Reader<'a> {
         Ok(if parts.len() == 1 { parts.remove(0) } else { Selection::And(parts) })
     }
 
+    fn nested(&mut self, parse: fn(&mut Self) -> Result<Selection>) -> Result<Selection> {
+        if self.depth == DEPTH_MAX {
+            return Err(self.wrong(&format!("parentheses and NOT are nested more than {DEPTH_MAX} levels deep")));
+        }
+        self.depth += 1;
+        let inside = parse(self);
+        self.depth -= 1;
+        inside
+    }
+
     fn one(&mut self) -> Result<Selection> {
         match self.next() {
-            Token::Not => Ok(Selection::Not(Box::new(self.one()?))),
+            Token::Not => Ok(Selection::Not(Box::new(self.nested(Self::one)?))),
             Token::Open => {
-                self.depth += 1;
-                if self.depth > DEPTH_MAX {
-                    return Err(self.wrong("too many parentheses"));
-                }
-                let inside = self.any_of()?;
-                self.depth -= 1;
+                let inside = self.nested(Self::any_of)?;
                 match self.next() {
                     Token::Close => Ok(inside),
                     _ => Err(self.wrong("a parenthesis is not closed")),
@@ -172,7 +177,9 @@ mod tests {
             ("(a", "not closed"),
             ("a)", "unmatched closing parenthesis"),
             ("\"a", "unmatched quotation mark"),
-            (&"(".repeat(1_000), "too many"),
+            (&"(".repeat(1_000), "more than 100 levels"),
+            (&format!("{}red", "NOT ".repeat(100_000)), "more than 100 levels"),
+            (&format!("{}red", "NOT (".repeat(51)), "more than 100 levels"),
         ] {
             let error = parse(search).unwrap_err().to_string();
             assert!(error.contains(why), "{search}: {error}");

@@ -1,22 +1,10 @@
 //! Containers that are deleted and created again, while some nodes still have an old map.
 
-use super::{LIMIT, coordinator, eventually, put, text, with_cluster};
-use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, Isolation, QueryRequest, ReadConsistency, ResultPart,
-};
+use super::{LIMIT, ask, coordinator, eventually, put, text, with_cluster};
+use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, ReadConsistency};
 use phoenixmldb_sim::world::MAP_DELAY_MS_MAX;
-use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, ShardId, TxnHandle};
+use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, ShardId};
 use std::time::Duration;
-
-/// The items of a query in a transaction, joined to one text.
-async fn ask(coordinator: &Coordinator, txn: TxnHandle, query: &str) -> Result<String, CoordinatorError> {
-    let request = QueryRequest { text: query.to_owned(), ..QueryRequest::default() };
-    let (mut parts, mut found) = (coordinator.query_in(txn, request, None, LIMIT).await?, String::new());
-    while let ResultPart::Items(items) = parts.recv().await.unwrap()? {
-        found.push_str(&items.text);
-    }
-    Ok(found)
-}
 
 #[track_caller]
 fn assert_container_not_found<T: std::fmt::Debug>(answer: Result<T, CoordinatorError>) {

@@ -2,13 +2,16 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+mod caches;
 mod conflicts;
 mod containers;
 mod locks;
 mod outcomes;
 
 use phoenixmldb_coordinator::documents::PutRequest;
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{
+    BeginRequest, Coordinator, CoordinatorError, Isolation, QueryRequest, ReadConsistency, ResultPart,
+};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_sim::history::History;
@@ -51,6 +54,16 @@ fn put<'a>(container: &'a str, name: &'a str, content: &'a str, overwrite: bool)
 async fn text(coordinator: &Coordinator, container: &str, name: &str) -> Result<Option<String>, CoordinatorError> {
     let found = coordinator.get_document(container, name, ReadConsistency::Strong, None, true, LIMIT).await?;
     Ok(found.document.and_then(|(_, content)| Some(content?.to_xml().unwrap())))
+}
+
+/// The items of a query in a transaction, joined to one text.
+async fn ask(coordinator: &Coordinator, txn: TxnHandle, query: &str) -> Result<String, CoordinatorError> {
+    let request = QueryRequest { text: query.to_owned(), ..QueryRequest::default() };
+    let (mut parts, mut found) = (coordinator.query_in(txn, request, None, LIMIT).await?, String::new());
+    while let ResultPart::Items(items) = parts.recv().await.unwrap()? {
+        found.push_str(&items.text);
+    }
+    Ok(found)
 }
 
 /// Repeats an attempt until it succeeds, because the cluster may still elect leaders.
