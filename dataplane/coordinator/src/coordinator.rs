@@ -231,7 +231,10 @@ impl Coordinator {
     /// those that it lacks would be taken for deleted ones.
     pub fn visible_map(&self) -> Result<Arc<ClusterMap>, CoordinatorError> {
         let map = self.router.map()?;
-        let is_visible = |container: &MapContainer| matches!(self.call.sees(container.name.as_str()), Ok(true));
+        // Not `Call::sees`, which would name every container in the audit log.
+        let is_visible = |container: &MapContainer| {
+            matches!(self.call.caller.check_container(container.name.as_str(), self.call.needed), Ok(true))
+        };
         let rights = &self.call.caller.rights;
         if (rights.sees_all_containers() && rights.has(self.call.needed)) || map.containers.iter().all(is_visible) {
             return Ok(map);

@@ -51,6 +51,8 @@ pub enum CoordinatorError {
     },
     #[error("{what} is {bytes} bytes, which exceeds the limit of {max}")]
     TooLarge { what: &'static str, bytes: usize, max: usize },
+    #[error("the batch has {count} documents, which exceeds the limit of {max}")]
+    TooManyDocuments { count: usize, max: usize },
     #[error("container {name:?} does not exist")]
     ContainerNotFound { name: String },
     /// The caller may do other things with the container, but not this.
@@ -290,7 +292,7 @@ impl CoordinatorError {
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
             Self::Malformed { .. } => Code::MalformedDocument,
-            Self::TooLarge { .. } => Code::TooLarge,
+            Self::TooLarge { .. } | Self::TooManyDocuments { .. } => Code::TooLarge,
             Self::ContainerNotFound { .. } | Self::ContainerDropped { .. } => Code::ContainerNotFound,
             Self::Denied(_) => Code::PermissionDenied,
             Self::DocumentNotFound { .. } => Code::DocumentNotFound,
@@ -355,7 +357,7 @@ impl CoordinatorError {
             Self::Malformed { error, .. } => {
                 return format!("correct the document at line {}, column {}", error.line, error.column);
             }
-            Self::TooLarge { .. } => "split it into smaller parts",
+            Self::TooLarge { .. } | Self::TooManyDocuments { .. } => "split it into smaller parts",
             Self::ContainerNotFound { name } => {
                 return format!("create it first: phoenixmldb-cluster container create {name}");
             }

@@ -4,6 +4,10 @@
 /// than it costs to move the thread's other tasks away.
 pub const BLOCKING_BYTES_MIN: usize = 256 << 10;
 
+/// Maximum size of a batch once it is encoded, in bytes. Entities and attribute defaults can add megabytes to each
+/// document. Sixteen times the text of a batch leaves room for JSON numbers, which grow about eightfold.
+pub const BATCH_ENCODED_BYTES_MAX: usize = 256 << 20;
+
 /// First pause between two rounds over the replicas of a shard without a leader, in milliseconds: a fifth of the
 /// shortest default election timeout.
 pub const LEADER_POLL_MS: u64 = 25;

@@ -76,6 +76,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         CoordinatorError::Name(_)
         | CoordinatorError::Field { .. }
         | CoordinatorError::TooLarge { .. }
+        | CoordinatorError::TooManyDocuments { .. }
         | CoordinatorError::ContainerNotFound { .. }
         | CoordinatorError::ContainerDropped { .. }
         | CoordinatorError::DocumentNotFound { .. }

@@ -66,3 +66,29 @@ async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
     let metrics = http::get(&node.client, "/metrics").await;
     assert!(metrics.status == 200 && metrics.body.contains("phoenixmldb_callers{way=\"anonymous\"} 1"), "{metrics:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_audit_log_names_only_the_containers_that_a_query_reads() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let config = folder.path().join("server.json");
+    std::fs::write(&config, r#"{"audit": {"reads": true}}"#).unwrap();
+    let (node, open) = single_with(folder.path(), &["--config", &config.display().to_string()]).await;
+    for container in ["archive", "orders"] {
+        open.create_container(container, ContainerOptions::default(), false).await.unwrap();
+    }
+    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
+    let at = [node.client.clone()];
+    let anna = user(&at, "anna");
+    anna.set_role("clerk", vec!["query:orders".into()]).await.unwrap();
+    anna.add_user("bob", Some(PASSWORD), vec!["clerk".into()]).await.unwrap();
+    user(&at, "bob").query("count(collection('orders'))").await.unwrap();
+
+    let entry = || {
+        let log = std::fs::read_to_string(folder.path().join("local/audit.log")).unwrap();
+        let mut entries = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        entries.find(|entry| entry["user"] == "bob" && entry["call"].as_str().unwrap().ends_with("/Execute"))
+    };
+    until("the query is in the audit log", || async { entry().is_some() }).await;
+    assert_eq!(entry().unwrap()["about"].as_array().unwrap()[1..], ["orders"]);
+}

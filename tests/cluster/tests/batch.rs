@@ -4,6 +4,7 @@ use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{self, Consistency, ContainerOptions, PutDocumentsRequest, WriteId};
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_cluster_tests::secrets::refusal;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
 use phoenixmldb_local::LocalCluster;
 
@@ -56,7 +57,14 @@ async fn many_documents_are_put_in_one_call() {
     let refused = client.put_documents("keyed", vec![new("a", "<a k='1'/>")]).await.unwrap_err();
     assert_eq!(refused.code(), Some(Code::InvalidArgument));
     let many = (0..1_001).map(|number| new(&number.to_string(), "<a/>")).collect();
-    assert_eq!(client.put_documents("c", many).await.unwrap_err().code(), Some(Code::TooLarge));
+    let too_many = refusal(client.put_documents("c", many).await);
+    assert!(too_many.code == Code::TooLarge && too_many.message.contains("1001 documents"), "{too_many:?}");
+    // 12 KB of text that expand to 7 MB.
+    let expanding = format!("<!DOCTYPE a [<!ENTITY e '{}'>]><a>{}</a>", "x".repeat(10_000), "&e;".repeat(700));
+    let expanding = (0..50).map(|number| new(&number.to_string(), &expanding)).collect();
+    let too_large = refusal(client.put_documents("c", expanding).await);
+    assert!(too_large.code == Code::TooLarge && too_large.message.contains("the encoded batch"), "{too_large:?}");
+    assert_eq!(count(&client, "c").await, "501");
     assert_eq!(
         client.put_documents("none", vec![new("a", "<a/>")]).await.unwrap_err().code(),
         Some(Code::ContainerNotFound)

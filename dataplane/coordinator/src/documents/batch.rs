@@ -5,6 +5,7 @@ use crate::documents::encode::encode_document;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
+use crate::limits::BATCH_ENCODED_BYTES_MAX;
 use crate::shards::transport::Stored;
 use futures::future::try_join_all;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
@@ -49,14 +50,12 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         let deadline = Instant::now() + limit;
+        if documents.len() > BATCH_DOCUMENTS_MAX {
+            return Err(CoordinatorError::TooManyDocuments { count: documents.len(), max: BATCH_DOCUMENTS_MAX });
+        }
         let bytes = documents.iter().map(|document| document.content.len()).sum();
-        for (what, bytes, max) in [
-            ("the number of documents", documents.len(), BATCH_DOCUMENTS_MAX),
-            ("the content of the batch", bytes, BATCH_BYTES_MAX),
-        ] {
-            if bytes > max {
-                return Err(CoordinatorError::TooLarge { what, bytes, max });
-            }
+        if bytes > BATCH_BYTES_MAX {
+            return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
         }
         let put = |container: MapContainer| async move {
             if container.is_keyed() {
@@ -77,6 +76,7 @@ impl Coordinator {
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
         let (mut seen, mut shards) = (BTreeSet::new(), BTreeMap::<ShardId, Vec<Prepared>>::new());
+        let mut encoded_bytes = 0;
         for (place, (document, result)) in documents.iter().zip(&mut results).enumerate() {
             let name = match self.meant_name(container, document.name, deadline).await {
                 Ok(name) if seen.insert(name.clone()) => name,
@@ -93,6 +93,15 @@ impl Coordinator {
             let placed = DocumentRef { container, name: &name };
             match encode_document(placed, document.content, document.metadata.as_ref()) {
                 Ok(encoded) => {
+                    encoded_bytes += encoded.encoded_bytes();
+                    if encoded_bytes > BATCH_ENCODED_BYTES_MAX {
+                        let what = "the encoded batch";
+                        return Err(CoordinatorError::TooLarge {
+                            what,
+                            bytes: encoded_bytes,
+                            max: BATCH_ENCODED_BYTES_MAX,
+                        });
+                    }
                     let shard = self.router().locate_hash(placed.name_hash())?.id;
                     shards.entry(shard).or_default().push(Prepared { place, name, encoded });
                 }

@@ -239,27 +239,35 @@ impl Part {
                 false
             }
             Self::Not(inside) => !inside.holds(text)?,
-            Self::Placed(..) => !self.matches(text)?.is_empty(),
+            Self::Placed(..) => {
+                let held = text.budget.held_bytes();
+                let found = self.matches(text, usize::MAX).map(|ways| !ways.is_empty());
+                text.budget.shrink_to(held);
+                found?
+            }
         })
     }
 
-    /// All ways to fulfil this part: for each the places of what was found, in the order of the selection.
-    fn matches(&self, text: &mut Text<'_>) -> Result<Vec<Vec<Span>>> {
+    /// All ways to fulfil this part: for each the places of what was found, in the order of the selection. Ways that
+    /// extend over more than `extent_max` words may be left out.
+    fn matches(&self, text: &mut Text<'_>, extent_max: usize) -> Result<Vec<Vec<Span>>> {
         Ok(match self {
             Self::Phrases(phrases, are_all) => {
-                let found = phrases.iter().map(|phrase| phrase.spans(text)).collect::<Result<Vec<_>>>()?;
-                let one_each = |spans: Vec<Span>| spans.into_iter().map(|span| vec![span]).collect::<Vec<_>>();
-                let found = found.into_iter().map(one_each);
-                if *are_all { combined(found.collect(), text)? } else { found.flatten().collect() }
+                let ways = |phrase: &Phrase| {
+                    let spans = phrase.spans(text)?;
+                    spans.into_iter().map(|span| held_way(&[], &[span], text.budget)).collect::<Result<Vec<_>>>()
+                };
+                let found = phrases.iter().map(ways).collect::<Result<Vec<_>>>()?;
+                if *are_all { combined(found, extent_max, text.budget)? } else { found.into_iter().flatten().collect() }
             }
             Self::And(parts) => {
-                let found = parts.iter().map(|part| part.matches(text)).collect::<Result<Vec<_>>>()?;
-                combined(found, text)?
+                let found = parts.iter().map(|part| part.matches(text, extent_max)).collect::<Result<Vec<_>>>()?;
+                combined(found, extent_max, text.budget)?
             }
             Self::Or(parts) => {
                 let mut all = Vec::new();
                 for part in parts {
-                    all.extend(part.matches(text)?);
+                    all.extend(part.matches(text, extent_max)?);
                 }
                 all
             }
@@ -272,7 +280,11 @@ impl Part {
                 }
             }
             Self::Placed(inside, places) => {
-                let (mut ways, words) = (inside.matches(text)?, text.words.len());
+                let mut phrases = Vec::new();
+                inside.wanted_phrases(&mut phrases);
+                let extent_max = places.iter().map(|place| place.extent_max(&phrases)).fold(extent_max, usize::min);
+                let mut ways = inside.matches(text, extent_max)?;
+                let words = text.words.len();
                 ways.retain(|way| places.iter().all(|place| place.fits(way, words)));
                 ways
             }
@@ -280,23 +292,61 @@ impl Part {
     }
 }
 
-/// Every combination of one way of each part.
-fn combined(parts: Vec<Vec<Vec<Span>>>, text: &Text<'_>) -> Result<Vec<Vec<Span>>> {
+/// From the first to the last word of a way. `None` for the empty way of a negation.
+fn extent(way: &[Span]) -> Option<Span> {
+    way.iter().copied().reduce(|(first, last), other| (first.min(other.0), last.max(other.1)))
+}
+
+/// Joins two ways, and charges the result to the query: combinations can outnumber the words by far.
+fn held_way(begun: &[Span], more: &[Span], budget: &QueryBudget) -> Result<Vec<Span>> {
+    // The list of ways may have twice the capacity that it needs.
+    budget.hold((2 * size_of::<Vec<Span>>() + size_of_val(begun) + size_of_val(more)) as u64)?;
+    budget.charge(1)?;
+    Ok([begun, more].concat())
+}
+
+/// Every combination of one way of each part whose ways start within `extent_max` words of each other.
+fn combined(parts: Vec<Vec<Vec<Span>>>, extent_max: usize, budget: &QueryBudget) -> Result<Vec<Vec<Span>>> {
     if parts.is_empty() {
         return Ok(Vec::new());
     }
+    let start = |way: &Vec<Span>| extent(way).map(|(first, _)| first);
     let mut all = vec![Vec::new()];
-    for ways in parts {
-        text.budget.charge((all.len() * ways.len()) as u64)?;
-        all = all
-            .iter()
-            .flat_map(|begun| ways.iter().map(move |way| [begun.as_slice(), way.as_slice()].concat()))
-            .collect();
+    for mut ways in parts {
+        ways.sort_by_cached_key(start);
+        let (empty, placed) = ways.split_at(ways.partition_point(Vec::is_empty));
+        let from = |position: usize| placed.partition_point(|way| start(way) < Some(position));
+        let mut longer = Vec::new();
+        for begun in &all {
+            let near = match extent(begun) {
+                Some((first, last)) => {
+                    let range = from((last + 1).saturating_sub(extent_max))..from(first.saturating_add(extent_max));
+                    placed.get(range).unwrap_or_default()
+                }
+                None => placed,
+            };
+            for way in empty.iter().chain(near) {
+                longer.push(held_way(begun, way, budget)?);
+            }
+        }
+        all = longer;
     }
     Ok(all)
 }
 
 impl Place {
+    /// The most words over which a way of these phrases can extend and still fit.
+    fn extent_max(&self, phrases: &[&Phrase]) -> usize {
+        match self {
+            Self::Window(most) => *most,
+            Self::Distance(_, most) => {
+                phrases.iter().map(|phrase| phrase.words.len().saturating_add(*most)).fold(0, usize::saturating_add)
+            }
+            Self::EntireContent => phrases.iter().map(|phrase| phrase.words.len()).sum(),
+            Self::Ordered | Self::AtStart | Self::AtEnd => usize::MAX,
+        }
+    }
+
     /// Whether what was found in a text of so many words is where it has to be.
     fn fits(&self, way: &[Span], words: usize) -> bool {
         let mut sorted = way.to_vec();
@@ -408,5 +458,44 @@ mod tests {
         check(&without, &["wireless", "wired"], true);
         check(&without, &["wireless", "noise"], false);
         check(&Selection::Or(vec![word(0), word(1)]), &["wired", "noise"], true);
+    }
+
+    #[test]
+    fn a_proximity_search_for_common_words_stays_within_the_memory_limit() {
+        let text = "the cat of a dog and one bird to sea ".repeat(2_000);
+        let finds = |place| {
+            let words = Selection::Words { value: 0, which: Which::AllWords, options: MatchOptions::default() };
+            let search = Search::new(&Selection::Placed(Box::new(words), vec![place]), &[vec!["the of and to".into()]]);
+            let budget = QueryBudget::default().with_memory(16 << 20);
+            let found = search.unwrap().finds(&text, &budget).map_err(|error| error.code.local.to_string());
+            assert_eq!(budget.held_bytes(), 0);
+            found
+        };
+        assert_eq!(finds(Place::Window(8)), Ok(true));
+        assert_eq!(finds(Place::Window(7)), Ok(false));
+        assert_eq!(finds(Place::Distance(0, 2)), Ok(true));
+        assert_eq!(finds(Place::Distance(0, 1)), Ok(false));
+        assert_eq!(finds(Place::AtEnd), Err("PXLM0004".to_owned()));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn leaving_out_distant_combinations_changes_no_result(
+            text in "([abc] ){0,12}",
+            texts in proptest::collection::vec("[abc]( [abc])?", 4),
+            size in 0usize..6,
+        ) {
+            let either = Selection::Or(vec![word(2), Selection::Not(Box::new(word(3)))]);
+            let inside = Selection::And(vec![word(0), either, word(1)]);
+            let values: Vec<Vec<String>> = texts.into_iter().map(|text| vec![text]).collect();
+            let budget = QueryBudget::default();
+            let mut words = Text::new(&text, &budget).unwrap();
+            let all = Search::new(&inside, &values).unwrap().0.matches(&mut words, usize::MAX).unwrap();
+            for place in [Place::Window(size), Place::Distance(size / 2, size), Place::EntireContent] {
+                let expected = all.iter().any(|way| place.fits(way, words.words.len()));
+                let search = Search::new(&Selection::Placed(Box::new(inside.clone()), vec![place]), &values).unwrap();
+                assert_eq!(search.finds(&text, &budget).unwrap(), expected, "{search:?}");
+            }
+        }
     }
 }

@@ -51,7 +51,10 @@ impl Form {
             word = lower(word);
         }
         if let Some(language) = self.stems_of {
-            word = Cow::from(language.stemmer().stem(&word).into_owned());
+            // The Greek stemmer of rust-stemmers 1.2 panics on a few words. Such a word is its own stem.
+            if let Ok(stem) = std::panic::catch_unwind(|| language.stemmer().stem(&word).into_owned()) {
+                word = Cow::from(stem);
+            }
         }
         match word.is_ascii() {
             true => word,
@@ -80,6 +83,13 @@ mod tests {
         assert_eq!(of("Don't stop: noise-canceling, 3.5 mm!"), ["Don't", "stop", "noise", "canceling", "3.5", "mm"]);
         assert_eq!(of("Größe\u{a0}日本"), ["Größe", "日", "本"]);
         assert_eq!(of(" …—"), [""; 0]);
+    }
+
+    #[test]
+    fn a_word_that_breaks_its_stemmer_is_kept_whole() {
+        let greek = Form { stems_of: Language::find("el"), ..Form::default() };
+        assert_eq!(greek.of("αντίθετε"), "αντιθετε");
+        assert_eq!(greek.of("παγαίνετε"), "παγαινετε");
     }
 
     #[test]
