@@ -1,7 +1,7 @@
 //! A cluster of three `phoenixmldb-server` processes with both roles and default settings.
 
 use crate::load::{Caller, System};
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};

@@ -1,9 +1,7 @@
 //! How nodes start and what they answer before they serve.
 
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, skipped, turn, until};
-use phoenixmldb_local::{LocalCluster, LocalNode, free_ports, sibling};
-use std::path::Path;
-use std::process::Command;
+use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 
 #[tokio::test]
 async fn an_uninitialised_node_waits_and_says_so() {

@@ -78,7 +78,7 @@ impl Coordinator {
     /// [`CoordinatorError::ContainerDropped`] if the container was deleted since the page before.
     #[boxed]
     pub async fn list_documents<'a>(
-        &self,
+        &'a self,
         request: ListRequest<'a>,
         limit: Duration,
     ) -> Result<Listed, CoordinatorError> {

@@ -54,7 +54,7 @@ impl Coordinator {
     /// with the same stamp has put the document, nothing changes, and the answer has the version of that attempt.
     #[boxed]
     pub async fn put_document<'a>(
-        &self,
+        &'a self,
         request: PutRequest<'a>,
         limit: Duration,
     ) -> Result<DocumentInfo, CoordinatorError> {

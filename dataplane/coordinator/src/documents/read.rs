@@ -37,7 +37,7 @@ impl Coordinator {
     /// found. Error: [`CoordinatorError::Field`] for a shard key in a container without a shard key path.
     #[boxed]
     pub async fn get_document_with<'a>(
-        &self,
+        &'a self,
         request: GetRequest<'a>,
         limit: Duration,
     ) -> Result<ReadAnswer, CoordinatorError> {

@@ -47,7 +47,7 @@ impl Coordinator {
     /// As [`Coordinator::put_document`], with the text from `pieces` instead of the request.
     #[boxed]
     pub async fn put_document_stream<'a>(
-        &self,
+        &'a self,
         request: PutRequest<'a>,
         pieces: Pieces,
         limit: Duration,

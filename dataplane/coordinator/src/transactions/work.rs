@@ -178,7 +178,7 @@ impl Coordinator {
     /// sees now. With a stamp the call works once, even if a copy of it arrives after later calls.
     #[boxed]
     pub async fn put_in<'a>(
-        &self,
+        &'a self,
         handle: TxnHandle,
         request: PutRequest<'a>,
         limit: Duration,
@@ -219,7 +219,7 @@ impl Coordinator {
     /// [`Coordinator::put_in`]. Returns the new metadata.
     #[boxed]
     pub async fn set_metadata_in<'a>(
-        &self,
+        &'a self,
         handle: TxnHandle,
         request: MetadataRequest<'a>,
         limit: Duration,
