@@ -245,7 +245,10 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
     let after = contents(&client, None).await;
     let listed = ok(&cli(&at, &["backup", "ls", &folder.path().display().to_string()]));
     assert!(listed.contains("full.tar") && listed.contains("changes.tar"), "{listed}");
+    assert!(listed.contains("  full  ") && listed.contains("  incremental  "), "{listed}");
 
+    let (code, why) = refused(&cli(&at, &["backup", "--to", &full, "--since", &full, "--overwrite"]));
+    assert!(code == 1 && why.contains("the base that the incremental backup needs"), "{why}");
     let (code, why) = refused(&cli(&at, &["backup", "--to", &path("x.tar"), "--since", &changes]));
     assert!(code == 1 && why.contains("pass a full backup"), "{why}");
     let (code, why) = refused(&cli(&at, &["restore", "--from", &changes]));

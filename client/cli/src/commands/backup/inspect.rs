@@ -55,6 +55,8 @@ fn summary(file: &Path, manifest: &Manifest) -> Value {
         "documents": manifest.documents(),
         "bytes": manifest.bytes(),
         "hasSecrets": manifest.secrets.is_some(),
+        "incremental": manifest.since.is_some(),
+        "baseTime": manifest.since.as_ref().map(|since| &since.time),
     })
 }
 
@@ -67,6 +69,9 @@ fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, 
         return Ok(Exit::Ok);
     }
     out.note(&format!("snapshot of cluster {} at {}", manifest.source.cluster_id, manifest.source.time));
+    if let Some(since) = &manifest.since {
+        out.note(&format!("incremental backup, based on the full backup of {}", since.time));
+    }
     let mut rows = vec![["CONTAINER", "DOCUMENTS", "BYTES"].map(str::to_owned).to_vec()];
     rows.extend(manifest.containers.iter().map(|container| {
         vec![container.name.to_string(), container.documents.to_string(), container.bytes.to_string()]
@@ -107,12 +112,31 @@ fn list_folder(out: &Out, folder: &Path) -> Result<Exit, CliError> {
         out.value("BackupList", &values)?;
         return Ok(Exit::Ok);
     }
-    let mut rows = vec![["FILE", "TIME", "CLUSTER", "CONTAINERS", "DOCUMENTS", "SIZE"].map(str::to_owned).to_vec()];
+    let header = ["FILE", "TIME", "CLUSTER", "CONTAINERS", "DOCUMENTS", "SIZE", "KIND", "BASE"];
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
     rows.extend(found.into_iter().map(|(_, name, _, manifest, bytes)| {
         let (containers, documents) = (manifest.containers.len().to_string(), manifest.documents().to_string());
-        vec![name, manifest.source.time, manifest.source.cluster_id, containers, documents, ByteSize(bytes).to_string()]
+        let (kind, base) = manifest.since.map_or(("full", "-".to_owned()), |since| ("incremental", since.time));
+        let size = ByteSize(bytes).to_string();
+        vec![name, manifest.source.time, manifest.source.cluster_id, containers, documents, size, kind.to_owned(), base]
     }));
     out.text(&table(&rows))?;
     refused.iter().for_each(|(name, why)| out.note(&format!("{name}: {why}")));
     Ok(Exit::Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incremental_backup_shows_the_time_of_its_base() {
+        let [full, changes] = ["format-1.tar", "format-1-changes.tar"].map(|name| {
+            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/golden").join(name);
+            let archive = open(&file).unwrap();
+            summary(&file, archive.manifest())
+        });
+        assert_eq!((&full["incremental"], &full["baseTime"]), (&json!(false), &Value::Null));
+        assert_eq!((&changes["incremental"], &changes["baseTime"]), (&json!(true), &full["time"]));
+    }
 }

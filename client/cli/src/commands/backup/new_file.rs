@@ -8,6 +8,7 @@ use crate::output::quoted;
 use fs_err::File;
 use std::fs::TryLockError;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Ends the name of a file that is still being written.
@@ -50,6 +51,13 @@ impl NewFile {
         // Says to others that this file is not abandoned. Some file systems have no locks, and can do without.
         drop(new.file.file().try_lock());
         Ok(new)
+    }
+
+    /// Whether writing `path` would replace or remove `other`, however either is spelled or linked.
+    pub(super) fn would_destroy(path: &Path, other: &Path) -> bool {
+        let identity = |file: &Path| file.metadata().ok().map(|found| (found.dev(), found.ino()));
+        let other = identity(other);
+        other.is_some() && (identity(path) == other || identity(&extended(path, PARTIAL)) == other)
     }
 
     fn open(partial: &Path) -> std::io::Result<File> {
@@ -142,6 +150,26 @@ mod tests {
         assert_eq!(std::fs::read(&path).unwrap(), b"two", "the old file stays until the new one is whole");
         new.publish(true).unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"");
+    }
+
+    #[test]
+    fn a_file_at_risk_is_recognized_under_any_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        for name in ["base.tar", "other.tar", "left.tar.partial"] {
+            std::fs::write(path(name), "").unwrap();
+        }
+        std::os::unix::fs::symlink("base.tar", path("latest.tar")).unwrap();
+        for (to, base, is_at_risk) in [
+            ("base.tar", "./base.tar", true),
+            ("base.tar", "latest.tar", true),
+            ("left.tar", "left.tar.partial", true),
+            ("other.tar", "base.tar", false),
+            ("new.tar", "base.tar", false),
+            ("new.tar", "none.tar", false),
+        ] {
+            assert_eq!(NewFile::would_destroy(&path(to), &path(base)), is_at_risk, "{to} on {base}");
+        }
     }
 
     #[test]

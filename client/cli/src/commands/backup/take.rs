@@ -37,6 +37,11 @@ use tokio::time::Instant;
 pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, CliError> {
     let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
     let base = what.since.as_deref().map(open).transpose()?;
+    if let Some(since) = what.since.as_deref().filter(|since| NewFile::would_destroy(to, since)) {
+        let why = format!("this would destroy {}, the base that the incremental backup needs", since.display());
+        let next = "choose another file name for --to, or omit --since to take a full backup";
+        return Err(CliError::new(Exit::Failed, why).next(next));
+    }
     let secrets = what.secrets.take(global, &client).await?;
     let new = NewFile::create(to, what.overwrite)?;
     let written = unless_interrupted(Box::pin(write(&out, &client, &new, base, secrets, &what))).await;
