@@ -1,5 +1,6 @@
 //! `backup ls` and `backup verify`: look at archives, without a cluster.
 
+use super::new_file::PARTIAL;
 use super::{open, open_on, refused};
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -80,7 +81,8 @@ fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-/// Archives are sorted by the time that they show. Files that are no archives are left out, unless they end in `.tar`.
+/// Archives are sorted by the time that they show. Files that are no archives are left out, unless they end in `.tar`
+/// or `.partial`.
 fn list_folder(out: &Out, folder: &Path) -> Result<Exit, CliError> {
     let io = |error| CliError::io(&error);
     let (mut found, mut refused) = (Vec::new(), Vec::new());
@@ -90,6 +92,10 @@ fn list_folder(out: &Out, folder: &Path) -> Result<Exit, CliError> {
             continue;
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if name.ends_with(PARTIAL) {
+            refused.push((name, "unfinished; delete it unless a command is still writing it".to_owned()));
+            continue;
+        }
         let read = fs_err::File::open(&path).map_err(Into::into).and_then(Archive::open);
         match read {
             Ok(archive) => {

@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// Ends the name of a file that is still being written.
-const PARTIAL: &str = ".partial";
+pub(super) const PARTIAL: &str = ".partial";
 
 /// Dropped before [`NewFile::publish`], the file is removed.
 pub(super) struct NewFile {
@@ -27,17 +27,34 @@ fn exists(path: &Path) -> CliError {
     CliError::new(Exit::Failed, why).next("choose another file name, or add --overwrite to replace it")
 }
 
+/// Errors: the name belongs to anything but a regular file, or to one that may not be replaced.
+fn check_name(path: &Path, may_replace: bool) -> Result<(), CliError> {
+    // Links are not followed, because a rename replaces the link itself, which may be `/dev/stdout`.
+    match path.symlink_metadata() {
+        Ok(found) if !found.is_file() => {
+            let what = if found.is_symlink() { "a symbolic link" } else { "not a regular file" };
+            let why = format!("{} is {what}, and a backup never replaces it", path.display());
+            Err(CliError::new(Exit::Failed, why).next("back up to a regular file, then copy that file"))
+        }
+        Ok(_) if !may_replace => Err(exists(path)),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 impl NewFile {
-    /// Only the owner can read the new file. Errors: the path exists, unless it may be replaced; another process writes
-    /// the same file.
+    /// Only the owner can read the new file. Errors: the path exists, unless it is a regular file that may be replaced;
+    /// another process writes the same file.
     pub(super) fn create(path: &Path, may_replace: bool) -> Result<Self, CliError> {
+        // A backup reads back what it has written, which a stream does not allow.
+        if path == Path::new("-") {
+            let next = "write it to a file first: --to backup.tar";
+            return Err(CliError::usage("a backup must be written to a file, not to standard output").next(next));
+        }
         if path.file_name().is_none() || path.is_dir() {
             let next = format!("--to {}", quoted(&path.join("backup.tar").display().to_string()));
             return Err(CliError::new(Exit::Failed, format!("{} is a directory", path.display())).next(next));
         }
-        if !may_replace && path.symlink_metadata().is_ok() {
-            return Err(exists(path));
-        }
+        check_name(path, may_replace)?;
         let partial = extended(path, PARTIAL);
         let file = match Self::open(&partial) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
@@ -74,8 +91,8 @@ impl NewFile {
     /// Removes what a killed process has left. Error: the process lives.
     fn remove_abandoned(partial: &Path) -> Result<(), CliError> {
         let io = |error| CliError::io(&error);
-        let is_file = fs_err::symlink_metadata(partial).map_err(io)?.is_file();
-        if is_file && matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
+        check_name(partial, true)?;
+        if matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
             let why = format!("another backup is writing {}", partial.display());
             return Err(CliError::new(Exit::Failed, why).next("wait for it to finish, or choose another file name"));
         }
@@ -96,9 +113,7 @@ impl NewFile {
         let io = |error| CliError::io(&error);
         self.file.sync_all().map_err(io)?;
         // Somebody else may have written the file meanwhile.
-        if !may_replace && self.path.symlink_metadata().is_ok() {
-            return Err(exists(&self.path));
-        }
+        check_name(&self.path, may_replace)?;
         if let Some(partial) = &self.partial {
             fs_err::rename(partial, &self.path).map_err(io)?;
         }
@@ -128,6 +143,30 @@ mod tests {
         let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.sort();
         names
+    }
+
+    #[test]
+    fn only_a_regular_file_is_ever_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let late = NewFile::create(&path("late"), true).unwrap();
+        let pipes = ["late", "pipe", "b.tar.partial"].map(path);
+        assert!(std::process::Command::new("mkfifo").args(&pipes).status().unwrap().success());
+        std::fs::write(path("file"), "").unwrap();
+        std::os::unix::fs::symlink("file", path("link")).unwrap();
+        assert!(late.publish(true).unwrap_err().why.contains("not a regular file"));
+        for name in ["pipe", "link", "b.tar"] {
+            for may_replace in [false, true] {
+                let error = NewFile::create(&path(name), may_replace).err().unwrap();
+                assert!(error.why.contains("never replaces") && !error.next.contains("--overwrite"), "{error:?}");
+            }
+        }
+        assert_eq!(names(folder.path()), ["b.tar.partial", "file", "late", "link", "pipe"]);
+    }
+
+    #[test]
+    fn a_dash_is_not_taken_for_a_file_name() {
+        assert_eq!(NewFile::create(Path::new("-"), true).err().unwrap().exit, Exit::Usage);
     }
 
     #[test]
