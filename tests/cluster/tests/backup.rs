@@ -324,6 +324,25 @@ async fn a_backup_that_fails_leaves_no_file() {
     assert!(client.list_containers(false).await.unwrap().is_empty());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_under_nohup_outlives_its_terminal() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, _client) = single(folder.path()).await;
+    let path = folder.path().join("backup.tar").display().to_string();
+    // The backup cannot finish before the signal arrives.
+    signal("STOP", &[node.pid().unwrap()]);
+    let mut backup = Command::new("nohup");
+    backup.arg(phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap());
+    backup.args(["--endpoint", &node.client, "backup", "--to", &path]);
+    let backup = backup.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    until("it asks the node", || async { listens_for_interrupt(backup.id()) }).await;
+    signal("HUP", &[backup.id()]);
+    signal("CONT", &[node.pid().unwrap()]);
+    drop(ok(&backup.wait_with_output().unwrap()));
+    assert_eq!(files(folder.path()), ["backup.tar"]);
+}
+
 /// Whether a process has a handler for SIGINT, number 2.
 fn listens_for_interrupt(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();

@@ -5,16 +5,31 @@ use crate::exit::Exit;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Runs the work. Ctrl-C, SIGTERM, or the end of its terminal drops the work, and returns an error that has yet to say
-/// what to do next.
+/// what to do next. Under `nohup`, the work outlives its terminal.
 pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let io = |error| CliError::io(&error);
+    // A handler would undo what `nohup` has set up.
+    let hangup = if is_hangup_ignored() { None } else { Some(signal(SignalKind::hangup()).map_err(io)?) };
+    let hung_up = async move {
+        match hangup {
+            Some(mut hangup) => hangup.recv().await,
+            None => std::future::pending().await,
+        }
+    };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(io)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(io)?;
-    let mut hangup = signal(SignalKind::hangup()).map_err(io)?;
     tokio::select! {
         done = work => done,
         _ = interrupt.recv() => Err(CliError::new(Exit::Interrupted, "the command was interrupted")),
         _ = terminate.recv() => Err(CliError::new(Exit::Interrupted, "the command was terminated")),
-        _ = hangup.recv() => Err(CliError::new(Exit::Interrupted, "the terminal was closed")),
+        _ = hung_up => Err(CliError::new(Exit::Interrupted, "the terminal was closed")),
     }
+}
+
+/// Whether this process ignores SIGHUP. It reads `/proc`, because `sigaction` needs unsafe code.
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // SIGHUP is signal 1, the lowest bit.
+    mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 != 0)
 }
