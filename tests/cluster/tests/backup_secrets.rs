@@ -69,3 +69,25 @@ async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
     // Once more, as after an interruption.
     drop(ok(&restore(&whole, &passphrase, &["--user", "anna", "--secret-file", &password])));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_names_the_grant_that_a_hidden_container_needs() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, open) = single(folder.path()).await;
+    let at = vec![node.client.clone()];
+    for name in ["orders", "salaries"] {
+        open.create_container(name, ContainerOptions::default(), false).await.unwrap();
+    }
+    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
+    let anna = user(&at, "anna");
+    anna.set_role("clerk", vec!["monitor".into(), "get:orders".into()]).await.unwrap();
+    anna.add_user("otto", Some(PASSWORD), vec!["clerk".into()]).await.unwrap();
+    anna.require_login(true).await.unwrap();
+
+    let password = write_private(&folder.path().join("password"), PASSWORD);
+    let file = folder.path().join("backup.tar").display().to_string();
+    let args = ["backup", "--user", "otto", "--secret-file", &password, "--to", &file];
+    let (code, why) = refused(&tokio::task::block_in_place(|| cli(&at, &args)));
+    assert!(code == 4 && why.contains("otto needs get:salaries"), "{code} {why}");
+}

@@ -3,9 +3,9 @@
 use crate::cluster::{POLL, snapshot};
 use crate::error::CliError;
 use crate::exit::Exit;
-use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::v1::ContainerInfo;
+use phoenixmldb_client::{Client, Code};
 use tokio::time::Instant;
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
@@ -26,6 +26,7 @@ pub(crate) async fn known(client: &Client, is_stale: bool) -> Result<ClusterSnap
 }
 
 /// The containers with their options. A node may hear of a new container a moment later than the controllers.
+/// Error: the user may not read one of them.
 pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Result<Vec<ContainerInfo>, CliError> {
     let deadline = Instant::now() + client.options().request_timeout;
     loop {
@@ -34,6 +35,12 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         let Some(unknown) = unknown else {
             return Ok(known.into_iter().filter(|known| wanted.iter().any(|wanted| wanted.id == known.id)).collect());
         };
+        // The list also omits containers that the user may not use. Only a read tells the two cases apart, and its
+        // refusal names the missing grant.
+        let refusal = client.list_documents(&unknown.name, "", 1, "").await.err();
+        if let Some(denied) = refusal.filter(|error| error.code() == Some(Code::PermissionDenied)) {
+            return Err(denied.into());
+        }
         if Instant::now() >= deadline {
             let why = format!("container {} was just deleted, or is not yet known to any node", unknown.name);
             return Err(CliError::new(Exit::Failed, why).next("retry the command"));
