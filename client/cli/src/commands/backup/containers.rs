@@ -3,9 +3,10 @@
 use crate::cluster::{POLL, snapshot};
 use crate::error::CliError;
 use crate::exit::Exit;
+use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::v1::ContainerInfo;
-use phoenixmldb_client::{Client, Code};
 use tokio::time::Instant;
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
@@ -35,11 +36,8 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         let Some(unknown) = unknown else {
             return Ok(known.into_iter().filter(|known| wanted.iter().any(|wanted| wanted.id == known.id)).collect());
         };
-        // The list also omits containers that the user may not use. Only a read tells the two cases apart, and its
-        // refusal names the missing grant.
-        let refusal = client.list_documents(&unknown.name, "", 1, "").await.err();
-        if let Some(denied) = refusal.filter(|error| error.code() == Some(Code::PermissionDenied)) {
-            return Err(denied.into());
+        if let Some(denied) = denied_read(client, &unknown.name).await {
+            return Err(CliError::new(Exit::Auth, denied.to_string()).next(denied.help()));
         }
         if Instant::now() >= deadline {
             let why = format!("container {} was just deleted, or is not yet known to any node", unknown.name);
@@ -47,4 +45,13 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Why the user may not read a container. Nodes answer as if a container without any grant did not exist, so only the
+/// user's grants tell. `None`: the user may read it, or the grants are unknown.
+async fn denied_read(client: &Client, container: &str) -> Option<Denied> {
+    let me = client.who_am_i().await.ok()?;
+    let grants = me.grants.iter().map(|grant| Grant::parse(grant).ok()).collect::<Option<Vec<_>>>()?;
+    let caller = Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights: Rights::of(grants) };
+    caller.check_container_right(container, Permissions::of(&[Permission::Get])).err()
 }
