@@ -42,6 +42,10 @@ pub(super) struct Earlier {
 pub(super) async fn find(folder: &Path, wanted: &BootstrapIntent, address: &str) -> Result<Option<Earlier>, PeerError> {
     let recorded: Option<BootstrapIntent> = read(folder, INTENT_FILE);
     let membership: Option<Membership> = read(folder, "membership.json");
+    // A server that waits for `init` or `join` has written `node.json` already, so that file alone proves no join.
+    if recorded.is_none() && membership.is_none() {
+        return Ok(None);
+    }
     let identity: Option<Identity> = read(folder, "node.json");
     let owner = identity.map(|identity| identity.node_id).or_else(|| Some(recorded.as_ref()?.node_id.clone()));
     if owner.as_ref() != Some(&wanted.node_id) {
@@ -62,5 +66,29 @@ pub(super) async fn find(folder: &Path, wanted: &BootstrapIntent, address: &str)
         Err(PeerError::Refused(refusal)) if refusal.code == Code::WrongCluster => Err(PeerError::Refused(refusal)),
         // The peer need not run: everything is recorded.
         Ok(_) | Err(_) => Ok(Some(Earlier { intent: BootstrapIntent { cluster_id, ..intent }, is_member })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_folder_of_a_waiting_server_has_no_earlier_join() {
+        let folder = tempfile::tempdir().unwrap();
+        fs_err::write(folder.path().join("node.json"), r#"{"format":1,"nodeId":"node4","raftId":7}"#).unwrap();
+        let address = "127.0.0.1:1";
+        let wanted = BootstrapIntent {
+            format: phoenixmldb_types::intent::INTENT_FORMAT,
+            node_id: NodeName::parse("node4").unwrap(),
+            cluster_id: None,
+            peers: Vec::new(),
+            bootstrap_peer: Some(address.to_owned()),
+            as_controller: false,
+            zone: String::new(),
+            shard_count: None,
+            replication_factor: None,
+        };
+        assert!(matches!(find(folder.path(), &wanted, address).await, Ok(None)));
     }
 }

@@ -27,8 +27,8 @@ use wait::{POLL, wait};
 
 /// Prepare a node to join a cluster
 ///
-/// Records the bootstrap peer in the data directory and prints the command that starts the server. Run it before the
-/// node's first start.
+/// Records the bootstrap peer in the data directory and prints the command that starts the server. A server that is
+/// already waiting in that directory joins immediately; with --token-file, restart it.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
