@@ -50,12 +50,11 @@ impl Denied {
         }
     }
 
-    /// What to type next.
+    /// What to do next. It offers no `role set` command, because that would replace all other grants of the role.
     #[must_use]
     pub fn help(&self) -> String {
         format!(
-            "ask an administrator to run: phoenixmldb-cluster role set ROLE {}; to list your permissions: \
-             phoenixmldb-cluster whoami",
+            "ask an administrator for a role that grants {}; to list your permissions: phoenixmldb-cluster whoami",
             self.grant()
         )
     }
@@ -64,5 +63,17 @@ impl Denied {
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "permission denied: {} needs {}", self.who, self.grant())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_denial_suggests_no_command_that_replaces_grants() {
+        let needed = Permissions::of(&[Permission::Put]);
+        let help = Denied { who: "bob".to_owned(), needed, container: Some("orders".to_owned()) }.help();
+        assert!(help.contains("put:orders") && !help.contains(" set "), "{help}");
     }
 }

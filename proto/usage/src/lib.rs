@@ -20,9 +20,32 @@ use std::sync::LazyLock;
 /// Exit code of a program whose command line is wrong.
 pub const EXIT_CODE: u8 = 2;
 
-/// Commands that remove something. They are never suggested in place of a mistyped command: somebody who types
-/// `restore-node` does not want to remove a node.
-const DESTRUCTIVE: [&str; 6] = ["abort", "delete", "remove", "remove-node", "rm", "rollback"];
+/// Commands and flags that remove or overwrite something, or turn off a safeguard. They are never suggested in place of
+/// a mistyped word: somebody who types `restore-node` does not want to remove a node.
+const DESTRUCTIVE: &[&str] = &[
+    "abort",
+    "delete",
+    "drop",
+    "kill",
+    "rebuild-node",
+    "remove",
+    "remove-node",
+    "reset",
+    "rm",
+    "rollback",
+    "--accept-data-loss",
+    "--all",
+    "--allow-plain-passwords",
+    "--forget",
+    "--new-authority",
+    "--overwrite",
+    "--replace",
+    "--tls-skip-verify",
+    "--yes",
+];
+
+/// Most characters by which a typo differs from the intended word. Two cover a pair of swapped letters.
+const TYPO_EDITS_MAX: usize = 2;
 
 /// The text that `--version` prints after the program's name: `0.1.0 (commit 3d9b2bf0aa, protocol 1)`. The commit is
 /// `unknown` in a build without git. Nodes and clients work together only if their protocols are the same.
@@ -152,6 +175,26 @@ fn with_word_replaced(line: &[String], wrong: &str, right: &str) -> Option<Strin
     shlex::try_join(words.iter().map(String::as_str)).ok()
 }
 
+/// The Levenshtein distance between two words.
+fn edit_distance(from: &str, to: &str) -> usize {
+    let mut row: Vec<usize> = (0..=to.chars().count()).collect();
+    for old in from.chars() {
+        let mut next = vec![row[0] + 1];
+        for (at, new) in to.chars().enumerate() {
+            let edits = (row[at] + usize::from(old != new)).min(row[at + 1] + 1).min(next[at] + 1);
+            next.push(edits);
+        }
+        row = next;
+    }
+    row[row.len() - 1]
+}
+
+/// Whether a command or flag may be suggested for the one that was typed. `clap` also offers names that merely share a
+/// word, such as `--election-timeout` for `--shutdown-timeout`, and those mean something else.
+fn is_safe_correction(typed: &str, near: &str) -> bool {
+    !DESTRUCTIVE.contains(&near) && (near.starts_with(typed) || edit_distance(typed, near) <= TYPO_EDITS_MAX)
+}
+
 /// The text for a command line that `clap` has refused.
 fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String {
     let line: Vec<String> = line.iter().map(|word| word.to_string_lossy().into_owned()).collect();
@@ -183,9 +226,9 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             if rule.contains(&value) { format!("{arg}: {rule}") } else { format!("{arg}: {value:?}: {rule}") }
         }
         ErrorKind::UnknownArgument => {
-            let near = first(ContextKind::SuggestedArg);
-            if !near.is_empty() {
-                next = with_word_replaced(&line, &arg, &arg_name(&near)).unwrap_or(next);
+            let near = arg_name(&first(ContextKind::SuggestedArg));
+            if !near.is_empty() && is_safe_correction(&arg, &near) {
+                next = with_word_replaced(&line, &arg, &near).unwrap_or(next);
             }
             format!("unknown argument {arg}")
         }
@@ -193,7 +236,7 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             let verb = first(ContextKind::InvalidSubcommand);
             // `clap` lists the most similar command last.
             let near = context(error, ContextKind::SuggestedSubcommand).pop();
-            if let Some(near) = near.filter(|near| !DESTRUCTIVE.contains(&near.as_str())) {
+            if let Some(near) = near.filter(|near| is_safe_correction(&verb, near)) {
                 next = with_word_replaced(&line, &verb, &near).unwrap_or(next);
             }
             format!("unknown command {verb:?}")
@@ -237,7 +280,8 @@ mod tests {
             .arg(Arg::new("node").long("node-id").required(true))
             .arg(Arg::new("port").long("port").value_parser(clap::value_parser!(u16)));
         let port = Arg::new("context").long("context").short('c').global(true);
-        let remove = ["remove-node", "rm"].map(Command::new);
+        let flags = ["accept-data-loss", "election-timeout"].map(|name| Arg::new(name).long(name));
+        let remove = [Command::new("remove-node").args(flags), Command::new("rm")];
         Command::new("px").subcommand_required(true).arg(port).subcommand(status).subcommand(init).subcommands(remove)
     }
 
@@ -281,6 +325,16 @@ mod tests {
             ("px --context status init", "--node-id is missing", "px init --help"),
         ] {
             assert_eq!(explained(line), (why.to_owned(), next.to_owned()), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_destructive_or_unrelated_flag_is_never_suggested() {
+        for flag in ["--accept-rf", "--accept-data-los", "--shutdown-timeout"] {
+            assert_eq!(explained(&format!("px remove-node {flag} 2")).1, "px remove-node --help", "{flag}");
+        }
+        for flag in ["--election-timeuot", "--election"] {
+            assert_eq!(explained(&format!("px remove-node {flag} 2")).1, "px remove-node --election-timeout 2");
         }
     }
 
