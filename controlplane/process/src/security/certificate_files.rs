@@ -27,11 +27,17 @@ impl CertificateFiles {
         Ok(Some(Self { certificate, key, shown }))
     }
 
-    /// Shows the pair in the files if it is another one. Returns whether it is.
-    fn renew(&mut self, security: &NodeSecurity) -> Result<bool, TlsError> {
+    /// Shows the pair in the files if it is another one. Returns whether it is. A certificate that clients would reject
+    /// at `now_ms` never replaces one that they accept.
+    fn renew(&mut self, security: &NodeSecurity, now_ms: u64) -> Result<bool, TlsError> {
         let found = Pair::read(&self.certificate, &self.key)?;
         if found.same(&self.shown) {
             return Ok(false);
+        }
+        let is_valid = |pair: &Pair| (pair.certificate().begins_ms..pair.certificate().ends_ms).contains(&now_ms);
+        if is_valid(&self.shown) && !is_valid(&found) {
+            let why = if now_ms < found.certificate().begins_ms { "is not valid yet" } else { "has expired" };
+            return Err(TlsError::Malformed(format!("{}: this certificate {why}", self.certificate.display())));
         }
         security.show(found.clone())?;
         self.shown = found;
@@ -44,7 +50,7 @@ impl CertificateFiles {
         let mut asked = signal(SignalKind::hangup()).ok();
         let mut last = String::new();
         loop {
-            let problem = match self.renew(&security) {
+            let problem = match self.renew(&security, clock.wall_ms()) {
                 Ok(true) => {
                     tracing::info!(
                         "{}: the client port is now serving this new certificate",
@@ -96,7 +102,7 @@ mod tests {
     use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
 
     #[test]
-    fn a_new_pair_is_shown_and_a_broken_one_is_not() {
+    fn a_new_pair_is_shown_and_a_broken_or_expired_one_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
         let config =
@@ -104,10 +110,10 @@ mod tests {
         let cluster = ClusterId::parse("c").unwrap();
         let authority = Authority::new(&cluster, Signs::Nodes, 0).unwrap();
         let identity = Identity::Node { name: NodeName::parse("node1").unwrap(), raft_id: RaftId(1) };
-        let write = |fits: bool| {
+        let write = |fits: bool, at_ms: u64| {
             let ((key, public), other) = (new_key().unwrap(), new_key().unwrap().0);
             let subject = Subject { cluster: cluster.clone(), identity: identity.clone() };
-            fs_err::write(file("node.crt"), authority.sign(&subject, &[], &public, 0).unwrap()).unwrap();
+            fs_err::write(file("node.crt"), authority.sign(&subject, &[], &public, at_ms).unwrap()).unwrap();
             fs_err::write(file("node.key"), if fits { key } else { other }).unwrap();
             let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
             fs_err::set_permissions(file("node.key"), private).unwrap();
@@ -115,20 +121,32 @@ mod tests {
         let port = Arc::new(tokio::sync::watch::Sender::default());
         let security = NodeSecurity::open(folder.path(), None, (false, false), port.clone(), Arc::default()).unwrap();
         assert!(CertificateFiles::show(&TlsConfig::default(), &security).unwrap().is_none());
-        write(true);
+        write(true, 0);
         let mut files = CertificateFiles::show(&config, &security).unwrap().unwrap();
         assert!(port.borrow().acceptor.is_some());
-        assert_eq!(files.renew(&security), Ok(false));
-        write(false);
+        assert_eq!(files.renew(&security, 0), Ok(false));
+        write(false, 0);
         let shown = files.shown.clone();
-        assert!(matches!(files.renew(&security), Err(TlsError::OtherKey { .. })));
+        assert!(matches!(files.renew(&security, 0), Err(TlsError::OtherKey { .. })));
         assert!(files.shown.same(&shown), "the old one stays");
-        write(true);
-        assert_eq!(files.renew(&security), Ok(true));
+        write(true, 0);
+        assert_eq!(files.renew(&security, 0), Ok(true));
         assert!(!files.shown.same(&shown));
         let ends_ms = files.shown.certificate().ends_ms;
         assert_eq!(files.ending(ends_ms - CERTIFICATE_WARN_MS), None);
         assert!(files.ending(ends_ms - 1_000).unwrap().contains("expires in 0 days"));
         assert!(files.ending(ends_ms).unwrap().contains("has expired"));
+
+        // The certificate that is shown has expired, so any other one may replace it.
+        let now_ms = 2 * ends_ms;
+        write(true, now_ms);
+        assert_eq!(files.renew(&security, now_ms), Ok(true));
+        let shown = files.shown.clone();
+        for (at_ms, why) in [(0, "has expired"), (2 * now_ms, "is not valid yet")] {
+            write(true, at_ms);
+            assert!(files.renew(&security, now_ms).unwrap_err().to_string().contains(why), "{why}");
+            assert!(files.shown.same(&shown), "the valid one stays");
+        }
+        assert_eq!(files.renew(&security, 2 * now_ms), Ok(true));
     }
 }
