@@ -2,6 +2,8 @@
 //!
 //! Both are registered once, before anything else starts. From then on a signal does not end the process by itself any
 //! more, so that an unregistered one would be lost.
+//!
+//! SIGHUP never ends the process: operators send it to reload certificates, also to nodes that have none.
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
@@ -26,7 +28,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Registers both signals. Has to be called within a runtime.
+    /// Registers the signals. Has to be called within a runtime.
     pub fn listen() -> io::Result<Self> {
         let came = Arc::new(AtomicBool::new(false));
         for number in [SIGTERM, SIGINT] {
@@ -35,6 +37,8 @@ impl Signals {
             flag::register_conditional_shutdown(number, SECOND, came.clone())?;
             flag::register(number, came.clone())?;
         }
+        // Tokio's handler stays installed for the life of the process, also without a listener.
+        drop(signal(SignalKind::hangup())?);
         Ok(Self { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())?, came: false })
     }
 
@@ -44,5 +48,19 @@ impl Signals {
             tokio::select! { _ = self.term.recv() => {}, _ = self.int.recv() => {} }
             self.came = true;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn sighup_does_not_end_the_process() {
+        let mut signals = Signals::listen().unwrap();
+        // The signal is delivered before `raise` returns.
+        signal_hook::low_level::raise(signal_hook::consts::SIGHUP).unwrap();
+        assert!(signals.came().now_or_never().is_none());
     }
 }
