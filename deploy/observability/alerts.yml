@@ -9,15 +9,18 @@
 groups:
   - name: phoenixmldb
     rules:
-      # One minute allows Prometheus and the nodes to start at the same time.
+      # One minute allows Prometheus and the nodes to start at the same time. `up` detects each cluster separately;
+      # `absent` covers a configuration that has no targets or uses another job name.
       - alert: PhoenixmlDbNoAnswer
-        expr: absent(phoenixmldb_build_info)
+        expr: >-
+          max by (cluster) (up{job="phoenixmldb"}) == 0
+          or (absent(phoenixmldb_build_info) unless on () up{job="phoenixmldb"})
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: 'no node is responding'
-          description: 'No node has responded to Prometheus for a minute. The nodes are down or their client ports are unreachable. Run `phoenixmldb-cluster status`, and start the nodes if it also gets no response.'
+          description: 'No node of this cluster has responded to Prometheus for a minute. The nodes are down or their client ports are unreachable. Run `phoenixmldb-cluster status`, and start the nodes if it also gets no response.'
 
       # One minute covers a restart, including each step of a rolling upgrade, and leaves time to restart the node
       # before re-replication begins at 5 minutes. Joining nodes are excluded because they have not been up yet.
@@ -170,3 +173,14 @@ groups:
         annotations:
           summary: 'the last backup is {{ $value | humanizeDuration }} old'
           description: 'The nightly backup is missing. Check the log of the backup job, and see `phoenixmldb-cluster backup --help`.'
+
+      # 20 days matches the warning in the server log; 0 means that there is no certificate. 15 minutes allows a joining
+      # node to replace its first certificate, which is valid for one day.
+      - alert: PhoenixmlDbCertificateExpiring
+        expr: (phoenixmldb_certificate_end_timestamp_seconds > 0) - time() < 20 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 20 days or has expired'
+          description: 'TLS connections fail once it has expired. For a given certificate, replace the files named by --tls-cert and --tls-key. A cluster certificate is renewed automatically, so run `phoenixmldb-cluster status` and check that the node can reach the control leader.'

@@ -40,7 +40,9 @@ const LEFT_BYTES: u64 = 40 << 20;
 
 #[test]
 fn alerts_and_dashboard_use_metrics_and_labels_that_exist() {
-    let metrics = files::metrics();
+    let mut metrics = files::metrics();
+    // Prometheus records this one itself, for every target.
+    metrics.insert("up".to_owned(), ("gauge".to_owned(), BTreeSet::new()));
     let labels_of = |selector: &Selector| {
         let name = selector.metric.as_str();
         let histogram = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
@@ -136,6 +138,31 @@ fn holding(samples: &[Sample]) -> BTreeMap<String, Vec<Labels>> {
     cases.filter(|(_, cases): &(String, Vec<Labels>)| !cases.is_empty()).collect()
 }
 
+fn sample(metric: &str, labels: &[(&str, &str)], value: f64) -> Sample {
+    let labels = labels.iter().map(|(label, value)| ((*label).to_owned(), (*value).to_owned()));
+    (metric.to_owned(), labels.collect(), value)
+}
+
+#[test]
+fn one_of_several_clusters_that_is_down_is_one_alert() {
+    let up =
+        |cluster, node, value| sample("up", &[("job", "phoenixmldb"), ("cluster", cluster), ("instance", node)], value);
+    let info = sample("phoenixmldb_build_info", &[("cluster", "a")], 1.0);
+    let down = [Labels::from([("cluster".to_owned(), "b".to_owned())])];
+    let several = [info, up("a", "a1", 1.0), up("a", "a2", 0.0), up("b", "b1", 0.0)];
+    assert_eq!(holding(&several)["PhoenixmlDbNoAnswer"], down);
+    assert_eq!(holding(&[up("b", "b1", 0.0)])["PhoenixmlDbNoAnswer"], down);
+}
+
+#[test]
+fn a_certificate_that_expires_soon_is_an_alert() {
+    let (now, day) = (1.8e9, 86_400.0);
+    for (end, fires) in [(0.0, false), (now + 21.0 * day, false), (now + 19.0 * day, true), (now - day, true)] {
+        let page = [sample("time", &[], now), sample("phoenixmldb_certificate_end_timestamp_seconds", &[], end)];
+        assert_eq!(holding(&page).contains_key("PhoenixmlDbCertificateExpiring"), fires, "{end}");
+    }
+}
+
 /// Waits until exactly these alerts hold.
 async fn until_holding(nodes: &[String], expected: &[&str]) -> BTreeMap<String, Vec<Labels>> {
     let last = Mutex::new(BTreeMap::new());
@@ -206,8 +233,11 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
     healthy(&client).await;
     until_holding(&nodes, &[]).await;
 
-    // The test below fills a disk.
-    let elsewhere = OVER_A_PERIOD.iter().chain(&["PhoenixmlDbDiskFilling"]).map(|name| (*name).to_owned());
+    // Other tests fill a disk and let a certificate expire.
+    let elsewhere = OVER_A_PERIOD
+        .iter()
+        .chain(&["PhoenixmlDbDiskFilling", "PhoenixmlDbCertificateExpiring"])
+        .map(|name| (*name).to_owned());
     let all: BTreeSet<String> = files::alerts().into_iter().map(|alert| alert.name).collect();
     assert_eq!(seen.into_iter().chain(elsewhere).collect::<BTreeSet<_>>(), all, "every alert is tested");
 }

@@ -30,7 +30,7 @@ pub struct Selector {
 }
 
 const AGGREGATIONS: [&str; 4] = ["sum", "min", "max", "count"];
-const FUNCTIONS: [&str; 5] = ["abs", "absent", "rate", "increase", "histogram_quantile"];
+const FUNCTIONS: [&str; 6] = ["abs", "absent", "rate", "increase", "histogram_quantile", "time"];
 const COMPARISONS: [&str; 6] = ["==", "!=", "<=", ">=", "<", ">"];
 
 /// Binary operators. Those that bind more tightly come later.
@@ -212,7 +212,8 @@ impl Expr {
         match self {
             Self::Number(_) => true,
             Self::Binary { sides, .. } => sides.0.is_number() && sides.1.is_number(),
-            Self::Selector(_) | Self::Call { .. } | Self::Aggregation { .. } => false,
+            Self::Call { function, .. } => function == "time",
+            Self::Selector(_) | Self::Aggregation { .. } => false,
         }
     }
 
@@ -224,6 +225,11 @@ impl Expr {
             Self::Selector(selector) => {
                 let found = samples.iter().filter(|sample| selector.matches(sample));
                 Ok(found.map(|(_, labels, value)| (labels.clone(), *value)).collect())
+            }
+            // A test sets the clock with a sample named `time`.
+            Self::Call { function, .. } if function == "time" => {
+                let now = samples.iter().find(|sample| sample.0 == "time").map_or(0.0, |sample| sample.2);
+                Ok(vec![(Labels::new(), now)])
             }
             Self::Call { function, arguments } => {
                 let argument = arguments.first().ok_or("an argument is missing")?.evaluate(samples)?;
