@@ -56,6 +56,28 @@ fn too_many() -> Error {
     Error::other(format!("the archive contains more than {ARCHIVE_ENTRIES_MAX} files; split it"))
 }
 
+/// A tar archive ends with two blocks of this length that are filled with zeros.
+const TAR_BLOCK_BYTES: usize = 512;
+
+fn truncated() -> Error {
+    Error::other(
+        "the tar archive is truncated or damaged: it has no end-of-archive marker, so none of its files were imported; \
+         copy or create it again",
+    )
+}
+
+fn is_at_end(mut file: &File) -> bool {
+    matches!((file.stream_position(), file.metadata()), (Ok(at), Ok(found)) if at >= found.len())
+}
+
+/// Checks that a tar archive is complete, once its entries have been listed. The library stops both behind the first block
+/// of zeros and at the end of the file, even within an entry. Only the second block tells them apart.
+fn check_tar_end(file: &File) -> Result<()> {
+    let mut block = Vec::new();
+    file.take(TAR_BLOCK_BYTES as u64).read_to_end(&mut block)?;
+    if block == [0_u8; TAR_BLOCK_BYTES] { Ok(()) } else { Err(truncated()) }
+}
+
 /// Length of a file's record in the directory of a zip archive, without the texts behind it, and where it has their lengths:
 /// those of the path, of other fields, and of a comment.
 const ZIP_RECORD_BYTES: usize = 46;
@@ -121,12 +143,12 @@ impl Archive {
         Ok((Self::Zip(archive), entries))
     }
 
-    /// Lists the files of a tar archive.
+    /// Lists the files of a tar archive. Error: it is damaged or truncated.
     pub fn tar(file: File) -> Result<(Self, Vec<Entry>)> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
-        let mut archive = tar::Archive::new(file);
+        let mut archive = tar::Archive::new(&file);
         for entry in archive.entries_with_seek()? {
-            let entry = entry?;
+            let entry = entry.map_err(|error| if is_at_end(&file) { truncated() } else { error })?;
             let kind = entry.header().entry_type();
             if kind.is_dir() {
                 continue;
@@ -144,7 +166,8 @@ impl Archive {
             entries.push(Entry { path, parts, is_link, bytes: entry.size(), number: places.len() });
             places.push((entry.raw_file_position(), entry.size()));
         }
-        Ok((Self::Tar(archive.into_inner(), places), entries))
+        check_tar_end(&file)?;
+        Ok((Self::Tar(file, places), entries))
     }
 
     /// Reads the file with that number.
@@ -263,5 +286,18 @@ mod tests {
         let refused = spool(&mut zeros, &|| 1_000).unwrap_err().to_string();
         assert!(refused.contains("more than 250 times its 1000 bytes"), "{refused}");
         assert!(spool(&mut &b"text"[..], &|| 4).is_ok());
+    }
+
+    #[test]
+    fn a_truncated_tar_archive_is_refused_wherever_it_ends() {
+        // Zeros in a file must not pass for the end of the archive.
+        let files: [(&str, &[u8]); 2] = [("a.xml", b"<a/>"), ("zeros", &[0; 2048])];
+        let whole = tarred(&files).metadata().unwrap().len();
+        for bytes in (256..whole).step_by(256) {
+            let file = tarred(&files);
+            file.set_len(bytes).unwrap();
+            let refused = Archive::tar(file).map(drop).unwrap_err().to_string();
+            assert!(refused.contains("truncated"), "{bytes}: {refused}");
+        }
     }
 }
