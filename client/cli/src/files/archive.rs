@@ -120,7 +120,9 @@ impl Archive {
             if entry.is_dir() {
                 continue;
             }
-            let (path, bytes, is_link) = (entry.name().to_owned(), entry.size(), entry.is_symlink());
+            // Many programs write UTF-8 without setting its flag, and the library then decodes code page 437.
+            let path = std::str::from_utf8(entry.name_raw()).unwrap_or(entry.name());
+            let (path, bytes, is_link) = (path.to_owned(), entry.size(), entry.is_symlink());
             let parts = match parts(&path) {
                 _ if entry.encrypted() => Err("it is encrypted"),
                 _ if is_link => Err("a link"),
@@ -298,6 +300,22 @@ mod tests {
             file.set_len(bytes).unwrap();
             let refused = Archive::tar(file).map(drop).unwrap_err().to_string();
             assert!(refused.contains("truncated"), "{bytes}: {refused}");
+        }
+    }
+
+    /// The library sets the UTF-8 flag unless a name is ASCII, so the names are changed in the bytes.
+    #[test]
+    fn zip_names_without_the_flag_are_utf8_or_else_code_page_437() {
+        for (written, expected) in [(b"K\xC3\xB6ln", "Köln"), (b"K\x94lle", "Kölle")] {
+            let (mut bytes, mut file) = (Vec::new(), zipped(&[("@@@@@", b"<a/>")]));
+            file.rewind().unwrap();
+            file.read_to_end(&mut bytes).unwrap();
+            while let Some(at) = bytes.windows(5).position(|name| name == b"@@@@@") {
+                bytes[at..at + 5].copy_from_slice(written);
+            }
+            file.rewind().unwrap();
+            file.write_all(&bytes).unwrap();
+            assert_eq!(Archive::zip(file).unwrap().1[0].path, expected);
         }
     }
 }
