@@ -152,7 +152,8 @@ impl Archive {
         for entry in archive.entries_with_seek()? {
             let entry = entry.map_err(|error| if is_at_end(&file) { truncated() } else { error })?;
             let kind = entry.header().entry_type();
-            if kind.is_dir() {
+            // `git archive` records its commit in a global header, which is not a file.
+            if kind.is_dir() || kind.is_pax_global_extensions() {
                 continue;
             }
             if entries.len() == ARCHIVE_ENTRIES_MAX {
@@ -269,6 +270,21 @@ mod tests {
         let mut paths: Vec<&str> = entries.iter().map(|entry| entry.path.as_str()).collect();
         paths.sort_unstable();
         assert_eq!(paths, ["a1", "a1", "b"]);
+    }
+
+    #[test]
+    fn the_global_header_of_a_tar_archive_is_not_listed() {
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        for (kind, path) in [(tar::EntryType::XGlobalHeader, "pax_global_header"), (tar::EntryType::Regular, "a.xml")] {
+            let mut header = tar::Header::new_ustar();
+            header.set_entry_type(kind);
+            header.set_size(0);
+            archive.append_data(&mut header, path, std::io::empty()).unwrap();
+        }
+        let mut file = archive.into_inner().unwrap();
+        file.rewind().unwrap();
+        let (_, entries) = Archive::tar(file).unwrap();
+        assert_eq!(entries.iter().map(|entry| entry.path.as_str()).collect::<Vec<_>>(), ["a.xml"]);
     }
 
     #[test]
