@@ -4,13 +4,12 @@ use crate::files::archive::{Archive, Entry, spool};
 use crate::files::content::{Content, begins_with_array, declares_xml, has_values, whole};
 use crate::files::extended;
 use crate::files::limits::{HEAD_BYTES, XZ_KIB_MAX};
+use crate::files::members;
 use crate::files::names::{self, CONTAINER, METADATA};
 use crate::files::naming::Naming;
 use crate::files::place::{Counter, Place, Unpacked};
 use crate::files::settings::Settings;
 use crate::output::quoted;
-use bzip2::bufread::MultiBzDecoder;
-use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::ParseOptions;
@@ -222,10 +221,10 @@ impl Listing {
         let mut from = BufReader::new(from);
         let packed = from.fill_buf().map_or(Content::Other, Content::of);
         let mut from: Box<dyn BufRead + Send> = match packed {
-            Content::Gzip => Box::new(BufReader::new(Unpacked(MultiGzDecoder::new(from)))),
-            Content::Bzip2 => Box::new(BufReader::new(Unpacked(MultiBzDecoder::new(from)))),
+            Content::Gzip => Box::new(BufReader::new(Unpacked(members::gzip(from)))),
+            Content::Bzip2 => Box::new(BufReader::new(Unpacked(members::bzip2(from)))),
             Content::Xz => Box::new(BufReader::new(Unpacked(XzReader::new_mem_limit(from, true, XZ_KIB_MAX)))),
-            Content::Zstd => match zstd::Decoder::with_buffer(from) {
+            Content::Zstd => match members::zstd(from) {
                 Ok(text) => Box::new(BufReader::new(Unpacked(text))),
                 Err(error) => {
                     self.refuse(shown, error.to_string());

@@ -232,6 +232,24 @@ fn archives_are_read_as_folders() {
     );
 }
 
+#[test]
+fn zeros_after_the_last_compressed_member_are_ignored() {
+    let home = tempfile::tempdir().unwrap();
+    let at = |name: &str| home.path().join(name);
+    write(home.path(), &[("lines", b"{}\n[]\n")]);
+    gzip(&at("lines"), &at("lines.gz"));
+    let (gzipped, frame) = (fs_err::read(at("lines.gz")).unwrap(), zstd::encode_all(&b"{}\n[]\n"[..], 1).unwrap());
+    for member in [gzipped.as_slice(), frame.as_slice(), BZIP2] {
+        let mut bytes = member.repeat(2);
+        bytes.resize(10_240, 0);
+        fs_err::write(at("log"), &bytes).unwrap();
+        assert_eq!(names(&list(&at("log"))), ["log/1.json", "log/2.json", "log/3.json", "log/4.json"]);
+        bytes.extend_from_slice(b"anything else is damage");
+        fs_err::write(at("log"), &bytes).unwrap();
+        assert!(stored(&list(&at("log")), Naming::default(), None).pop().unwrap().is_err());
+    }
+}
+
 /// `{}` and `[]` in lines of their own, as `xz` and `bzip2` pack them.
 const XZ: &[u8] = b"\xfd7zXZ\0\0\x04\xe6\xd6\xb4F\x02\0!\x01\x16\0\0\0t/\xe5\xa3\x01\0\x05{}\n[]\n\0\0\0\xbb[\x9dLm\xbb\xa2\x04\0\x01\
     \x1e\x06\xc1/\xa4\x1d\x1f\xb6\xf3}\x01\0\0\0\0\x04YZ";

@@ -10,6 +10,7 @@
 //! | [`clashes`] | finds files that would become the same document |
 //! | [`content`] | what a file holds, by its first bytes |
 //! | [`place`], [`archive`] | files on disk, on standard input, and in zip and tar archives |
+//! | [`members`] | decompresses gzip, bzip2 and zstd |
 //! | [`lines`], [`split`], [`utf8`] | files with many documents |
 //! | [`naming`], [`template`] | which names documents get |
 //!
@@ -28,6 +29,7 @@ pub mod folder;
 pub mod limits;
 pub mod lines;
 pub mod listing;
+pub mod members;
 pub mod names;
 pub mod naming;
 pub mod place;
