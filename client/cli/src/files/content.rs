@@ -46,7 +46,8 @@ impl Content {
         if head.starts_with(b"\x1F\x8B") {
             return Self::Gzip;
         }
-        if head.starts_with(b"\x28\xB5\x2F\xFD") {
+        // `pzstd` begins with a skippable frame (RFC 8878 §3.1.2).
+        if head.starts_with(b"\x28\xB5\x2F\xFD") || matches!(head, [0x50..=0x5F, 0x2A, 0x4D, 0x18, ..]) {
             return Self::Zstd;
         }
         if head.starts_with(b"BZh") && matches!(head.get(3), Some(b'1'..=b'9')) {

@@ -255,6 +255,16 @@ const XZ: &[u8] = b"\xfd7zXZ\0\0\x04\xe6\xd6\xb4F\x02\0!\x01\x16\0\0\0t/\xe5\xa3
     \x1e\x06\xc1/\xa4\x1d\x1f\xb6\xf3}\x01\0\0\0\0\x04YZ";
 const BZIP2: &[u8] = b"BZh91AY&SY\xd0C\xca\x10\0\0\x02B\x80\0\x10\0\n\0\n \x000\xcd\0\xc3F)7\x17rE8P\x90\xd0C\xca\x10";
 
+#[test]
+fn a_zstd_file_may_begin_with_a_skippable_frame() {
+    let home = tempfile::tempdir().unwrap();
+    let mut bytes = b"\x50\x2A\x4D\x18\x04\0\0\0skip".to_vec();
+    bytes.extend(zstd::encode_all(&b"{}\n[]\n"[..], 1).unwrap());
+    let file = home.path().join("log.zst");
+    fs_err::write(&file, bytes).unwrap();
+    assert_eq!(names(&list(&file)), ["log/1.json", "log/2.json"]);
+}
+
 /// Names that are likely to clash: few letters, in both cases, with points, and with long parts.
 fn any_name() -> impl Strategy<Value = String> {
     let part = prop_oneof![
