@@ -2,7 +2,9 @@
 
 use crate::files::split::doctype::Doctype;
 use crate::files::split::markup_end::End;
+use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::{ParseOptions, parse_xml};
+use std::borrow::Cow;
 use std::io::{BufRead, Read};
 
 /// What each document of the file may need.
@@ -48,6 +50,18 @@ impl Prolog {
                 prolog.doctype = Some(Doctype::new(&text));
             }
         }
+    }
+
+    /// Decodes the name of an element from the declared encoding, so that it can be compared with a path.
+    #[must_use]
+    pub fn decoded<'a>(&self, name: &'a [u8]) -> Cow<'a, str> {
+        if !name.is_ascii()
+            && let Ok(text) = decode_text(&[self.declaration.as_slice(), name].concat(), None)
+            && let Some(decoded) = text.get(self.declaration.len()..)
+        {
+            return Cow::Owned(decoded.to_owned());
+        }
+        String::from_utf8_lossy(name)
     }
 }
 

@@ -145,7 +145,7 @@ pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, tak
         };
         let depth = walk.depth();
         let begins = match &event {
-            Event::Start(tag) | Event::Empty(tag) => walk.open(&String::from_utf8_lossy(tag.name().as_ref())),
+            Event::Start(tag) | Event::Empty(tag) => walk.open(&prolog.decoded(tag.name().as_ref())),
             Event::Eof if depth > 0 => return take(Err("the file ends before its last element is closed".to_owned())),
             Event::Eof => return ControlFlow::Continue(()),
             Event::End(_)
@@ -271,6 +271,13 @@ mod tests {
             ControlFlow::Continue(())
         });
         assert!(ended.is_continue());
+    }
+
+    #[test]
+    fn a_path_matches_names_in_the_encoding_of_the_file() {
+        let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><b\xFCcher><buch/></b\xFCcher>";
+        assert_eq!(split("/bücher/buch", text), ["<?xml version='1.0' encoding='ISO-8859-1'?><buch/>"]);
+        assert_eq!(split("/bücher/buch", "<bücher><buch/></bücher>".as_bytes()), ["<buch/>"]);
     }
 
     #[test]
