@@ -203,12 +203,14 @@ async fn every_file_of_a_large_folder_is_stored_or_named() {
     assert_eq!(shown.matches("rejected: ").count(), 400);
     let end = pty.text();
     assert!(end.contains("1000 documents stored") && end.contains("; 400 rejected, 600 skipped"), "{end}");
+    assert!(!end.contains(" replaced"), "{end}");
 
     let output = cli(std::slice::from_ref(&node.client), &["import", "all", &files.display().to_string(), "--json"]);
     assert_eq!(output.status.code(), Some(9));
     let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let count = |field: &str| said[field].as_array().unwrap().len();
     assert_eq!((said["documents"].as_u64(), count("refused"), count("passedOver")), (Some(1_000), 400, 600));
+    assert_eq!(said["replaced"].as_u64(), Some(1_000));
     assert_eq!(client.get_container("all").await.unwrap().documents, 1_000);
     assert!(said["refused"].as_array().unwrap().iter().all(|file| !file["why"].as_str().unwrap().is_empty()));
 }

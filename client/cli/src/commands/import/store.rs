@@ -80,8 +80,8 @@ pub(super) fn read(
 
 /// What became of a document.
 enum Outcome {
-    /// It was stored; the length of its text in bytes.
-    Stored(u64),
+    /// It was stored: the length of its text, and whether it replaced a document.
+    Stored { bytes: u64, has_replaced: bool },
     /// There was one of its name, which an import that goes on leaves as it is.
     There,
     /// The reason lies in this document. The next one may be stored.
@@ -96,6 +96,8 @@ enum Outcome {
 pub(super) struct Done {
     pub(super) documents: u64,
     pub(super) bytes: u64,
+    /// Those of `documents` that replaced a document of the same name.
+    pub(super) replaced: u64,
     /// Documents that existed, and were left as they are.
     pub(super) there: u64,
     pub(super) refused: Vec<Refusal>,
@@ -116,6 +118,11 @@ pub(super) struct Store<'a> {
 fn refusal(what: String, error: &PublicError) -> Refusal {
     let help = if error.help.is_empty() { String::new() } else { format!("; {}", error.help) };
     Refusal { what, why: format!("{}{help}", error.message) }
+}
+
+/// Whether a put replaced a document. The new version keeps the creation time of the one that it replaces.
+fn has_replaced(stored: &DocumentInfo) -> bool {
+    stored.created_ms < stored.modified_ms
 }
 
 /// Whether a refusal has a reason that goes away by itself.
@@ -149,9 +156,9 @@ impl<'a> Store<'a> {
             let options =
                 PutOptions { metadata: metadata.clone(), no_overwrite: self.resumes, ..PutOptions::default() };
             let error = match self.client.put_document_with(self.container, &name, content.clone(), options).await {
-                Ok(_) => {
+                Ok(answer) => {
                     self.accepted.set(before.max(self.accepted.get()) + 1);
-                    return Outcome::Stored(bytes);
+                    return Outcome::Stored { bytes, has_replaced: answer.document.as_ref().is_some_and(has_replaced) };
                 }
                 Err(error) => error,
             };
@@ -212,9 +219,10 @@ impl<'a> Store<'a> {
         let mut left = Vec::new();
         for (place, document) in documents.into_iter().enumerate() {
             match results.as_ref().and_then(|results| results.get(place)) {
-                Some(Ok(_)) => {
+                Some(Ok(stored)) => {
                     self.accepted.set(self.accepted.get() + 1);
-                    outcomes.push(Outcome::Stored(document.content.len() as u64));
+                    let bytes = document.content.len() as u64;
+                    outcomes.push(Outcome::Stored { bytes, has_replaced: has_replaced(stored) });
                 }
                 Some(Err(error)) if error.code.concerns_one_document() && error.code != Code::TxnConflict => {
                     outcomes.push(Outcome::Refused(refusal(document.what, error)));
@@ -237,11 +245,12 @@ impl<'a> Store<'a> {
         let batches = sources.ready_chunks(BATCH_MAX).flat_map(|all| futures::stream::iter(batches(all)));
         let outcomes = batches.map(|batch| self.many(batch)).buffer_unordered(BATCHES_MAX);
         let mut outcomes = std::pin::pin!(outcomes.flat_map(futures::stream::iter));
-        let mut done = Done { documents: 0, bytes: 0, there: 0, refused, ended: None };
+        let mut done = Done { documents: 0, bytes: 0, replaced: 0, there: 0, refused, ended: None };
         let mut late_in_a_row = 0;
         while let Some(outcome) = outcomes.next().await {
             match outcome {
-                Outcome::Stored(bytes) => {
+                Outcome::Stored { bytes, has_replaced } => {
+                    done.replaced += u64::from(has_replaced);
                     (done.documents, done.bytes) = (done.documents + 1, done.bytes + bytes);
                     late_in_a_row = 0;
                 }

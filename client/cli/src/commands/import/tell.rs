@@ -37,7 +37,7 @@ fn by_reason(passed_over: &[Refusal]) -> Vec<String> {
 
 impl Told<'_> {
     pub(super) fn tell(&self, out: &Out) -> Result<(), CliError> {
-        let Self { done: Done { documents, bytes, there, refused, .. }, listing, took } = self;
+        let Self { done: Done { documents, bytes, replaced, there, refused, .. }, listing, took } = self;
         let Listing { passed_over, renamed, composed, .. } = listing;
         if out.json() {
             let list: Vec<_> =
@@ -45,7 +45,7 @@ impl Told<'_> {
             let passed: Vec<_> = passed_over.iter().map(|file| &file.what).collect();
             let reasons: Vec<_> = passed_over.iter().map(|file| &file.why).collect();
             let renamed: BTreeMap<_, _> = renamed.iter().cloned().collect();
-            let value = json!({ "documents": documents, "bytes": bytes, "refused": list, "passedOver": passed, "passedOverWhy": reasons, "existing": there, "renamed": renamed });
+            let value = json!({ "documents": documents, "bytes": bytes, "refused": list, "passedOver": passed, "passedOverWhy": reasons, "existing": there, "renamed": renamed, "replaced": replaced });
             return out.value("Import", &value);
         }
         // Names of files may have line ends, and each file is to be one line.
@@ -65,8 +65,9 @@ impl Told<'_> {
         }
         let (size, ms) = (bytesize::ByteSize(*bytes), took.as_millis());
         let there = if *there > 0 { format!(", {there} already present") } else { String::new() };
+        let replaced = if *replaced > 0 { format!(", {replaced} replaced") } else { String::new() };
         let passed = if passed_over.is_empty() { String::new() } else { format!(", {} skipped", passed_over.len()) };
         let documents = plural(*documents as usize, "document");
-        out.line(&format!("{documents} stored, {size} in {ms} ms; {} rejected{passed}{there}", refused.len()))
+        out.line(&format!("{documents} stored, {size} in {ms} ms; {} rejected{passed}{there}{replaced}", refused.len()))
     }
 }
