@@ -13,6 +13,8 @@ pub struct Prolog {
     /// `<?xml … ?>`, which names the encoding.
     pub declaration: Vec<u8>,
     pub doctype: Option<Doctype>,
+    /// Whether there is an XML declaration or a document type, either of which marks the beginning of a document.
+    pub is_declared: bool,
 }
 
 impl Prolog {
@@ -43,11 +45,13 @@ impl Prolog {
             before += text.len() as u64 - 1;
             if text.starts_with(b"<?xml") && text.get(5).is_some_and(u8::is_ascii_whitespace) {
                 prolog.declaration = if is_decoded { Vec::new() } else { text };
+                prolog.is_declared = true;
             } else if text.starts_with(b"<!DOCTYPE") {
                 // No declaration is about an element of this name.
                 let whole = [&prolog.declaration, &text[..], b"<_/>"].concat();
                 parse_xml(&whole, &ParseOptions::default()).map_err(|error| error.message)?;
                 prolog.doctype = Some(Doctype::new(&text));
+                prolog.is_declared = true;
             }
         }
     }

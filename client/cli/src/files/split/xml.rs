@@ -123,13 +123,39 @@ fn written(event: &Event<'_>) -> Vec<u8> {
 
 /// Gives the elements at the path to `take`. `is_decoded`: the text was in UTF-16, and is in UTF-8 now.
 pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, take: &mut Take<'_>) -> ControlFlow<()> {
-    let mut from = Bounded { from, left: DOCUMENT_BYTES_MAX };
-    let (prolog, root, before) = match Prolog::read(&mut from, is_decoded) {
-        Ok(read) => read,
-        Err(why) => return take(Err(why)),
-    };
-    let mut text = Cursor::new(root).chain(from.from);
-    let mut reader = quick_xml::Reader::from_reader(Bounded { from: &mut text, left: 0 });
+    let (mut prolog, mut position) = (Prolog::default(), 0_u64);
+    // A file may hold several concatenated documents, each with its own encoding and entities.
+    loop {
+        let mut bounded = Bounded { from: &mut *from, left: DOCUMENT_BYTES_MAX };
+        let (next, root, before) = match Prolog::read(&mut bounded, is_decoded) {
+            Ok(read) => read,
+            Err(why) => return take(Err(why)),
+        };
+        if root.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        // Logs have one prolog for many root elements.
+        if next.is_declared {
+            prolog = next;
+        }
+        let mut text = Cursor::new(root).chain(&mut *from);
+        match split_root(&mut text, &prolog, position + before, path, take)? {
+            Some(behind) => position = behind,
+            None => return ControlFlow::Continue(()),
+        }
+    }
+}
+
+/// Splits one root element, which `before` bytes of the file precede. Continues with the position behind the element, or
+/// with `None` if the file cannot be read any further.
+fn split_root(
+    from: &mut dyn BufRead,
+    prolog: &Prolog,
+    before: u64,
+    path: &SplitPath,
+    take: &mut Take<'_>,
+) -> ControlFlow<(), Option<u64>> {
+    let mut reader = quick_xml::Reader::from_reader(Bounded { from, left: 0 });
     // A bare & is a fault of its document, and not of the whole file.
     reader.config_mut().allow_dangling_amp = true;
     let (mut around, mut walk) = (Vec::<Inherited>::new(), Walk::new(path));
@@ -141,13 +167,18 @@ pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, tak
         reader.get_mut().left = DOCUMENT_BYTES_MAX;
         let event = match reader.read_event_into(&mut buffer) {
             Ok(event) => event,
-            Err(error) => return take(Err(format!("{error}, at byte {}", before + reader.error_position()))),
+            Err(error) => {
+                take(Err(format!("{error}, at byte {}", before + reader.error_position())))?;
+                return ControlFlow::Continue(None);
+            }
         };
         let depth = walk.depth();
         let begins = match &event {
             Event::Start(tag) | Event::Empty(tag) => walk.open(&prolog.decoded(tag.name().as_ref())),
-            Event::Eof if depth > 0 => return take(Err("the file ends before its last element is closed".to_owned())),
-            Event::Eof => return ControlFlow::Continue(()),
+            Event::Eof => {
+                take(Err("the file ends before its last element is closed".to_owned()))?;
+                return ControlFlow::Continue(None);
+            }
             Event::End(_)
             | Event::Text(_)
             | Event::CData(_)
@@ -161,13 +192,13 @@ pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, tak
             (Some((text, _)), event) if text.len() <= DOCUMENT_BYTES_MAX => text.extend(written(event)),
             (Some(_), _) => {}
             (None, Event::Start(tag)) if begins => {
-                copy = Some(([begin(&prolog, tag, &around), b">".to_vec()].concat(), depth));
+                copy = Some(([begin(prolog, tag, &around), b">".to_vec()].concat(), depth));
             }
             (None, Event::Empty(tag)) if begins => {
-                take(end(&prolog, &[begin(&prolog, tag, &around), b"/>".to_vec()].concat()))?;
+                take(end(prolog, &[begin(prolog, tag, &around), b"/>".to_vec()].concat()))?;
             }
             (None, Event::Start(tag)) => {
-                let (own, by_default) = inherited(&prolog, tag, depth);
+                let (own, by_default) = inherited(prolog, tag, depth);
                 for mut one in own.into_iter().chain(by_default) {
                     if one.name == BASE {
                         one.value = absolute_base(&around, &one.value).unwrap_or(one.value);
@@ -182,7 +213,10 @@ pub fn documents(from: &mut dyn BufRead, is_decoded: bool, path: &SplitPath, tak
             let depth = walk.depth();
             if copy.as_ref().is_some_and(|(_, root)| *root == depth) {
                 let text = copy.take().map(|(text, _)| text).unwrap_or_default();
-                take(end(&prolog, &text))?;
+                take(end(prolog, &text))?;
+            }
+            if depth == 0 {
+                return ControlFlow::Continue(Some(before + reader.buffer_position()));
             }
             around.retain(|outer| outer.depth < depth);
         }
@@ -286,5 +320,15 @@ mod tests {
         assert!(all.len() == 2 && all[0] == "<b/>" && all[1].contains("at byte"), "{all:?}");
         let all = split("/a/b", b"<a><b/>");
         assert_eq!(all, ["<b/>", "the file ends before its last element is closed"]);
+    }
+
+    #[test]
+    fn concatenated_documents_are_read_with_their_own_prologs() {
+        let north = "<?xml version='1.0' encoding='ISO-8859-1'?><!DOCTYPE g [<!ENTITY o 'North'>]><g>&o;</g>";
+        let south = "<?xml version='1.0'?><!DOCTYPE g [<!ENTITY o 'South'>]><g>&o;</g>";
+        let file = format!("{north}\n{south}\n<g>&o;</g>\n<!-- end -->\n");
+        assert_eq!(split("/g", file.as_bytes()), [north, south, south]);
+        let all = split("/g", b"<g/>\n<g></h>");
+        assert!(all.len() == 2 && all[1].ends_with("at byte 8"), "{all:?}");
     }
 }
