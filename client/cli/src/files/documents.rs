@@ -66,7 +66,7 @@ pub fn documents(
         };
         take(named.map_err(|why| Refusal { what, why }))
     };
-    let Some(split) = split.filter(|_| found.kind == Kind::Split) else {
+    let Some(split) = split.filter(|_| found.kind != Kind::Whole) else {
         if found.kind == Kind::Values {
             let each = |file: &mut dyn BufRead| {
                 let mut next = |number: usize, value: Result<Vec<u8>, String>| {
@@ -82,13 +82,14 @@ pub fn documents(
     };
     let mut number = 0;
     let each = |file: &mut dyn BufRead| {
-        let is_json = is_json(file.fill_buf().unwrap_or_default());
+        let is_json = found.kind == Kind::Values || is_json(file.fill_buf().unwrap_or_default());
         let ending = if is_json { "json" } else { "xml" };
         let mut next = |content: Result<Vec<u8>, String>| {
             number += 1;
             made(format!("{}{number}.{ending}", found.name), content.map(|content| (content, None)))
         };
         utf8(file, |mut file, is_decoded| match is_json {
+            true if found.kind == Kind::Values => json::in_each_value(file, split, &mut next),
             true => json::documents(&mut file, split, &mut next),
             false => xml::documents(file, is_decoded, split, &mut next),
         })

@@ -39,7 +39,7 @@ const FIRST: &str = "1.json";
 pub enum Kind {
     /// The file is a document.
     Whole,
-    /// Each JSON value is a document.
+    /// Each JSON value is a document, or is split by itself if there is a `--split`.
     Values,
     /// Each element at the path of `--split` is a document.
     Split,
@@ -114,11 +114,17 @@ const COMPRESSED: [&str; 4] = [".gz", ".zst", ".bz2", ".xz"];
 const EMPTY: &str = "empty";
 const ARCHIVE: &str = "an archive or compressed file, which is imported only when named explicitly";
 
+/// How a JSON text is read for `--split`. Whatever its ending promises, it may be a single array, which has to be streamed.
+fn kind_to_split(name: &str, head: &[u8], has_values: bool) -> Kind {
+    if has_values || (ends_in(name, &VALUES) && !begins_with_array(head)) { Kind::Values } else { Kind::Split }
+}
+
 /// How documents lie in a file of a folder or an archive. Error: why the file is none.
 fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
     // What cannot be read is reported when its turn comes.
     let Ok(head) = place.head() else { return Ok(Kind::Whole) };
     let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head);
+    let has_several = || place.read(&Counter::default(), has_values).flatten().is_ok_and(|(_, has)| has);
     match Content::of(&head) {
         Content::Empty => Err(EMPTY.to_owned()),
         Content::Zip
@@ -129,11 +135,10 @@ fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
         | Content::Xz
         | Content::Packed(..) => Err(ARCHIVE.to_owned()),
         Content::AppleDouble => Err("macOS metadata file".to_owned()),
+        Content::Json if splits => Ok(kind_to_split(path, &head, has_several())),
         _ if ends_in(path, &VALUES) => Ok(Kind::Values),
-        Content::Markup | Content::Json if splits => Ok(Kind::Split),
-        Content::Json if place.read(&Counter::default(), has_values).flatten().is_ok_and(|(_, has)| has) => {
-            Ok(Kind::Values)
-        }
+        Content::Markup if splits => Ok(Kind::Split),
+        Content::Json if has_several() => Ok(Kind::Values),
         Content::Markup | Content::Json | Content::Other if is_meant => Ok(Kind::Whole),
         Content::Markup | Content::Json => match place.read(&Counter::default(), whole) {
             Ok(Ok(text)) => match parse_document(&text, &ParseOptions::default()) {
@@ -254,6 +259,7 @@ impl Listing {
         };
         let blank = head.len() - head.trim_ascii_start().len();
         let content = Content::of(&head[if blank < HEAD_BYTES { 0 } else { blank }..]);
+        let split_json = kind_to_split(name, &head, has_values);
         let mut from = Cursor::new(head).chain(from);
         let kind = match content {
             Content::Empty => {
@@ -278,7 +284,8 @@ impl Listing {
                     }
                 };
             }
-            Content::Markup | Content::Json if looking.splits => Kind::Split,
+            Content::Markup if looking.splits => Kind::Split,
+            Content::Json if looking.splits => split_json,
             _ if has_values || ends_in(name, &VALUES) => Kind::Values,
             Content::Markup | Content::Json | Content::Other | Content::AppleDouble => Kind::Whole,
         };

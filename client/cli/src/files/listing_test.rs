@@ -177,6 +177,28 @@ fn one_large_file_becomes_many_documents() {
     assert_eq!(all.into_iter().map(|source| source.unwrap().name).collect::<Vec<_>>(), ["b.xml", "a.xml"]);
 }
 
+#[test]
+fn a_split_path_applies_to_each_json_line() {
+    let home = tempfile::tempdir().unwrap();
+    let at = |name: &str| home.path().join(name);
+    let lines = b"{\"s\":{\"n\":1}}\n{\"s\" 2}\n{\"s\":{\"n\":3}}\n";
+    write(home.path(), &[("a.ndjson", lines), ("a.json", lines), ("array.ndjson", b"[\n{},\n{}\n]\n")]);
+    gzip(&at("a.ndjson"), &at("a.gz"));
+    let split = |file: &str, path: &str| -> Vec<String> {
+        let path: SplitPath = path.parse().unwrap();
+        let all = stored(&listed(&[at(file)], &Naming::default(), Some(&path)), Naming::default(), Some(&path));
+        let text = |source: Source| String::from_utf8_lossy(&source.content).into_owned();
+        all.into_iter().map(|source| source.map_or_else(|refusal| refusal.why, text)).collect()
+    };
+    for file in ["a.ndjson", "a.json", "a.gz"] {
+        let all = split(file, "/map/s");
+        assert_eq!((all.first().unwrap().as_str(), all.last().unwrap().as_str()), ("{\"n\":1}", "{\"n\":3}"), "{file}");
+        assert!(all[1].starts_with("in the value on line 2: "), "{file}: {all:?}");
+    }
+    assert_eq!(split("array.ndjson", "/array/_"), ["{}", "{}"]);
+    assert_eq!(split("array.ndjson", "/map/s"), ["no element matches /map/s"]);
+}
+
 /// Packs a folder as people do.
 fn tar(folder: &Path, file: &Path) {
     let mut archive = tar::Builder::new(fs_err::File::create(file).unwrap());

@@ -1,10 +1,11 @@
 //! Splits JSON, with events instead of a tree.
 
+use crate::files::lines::values;
 use crate::files::split::path::{SplitPath, Walk};
 use crate::files::split::{Take, too_long};
 use json_event_parser::{JsonEvent, LowLevelJsonSerializer, ReaderJsonParser};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use std::io::Read;
+use std::io::{BufRead, Read};
 use std::ops::ControlFlow;
 
 /// What surrounds the next value: the name of its member, or an array.
@@ -19,6 +20,19 @@ struct Copy {
     writer: LowLevelJsonSerializer,
     text: Vec<u8>,
     depth: usize,
+}
+
+/// Applies the path to each value of a text with one value after the other. A broken value does not spoil the next.
+pub fn in_each_value(from: &mut dyn BufRead, path: &SplitPath, take: &mut Take<'_>) -> ControlFlow<()> {
+    values(from, &mut |line: usize, value: Result<Vec<u8>, String>| {
+        let mut with_line = |document: Result<Vec<u8>, String>| {
+            take(document.map_err(|why| format!("in the value on line {line}: {why}")))
+        };
+        match value {
+            Ok(text) => documents(&mut text.as_slice(), path, &mut with_line),
+            Err(why) => with_line(Err(why)),
+        }
+    })
 }
 
 /// Gives the objects and arrays at the path to `take`.
