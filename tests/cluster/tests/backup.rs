@@ -245,7 +245,10 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
     let after = contents(&client, None).await;
     let listed = ok(&cli(&at, &["backup", "ls", &folder.path().display().to_string()]));
     assert!(listed.contains("full.tar") && listed.contains("changes.tar"), "{listed}");
+    assert!(listed.contains("  full  ") && listed.contains("  incremental  "), "{listed}");
 
+    let (code, why) = refused(&cli(&at, &["backup", "--to", &full, "--since", &full, "--overwrite"]));
+    assert!(code == 1 && why.contains("the base that the incremental backup needs"), "{why}");
     let (code, why) = refused(&cli(&at, &["backup", "--to", &path("x.tar"), "--since", &changes]));
     assert!(code == 1 && why.contains("pass a full backup"), "{why}");
     let (code, why) = refused(&cli(&at, &["restore", "--from", &changes]));
@@ -319,6 +322,25 @@ async fn a_backup_that_fails_leaves_no_file() {
         assert!(code == 1 && why.contains("documents-00000001.ndjson.zst is corrupt"), "{why}");
     }
     assert!(client.list_containers(false).await.unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_under_nohup_outlives_its_terminal() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, _client) = single(folder.path()).await;
+    let path = folder.path().join("backup.tar").display().to_string();
+    // The backup cannot finish before the signal arrives.
+    signal("STOP", &[node.pid().unwrap()]);
+    let mut backup = Command::new("nohup");
+    backup.arg(phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap());
+    backup.args(["--endpoint", &node.client, "backup", "--to", &path]);
+    let backup = backup.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    until("it asks the node", || async { listens_for_interrupt(backup.id()) }).await;
+    signal("HUP", &[backup.id()]);
+    signal("CONT", &[node.pid().unwrap()]);
+    drop(ok(&backup.wait_with_output().unwrap()));
+    assert_eq!(files(folder.path()), ["backup.tar"]);
 }
 
 /// Whether a process has a handler for SIGINT, number 2.

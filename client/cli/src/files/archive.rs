@@ -56,6 +56,28 @@ fn too_many() -> Error {
     Error::other(format!("the archive contains more than {ARCHIVE_ENTRIES_MAX} files; split it"))
 }
 
+/// A tar archive ends with two blocks of this length that are filled with zeros.
+const TAR_BLOCK_BYTES: usize = 512;
+
+fn truncated() -> Error {
+    Error::other(
+        "the tar archive is truncated or damaged: it has no end-of-archive marker, so none of its files were imported; \
+         copy or create it again",
+    )
+}
+
+fn is_at_end(mut file: &File) -> bool {
+    matches!((file.stream_position(), file.metadata()), (Ok(at), Ok(found)) if at >= found.len())
+}
+
+/// Checks that a tar archive is complete, once its entries have been listed. The library stops both behind the first block
+/// of zeros and at the end of the file, even within an entry. Only the second block tells them apart.
+fn check_tar_end(file: &File) -> Result<()> {
+    let mut block = Vec::new();
+    file.take(TAR_BLOCK_BYTES as u64).read_to_end(&mut block)?;
+    if block == [0_u8; TAR_BLOCK_BYTES] { Ok(()) } else { Err(truncated()) }
+}
+
 /// Length of a file's record in the directory of a zip archive, without the texts behind it, and where it has their lengths:
 /// those of the path, of other fields, and of a comment.
 const ZIP_RECORD_BYTES: usize = 46;
@@ -98,7 +120,9 @@ impl Archive {
             if entry.is_dir() {
                 continue;
             }
-            let (path, bytes, is_link) = (entry.name().to_owned(), entry.size(), entry.is_symlink());
+            // Many programs write UTF-8 without setting its flag, and the library then decodes code page 437.
+            let path = std::str::from_utf8(entry.name_raw()).unwrap_or(entry.name());
+            let (path, bytes, is_link) = (path.to_owned(), entry.size(), entry.is_symlink());
             let parts = match parts(&path) {
                 _ if entry.encrypted() => Err("it is encrypted"),
                 _ if is_link => Err("a link"),
@@ -121,14 +145,15 @@ impl Archive {
         Ok((Self::Zip(archive), entries))
     }
 
-    /// Lists the files of a tar archive.
+    /// Lists the files of a tar archive. Error: it is damaged or truncated.
     pub fn tar(file: File) -> Result<(Self, Vec<Entry>)> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
-        let mut archive = tar::Archive::new(file);
+        let mut archive = tar::Archive::new(&file);
         for entry in archive.entries_with_seek()? {
-            let entry = entry?;
+            let entry = entry.map_err(|error| if is_at_end(&file) { truncated() } else { error })?;
             let kind = entry.header().entry_type();
-            if kind.is_dir() {
+            // `git archive` records its commit in a global header, which is not a file.
+            if kind.is_dir() || kind.is_pax_global_extensions() {
                 continue;
             }
             if entries.len() == ARCHIVE_ENTRIES_MAX {
@@ -144,7 +169,8 @@ impl Archive {
             entries.push(Entry { path, parts, is_link, bytes: entry.size(), number: places.len() });
             places.push((entry.raw_file_position(), entry.size()));
         }
-        Ok((Self::Tar(archive.into_inner(), places), entries))
+        check_tar_end(&file)?;
+        Ok((Self::Tar(file, places), entries))
     }
 
     /// Reads the file with that number.
@@ -247,6 +273,21 @@ mod tests {
     }
 
     #[test]
+    fn the_global_header_of_a_tar_archive_is_not_listed() {
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        for (kind, path) in [(tar::EntryType::XGlobalHeader, "pax_global_header"), (tar::EntryType::Regular, "a.xml")] {
+            let mut header = tar::Header::new_ustar();
+            header.set_entry_type(kind);
+            header.set_size(0);
+            archive.append_data(&mut header, path, std::io::empty()).unwrap();
+        }
+        let mut file = archive.into_inner().unwrap();
+        file.rewind().unwrap();
+        let (_, entries) = Archive::tar(file).unwrap();
+        assert_eq!(entries.iter().map(|entry| entry.path.as_str()).collect::<Vec<_>>(), ["a.xml"]);
+    }
+
+    #[test]
     fn no_path_leads_out_of_an_archive() {
         let files: [(&str, &[u8]); 4] = [("/etc/a", b""), ("../a", b""), ("a/../../b", b""), (r"C:\a", b"")];
         for (_, entries) in [Archive::zip(zipped(&files)).unwrap(), Archive::tar(tarred(&files)).unwrap()] {
@@ -263,5 +304,34 @@ mod tests {
         let refused = spool(&mut zeros, &|| 1_000).unwrap_err().to_string();
         assert!(refused.contains("more than 250 times its 1000 bytes"), "{refused}");
         assert!(spool(&mut &b"text"[..], &|| 4).is_ok());
+    }
+
+    #[test]
+    fn a_truncated_tar_archive_is_refused_wherever_it_ends() {
+        // Zeros in a file must not pass for the end of the archive.
+        let files: [(&str, &[u8]); 2] = [("a.xml", b"<a/>"), ("zeros", &[0; 2048])];
+        let whole = tarred(&files).metadata().unwrap().len();
+        for bytes in (256..whole).step_by(256) {
+            let file = tarred(&files);
+            file.set_len(bytes).unwrap();
+            let refused = Archive::tar(file).map(drop).unwrap_err().to_string();
+            assert!(refused.contains("truncated"), "{bytes}: {refused}");
+        }
+    }
+
+    /// The library sets the UTF-8 flag unless a name is ASCII, so the names are changed in the bytes.
+    #[test]
+    fn zip_names_without_the_flag_are_utf8_or_else_code_page_437() {
+        for (written, expected) in [(b"K\xC3\xB6ln", "Köln"), (b"K\x94lle", "Kölle")] {
+            let (mut bytes, mut file) = (Vec::new(), zipped(&[("@@@@@", b"<a/>")]));
+            file.rewind().unwrap();
+            file.read_to_end(&mut bytes).unwrap();
+            while let Some(at) = bytes.windows(5).position(|name| name == b"@@@@@") {
+                bytes[at..at + 5].copy_from_slice(written);
+            }
+            file.rewind().unwrap();
+            file.write_all(&bytes).unwrap();
+            assert_eq!(Archive::zip(file).unwrap().1[0].path, expected);
+        }
     }
 }

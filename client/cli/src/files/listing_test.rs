@@ -177,6 +177,28 @@ fn one_large_file_becomes_many_documents() {
     assert_eq!(all.into_iter().map(|source| source.unwrap().name).collect::<Vec<_>>(), ["b.xml", "a.xml"]);
 }
 
+#[test]
+fn a_split_path_applies_to_each_json_line() {
+    let home = tempfile::tempdir().unwrap();
+    let at = |name: &str| home.path().join(name);
+    let lines = b"{\"s\":{\"n\":1}}\n{\"s\" 2}\n{\"s\":{\"n\":3}}\n";
+    write(home.path(), &[("a.ndjson", lines), ("a.json", lines), ("array.ndjson", b"[\n{},\n{}\n]\n")]);
+    gzip(&at("a.ndjson"), &at("a.gz"));
+    let split = |file: &str, path: &str| -> Vec<String> {
+        let path: SplitPath = path.parse().unwrap();
+        let all = stored(&listed(&[at(file)], &Naming::default(), Some(&path)), Naming::default(), Some(&path));
+        let text = |source: Source| String::from_utf8_lossy(&source.content).into_owned();
+        all.into_iter().map(|source| source.map_or_else(|refusal| refusal.why, text)).collect()
+    };
+    for file in ["a.ndjson", "a.json", "a.gz"] {
+        let all = split(file, "/map/s");
+        assert_eq!((all.first().unwrap().as_str(), all.last().unwrap().as_str()), ("{\"n\":1}", "{\"n\":3}"), "{file}");
+        assert!(all[1].starts_with("in the value on line 2: "), "{file}: {all:?}");
+    }
+    assert_eq!(split("array.ndjson", "/array/_"), ["{}", "{}"]);
+    assert_eq!(split("array.ndjson", "/map/s"), ["no element matches /map/s"]);
+}
+
 /// Packs a folder as people do.
 fn tar(folder: &Path, file: &Path) {
     let mut archive = tar::Builder::new(fs_err::File::create(file).unwrap());
@@ -232,10 +254,38 @@ fn archives_are_read_as_folders() {
     );
 }
 
+#[test]
+fn zeros_after_the_last_compressed_member_are_ignored() {
+    let home = tempfile::tempdir().unwrap();
+    let at = |name: &str| home.path().join(name);
+    write(home.path(), &[("lines", b"{}\n[]\n")]);
+    gzip(&at("lines"), &at("lines.gz"));
+    let (gzipped, frame) = (fs_err::read(at("lines.gz")).unwrap(), zstd::encode_all(&b"{}\n[]\n"[..], 1).unwrap());
+    for member in [gzipped.as_slice(), frame.as_slice(), BZIP2] {
+        let mut bytes = member.repeat(2);
+        bytes.resize(10_240, 0);
+        fs_err::write(at("log"), &bytes).unwrap();
+        assert_eq!(names(&list(&at("log"))), ["log/1.json", "log/2.json", "log/3.json", "log/4.json"]);
+        bytes.extend_from_slice(b"anything else is damage");
+        fs_err::write(at("log"), &bytes).unwrap();
+        assert!(stored(&list(&at("log")), Naming::default(), None).pop().unwrap().is_err());
+    }
+}
+
 /// `{}` and `[]` in lines of their own, as `xz` and `bzip2` pack them.
 const XZ: &[u8] = b"\xfd7zXZ\0\0\x04\xe6\xd6\xb4F\x02\0!\x01\x16\0\0\0t/\xe5\xa3\x01\0\x05{}\n[]\n\0\0\0\xbb[\x9dLm\xbb\xa2\x04\0\x01\
     \x1e\x06\xc1/\xa4\x1d\x1f\xb6\xf3}\x01\0\0\0\0\x04YZ";
 const BZIP2: &[u8] = b"BZh91AY&SY\xd0C\xca\x10\0\0\x02B\x80\0\x10\0\n\0\n \x000\xcd\0\xc3F)7\x17rE8P\x90\xd0C\xca\x10";
+
+#[test]
+fn a_zstd_file_may_begin_with_a_skippable_frame() {
+    let home = tempfile::tempdir().unwrap();
+    let mut bytes = b"\x50\x2A\x4D\x18\x04\0\0\0skip".to_vec();
+    bytes.extend(zstd::encode_all(&b"{}\n[]\n"[..], 1).unwrap());
+    let file = home.path().join("log.zst");
+    fs_err::write(&file, bytes).unwrap();
+    assert_eq!(names(&list(&file)), ["log/1.json", "log/2.json"]);
+}
 
 /// Names that are likely to clash: few letters, in both cases, with points, and with long parts.
 fn any_name() -> impl Strategy<Value = String> {

@@ -3,6 +3,7 @@
 use crate::cluster::{POLL, snapshot};
 use crate::error::CliError;
 use crate::exit::Exit;
+use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::v1::ContainerInfo;
@@ -26,6 +27,7 @@ pub(crate) async fn known(client: &Client, is_stale: bool) -> Result<ClusterSnap
 }
 
 /// The containers with their options. A node may hear of a new container a moment later than the controllers.
+/// Error: the user may not read one of them.
 pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Result<Vec<ContainerInfo>, CliError> {
     let deadline = Instant::now() + client.options().request_timeout;
     loop {
@@ -34,10 +36,22 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         let Some(unknown) = unknown else {
             return Ok(known.into_iter().filter(|known| wanted.iter().any(|wanted| wanted.id == known.id)).collect());
         };
+        if let Some(denied) = denied_read(client, &unknown.name).await {
+            return Err(CliError::new(Exit::Auth, denied.to_string()).next(denied.help()));
+        }
         if Instant::now() >= deadline {
             let why = format!("container {} was just deleted, or is not yet known to any node", unknown.name);
             return Err(CliError::new(Exit::Failed, why).next("retry the command"));
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Why the user may not read a container. Nodes answer as if a container without any grant did not exist, so only the
+/// user's grants tell. `None`: the user may read it, or the grants are unknown.
+async fn denied_read(client: &Client, container: &str) -> Option<Denied> {
+    let me = client.who_am_i().await.ok()?;
+    let grants = me.grants.iter().map(|grant| Grant::parse(grant).ok()).collect::<Option<Vec<_>>>()?;
+    let caller = Caller { user: Some(me.user).filter(|user| !user.is_empty()), rights: Rights::of(grants) };
+    caller.check_container_right(container, Permissions::of(&[Permission::Get])).err()
 }

@@ -2,7 +2,9 @@
 
 use crate::files::split::doctype::Doctype;
 use crate::files::split::markup_end::End;
+use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::{ParseOptions, parse_xml};
+use std::borrow::Cow;
 use std::io::{BufRead, Read};
 
 /// What each document of the file may need.
@@ -11,6 +13,8 @@ pub struct Prolog {
     /// `<?xml … ?>`, which names the encoding.
     pub declaration: Vec<u8>,
     pub doctype: Option<Doctype>,
+    /// Whether there is an XML declaration or a document type, either of which marks the beginning of a document.
+    pub is_declared: bool,
 }
 
 impl Prolog {
@@ -41,13 +45,27 @@ impl Prolog {
             before += text.len() as u64 - 1;
             if text.starts_with(b"<?xml") && text.get(5).is_some_and(u8::is_ascii_whitespace) {
                 prolog.declaration = if is_decoded { Vec::new() } else { text };
+                prolog.is_declared = true;
             } else if text.starts_with(b"<!DOCTYPE") {
                 // No declaration is about an element of this name.
                 let whole = [&prolog.declaration, &text[..], b"<_/>"].concat();
                 parse_xml(&whole, &ParseOptions::default()).map_err(|error| error.message)?;
                 prolog.doctype = Some(Doctype::new(&text));
+                prolog.is_declared = true;
             }
         }
+    }
+
+    /// Decodes the name of an element from the declared encoding, so that it can be compared with a path.
+    #[must_use]
+    pub fn decoded<'a>(&self, name: &'a [u8]) -> Cow<'a, str> {
+        if !name.is_ascii()
+            && let Ok(text) = decode_text(&[self.declaration.as_slice(), name].concat(), None)
+            && let Some(decoded) = text.get(self.declaration.len()..)
+        {
+            return Cow::Owned(decoded.to_owned());
+        }
+        String::from_utf8_lossy(name)
     }
 }
 
