@@ -9,7 +9,8 @@ use std::sync::Arc;
 pub fn start_log(filter: &str) {
     let filter = tracing_subscriber::EnvFilter::new(filter);
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    log.with_ansi(std::io::stderr().is_terminal()).init();
+    // Reporting a failed write would panic once the terminal is closed, which a server outlives.
+    log.with_ansi(std::io::stderr().is_terminal()).log_internal_errors(false).init();
 }
 
 /// Prints on stderr why a program does not start: what has failed, why, and what to type next.

@@ -1,7 +1,7 @@
 //! Containers that are deleted and created again, while some nodes still have an old map.
 
 use super::{LIMIT, ask, coordinator, eventually, put, text, with_cluster};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, ReadConsistency};
 use phoenixmldb_sim::world::MAP_DELAY_MS_MAX;
 use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, ShardId};
 use std::time::Duration;
