@@ -175,24 +175,10 @@ fn with_word_replaced(line: &[String], wrong: &str, right: &str) -> Option<Strin
     shlex::try_join(words.iter().map(String::as_str)).ok()
 }
 
-/// The Levenshtein distance between two words.
-fn edit_distance(from: &str, to: &str) -> usize {
-    let mut row: Vec<usize> = (0..=to.chars().count()).collect();
-    for old in from.chars() {
-        let mut next = vec![row[0] + 1];
-        for (at, new) in to.chars().enumerate() {
-            let edits = (row[at] + usize::from(old != new)).min(row[at + 1] + 1).min(next[at] + 1);
-            next.push(edits);
-        }
-        row = next;
-    }
-    row[row.len() - 1]
-}
-
 /// Whether a command or flag may be suggested for the one that was typed. `clap` also offers names that merely share a
 /// word, such as `--election-timeout` for `--shutdown-timeout`, and those mean something else.
 fn is_safe_correction(typed: &str, near: &str) -> bool {
-    !DESTRUCTIVE.contains(&near) && (near.starts_with(typed) || edit_distance(typed, near) <= TYPO_EDITS_MAX)
+    !DESTRUCTIVE.contains(&near) && (near.starts_with(typed) || strsim::levenshtein(typed, near) <= TYPO_EDITS_MAX)
 }
 
 /// The text for a command line that `clap` has refused.

@@ -29,16 +29,13 @@ fn exists(path: &Path) -> CliError {
 
 /// Errors: the name belongs to anything but a regular file, or to one that may not be replaced.
 fn check_name(path: &Path, may_replace: bool) -> Result<(), CliError> {
-    // Links are not followed, because a rename replaces the link itself, which may be `/dev/stdout`.
-    match path.symlink_metadata() {
-        Ok(found) if !found.is_file() => {
-            let what = if found.is_symlink() { "a symbolic link" } else { "not a regular file" };
-            let why = format!("{} is {what}, and a backup never replaces it", path.display());
-            Err(CliError::new(Exit::Failed, why).next("back up to a regular file, then copy that file"))
-        }
-        Ok(_) if !may_replace => Err(exists(path)),
-        Ok(_) | Err(_) => Ok(()),
+    // `/dev/stdout` links into `/proc`, and resolves to a regular file when the output is redirected.
+    let is_descriptor = path.read_link().is_ok_and(|target| target.starts_with("/proc"));
+    if is_descriptor || path.metadata().is_ok_and(|found| !found.is_file()) {
+        let why = format!("{} is not a regular file, and a backup never replaces it", path.display());
+        return Err(CliError::new(Exit::Failed, why).next("back up to a regular file, then copy that file"));
     }
+    if !may_replace && path.symlink_metadata().is_ok() { Err(exists(path)) } else { Ok(()) }
 }
 
 impl NewFile {
@@ -92,7 +89,8 @@ impl NewFile {
     fn remove_abandoned(partial: &Path) -> Result<(), CliError> {
         let io = |error| CliError::io(&error);
         check_name(partial, true)?;
-        if matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
+        let is_file = fs_err::symlink_metadata(partial).map_err(io)?.is_file();
+        if is_file && matches!(File::open(partial).map_err(io)?.file().try_lock(), Err(TryLockError::WouldBlock)) {
             let why = format!("another backup is writing {}", partial.display());
             return Err(CliError::new(Exit::Failed, why).next("wait for it to finish, or choose another file name"));
         }
@@ -152,16 +150,16 @@ mod tests {
         let late = NewFile::create(&path("late"), true).unwrap();
         let pipes = ["late", "pipe", "b.tar.partial"].map(path);
         assert!(std::process::Command::new("mkfifo").args(&pipes).status().unwrap().success());
-        std::fs::write(path("file"), "").unwrap();
-        std::os::unix::fs::symlink("file", path("link")).unwrap();
+        std::os::unix::fs::symlink("pipe", path("link")).unwrap();
+        std::os::unix::fs::symlink("/proc/self/fd/1", path("stdout")).unwrap();
         assert!(late.publish(true).unwrap_err().why.contains("not a regular file"));
-        for name in ["pipe", "link", "b.tar"] {
+        for name in ["pipe", "link", "stdout", "b.tar"] {
             for may_replace in [false, true] {
                 let error = NewFile::create(&path(name), may_replace).err().unwrap();
                 assert!(error.why.contains("never replaces") && !error.next.contains("--overwrite"), "{error:?}");
             }
         }
-        assert_eq!(names(folder.path()), ["b.tar.partial", "file", "late", "link", "pipe"]);
+        assert_eq!(names(folder.path()), ["b.tar.partial", "late", "link", "pipe", "stdout"]);
     }
 
     #[test]
