@@ -133,8 +133,7 @@ fn an_invalid_recording_is_refused_with_the_line() {
     assert!(error.contains(", line 1: "), "{error}");
 }
 
-/// After an intended change, draw them again: `phoenixmldb-tui --replay tui/tests/data/demo.ndjson --once --svg
-/// docs/images/overview.svg`, and the same with `--screen shards --svg docs/images/shards.svg`.
+/// After an intended change, `./check --write-golden` draws them again.
 #[test]
 fn the_pictures_of_the_documentation_are_current() {
     for screen in ["overview", "shards"] {
@@ -144,6 +143,9 @@ fn the_pictures_of_the_documentation_are_current() {
         let drawn = std::fs::read_to_string(&file).unwrap();
         std::fs::remove_file(&file).unwrap();
         let kept = format!("{}/../docs/images/{screen}.svg", env!("CARGO_MANIFEST_DIR"));
+        if std::env::var("PHOENIXMLDB_GOLDEN").is_ok_and(|mode| mode == "write") {
+            std::fs::write(&kept, &drawn).unwrap();
+        }
         let kept = std::fs::read_to_string(kept).unwrap();
         assert!(drawn == kept, "docs/images/{screen}.svg is not what the program draws");
         let parsed = roxmltree::Document::parse(&drawn).unwrap();
