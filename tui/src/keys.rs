@@ -59,7 +59,7 @@ pub fn help(model: &Model) -> Vec<Hint> {
         ("Copy", "y show the command for the selection and copy it to the clipboard"),
     ]);
     if model.colors {
-        lines.push(("Colours", "C next palette: default, cb, mono"));
+        lines.push(("Colors", "C next palette: default, cb, mono"));
     }
     lines.push(("Marks", "! critical   ~ warning   > cursor   - unknown"));
     match model.screen {

@@ -11,12 +11,12 @@ use std::cmp::Reverse;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Screen {
-    /// Health, work, nodes, events.
+    /// Health, activity, nodes and events.
     #[default]
     Overview,
-    /// Which node holds which shard.
+    /// Placement of shards on nodes.
     Shards,
-    /// Certificates, and callers that are or would be refused.
+    /// Certificates, and clients that are or would be rejected.
     Security,
 }
 

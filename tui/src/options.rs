@@ -34,7 +34,7 @@ pub struct Options {
     /// Refresh interval, such as 1s or 500ms
     #[arg(long, default_value_t = Interval(INTERVAL_MS_DEFAULT), value_parser = Interval::parse)]
     pub interval: Interval,
-    /// Colour palette; NO_COLOR disables colours
+    /// Color palette; NO_COLOR disables colors
     #[arg(long, value_enum)]
     pub palette: Option<Palette>,
     /// Use ASCII characters only (the default if the locale is not UTF-8)

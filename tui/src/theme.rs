@@ -9,12 +9,12 @@ use ratatui::style::{Color, Modifier, Style};
 /// Which colours are used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Palette {
-    /// Green, yellow, red.
+    /// Green, yellow and red.
     #[default]
     Default,
-    /// Blue and orange: told apart with every kind of colour vision.
+    /// Blue and orange, for color-blind users.
     Cb,
-    /// No colours, only bold, dim and reversed.
+    /// No color; bold, dim and reverse video only.
     Mono,
 }
 

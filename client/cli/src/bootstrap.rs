@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 /// The ports that the node will have. They are not recorded: the server's command line has them.
 #[derive(clap::Args, Clone, Copy)]
 pub(crate) struct Ports {
-    /// The node's port for clients [default: $PHOENIXMLDB_PORT, or 5432]
+    /// Client port of the node [default: $PHOENIXMLDB_PORT, or 5432]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// Its port for other nodes [default: $PHOENIXMLDB_RAFT_PORT, or 5433]
+    /// Raft port, for traffic between nodes [default: $PHOENIXMLDB_RAFT_PORT, or 5433]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     raft_port: Option<u16>,
 }
@@ -60,13 +60,13 @@ pub(crate) fn refuse_used(folder: &Path, node: &NodeName) -> Result<(), CliError
     let since = |name: &str| written(&folder.join(name)).map(|at| format!(", since {at}")).unwrap_or_default();
     if let Some(cluster) = member.and_then(|text| field(&text, "clusterId")) {
         let why =
-            format!("already initialised (cluster {cluster}{}, in {})", since("membership.json"), folder.display());
+            format!("already initialized (cluster {cluster}{}, in {})", since("membership.json"), folder.display());
         return Err(CliError::new(Exit::Failed, why).next(start));
     }
     let Some(recorded) = recorded else { return Ok(()) };
     let cluster = field(&recorded, "clusterId").or_else(|| Some(format!("of {}", field(&recorded, "bootstrapPeer")?)));
     let cluster = cluster.unwrap_or_else(|| "unknown".to_owned());
-    let why = format!("already initialised (cluster {cluster}{}, in {})", since(INTENT_FILE), folder.display());
+    let why = format!("already initialized (cluster {cluster}{}, in {})", since(INTENT_FILE), folder.display());
     Err(CliError::new(Exit::Failed, why).next(start))
 }
 

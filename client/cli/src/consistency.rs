@@ -5,11 +5,11 @@ use phoenixmldb_client::v1::{Consistency, ReadInfo};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub(crate) enum Reads {
-    /// Strong, or stale while there is no quorum, and says so
+    /// Strong, falling back to stale with a notice if there is no quorum
     Auto,
-    /// Strong or refused
+    /// Always up to date; fails without a quorum
     Strong,
-    /// What a node nearby has
+    /// Read from a nearby replica, which may lag
     Stale,
 }
 

@@ -7,19 +7,19 @@ use std::path::PathBuf;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct TlsFlags {
-    /// Encrypt, and trust the authorities in this file, such as the cluster's ca.crt [env: PHOENIXMLDB_TLS_CA=]
+    /// Use TLS and trust the CA certificates in this file, such as the cluster's ca.crt [env: PHOENIXMLDB_TLS_CA]
     #[arg(long, global = true, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
-    /// Encrypt, and trust the authorities that this machine trusts
+    /// Use TLS and trust the system's CA certificates
     #[arg(long, global = true, hide_short_help = true)]
     tls: bool,
-    /// Certificate that says who you are
+    /// Client certificate to authenticate with
     #[arg(long, global = true, value_name = "FILE", requires = "tls_key", hide_short_help = true)]
     tls_cert: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key for --tls-cert
     #[arg(long, global = true, value_name = "FILE", requires = "tls_cert", hide_short_help = true)]
     tls_key: Option<PathBuf>,
-    /// Encrypt, and trust every node; for tests only
+    /// Use TLS without verifying server certificates; for testing only
     #[arg(long, global = true, hide_short_help = true, conflicts_with = "tls_ca")]
     tls_skip_verify: bool,
 }

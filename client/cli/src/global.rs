@@ -27,10 +27,10 @@ Examples:
   phoenixmldb-cluster help exit-codes"
 )]
 pub struct Global {
-    /// Client addresses of one or more nodes, as host:port [env: PHOENIXMLDB_ENDPOINTS=]
+    /// Client addresses of one or more nodes, as host:port [env: PHOENIXMLDB_ENDPOINTS]
     #[arg(short, long, global = true, value_delimiter = ',')]
     pub(crate) endpoint: Vec<String>,
-    /// Context to use instead of the current one [env: PHOENIXMLDB_CONTEXT=]
+    /// Context to use instead of the current one [env: PHOENIXMLDB_CONTEXT]
     #[arg(long, global = true)]
     context: Option<String>,
     /// Output format; for query, the serialization method [default: text; query: xml]
@@ -45,7 +45,7 @@ pub struct Global {
     /// Print only results and errors
     #[arg(short, long, global = true)]
     quiet: bool,
-    /// When to use colour
+    /// When to use color
     #[arg(long, global = true, value_enum, default_value = "auto")]
     color: Color,
     /// Skip confirmation prompts for irreversible actions

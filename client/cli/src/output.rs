@@ -15,22 +15,22 @@ const API_VERSION: &str = "phoenixmldb.io/v1";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Output {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// For people, always as a table
+    /// Human-readable table
     Table,
-    /// A table with all columns
+    /// Table with all columns
     Wide,
-    /// For programs; also valid YAML
+    /// JSON, which is also valid YAML
     Json,
-    /// Only query: markup.
+    /// XML; query only
     Xml,
-    /// Only query: HTML.
+    /// HTML; query only
     Html,
-    /// Only query: HTML written as XML.
+    /// XHTML; query only
     Xhtml,
-    /// Only query: every kind of item, as it could be written in a query.
+    /// Any item, in XQuery syntax; query only
     Adaptive,
 }
 

@@ -158,7 +158,7 @@ pub fn degraded() -> ClusterSnapshot {
         to: "node2".into(),
         step: "learner".into(),
         percent: 68.0,
-        reason: "replace a lost copy".into(),
+        reason: "replace a lost replica".into(),
     });
     cluster.events.push(Event {
         id: 4,

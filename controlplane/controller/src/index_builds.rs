@@ -83,7 +83,7 @@ fn view(
     let new = container.all_indexes().into_iter().filter(|index| index.since > changes.built);
     let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
     let waits_for = match changes.is_cancelled {
-        true => format!("the build was cancelled; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
+        true => format!("the build was canceled; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
         false => String::new(),
     };
     let count = |documents: u64| u32::try_from(documents).unwrap_or(u32::MAX);

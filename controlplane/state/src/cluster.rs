@@ -259,7 +259,7 @@ impl ClusterState {
                 && self.announced.is_empty()
                 && self.containers.is_empty()
                 && !self.shards.is_formed();
-            return if empty { Ok(()) } else { Err("there is no cluster, but something in it".to_owned()) };
+            return if empty { Ok(()) } else { Err("the state has contents but no cluster identity".to_owned()) };
         }
         let mut disks = BTreeSet::new();
         for (name, record) in &self.nodes {
@@ -271,10 +271,10 @@ impl ClusterState {
             }
         }
         if let Some(name) = self.announced.keys().find(|name| self.nodes.contains_key(*name)) {
-            return Err(format!("node {name} is announced and a member"));
+            return Err(format!("node {name} is both announced and a member"));
         }
         if let Some(disk) = disks.iter().find(|disk| self.removed.contains_key(disk)) {
-            return Err(format!("the disk {disk} of a member was taken out"));
+            return Err(format!("disk {disk} belongs to a member but is marked as removed"));
         }
         let mut ids = BTreeSet::new();
         for (name, container) in &self.containers {
@@ -282,35 +282,35 @@ impl ClusterState {
                 return Err(format!("container {} is listed as {name}", container.name));
             }
             if container.id.0 >= self.next_container || !ids.insert(container.id) {
-                return Err(format!("container {name} has id {}, which is not its own", container.id.0));
+                return Err(format!("container {name} has an invalid or duplicate ID, {}", container.id.0));
             }
         }
         self.shards.check()?;
         if self.shards.is_formed() == self.shards.clock.is_empty() {
-            return Err("shards and clock group are placed together".to_owned());
+            return Err("the shards and the clock group must be placed together".to_owned());
         }
         for replica in self.replicas() {
             let known = self.nodes.get(&replica.node).map(|record| &record.node);
             if known.is_none_or(|node| !node.data || node.raft_id != replica.raft_id) {
-                return Err(format!("{} is no data node with identity {}", replica.node, replica.raft_id));
+                return Err(format!("{} is not a data node with identity {}", replica.node, replica.raft_id));
             }
         }
         for (group, Move { from, to, .. }) in &self.moves {
             let copies = self.shards.copies(*group);
             if Some(from) == to.as_ref() || !to.iter().chain([from]).all(|replica| copies.contains(replica)) {
-                return Err(format!("{group} moves between copies that it does not have"));
+                return Err(format!("{group} has a move between replicas that it does not have"));
             }
         }
         if let Some(shard) = self.inconsistent.keys().find(|shard| self.shards.shard(**shard).is_none()) {
-            return Err(format!("shard {shard} is inconsistent and does not exist"));
+            return Err(format!("shard {shard} is marked inconsistent but does not exist"));
         }
         if let Some(shard) = self.pinned.keys().find(|shard| self.shards.shard(**shard).is_none()) {
-            return Err(format!("the leader of shard {shard} is pinned, and there is no such shard"));
+            return Err(format!("the leader of shard {shard} is pinned, but the shard does not exist"));
         }
         let kept = u64::try_from(self.events.len()).unwrap_or(u64::MAX);
         let numbered = (self.next_event.saturating_sub(kept)..).zip(&self.events).all(|(id, event)| event.id == id);
         if self.events.len() > EVENTS_MAX || !numbered {
-            return Err("events are not numbered without gaps".to_owned());
+            return Err("event IDs are not consecutive".to_owned());
         }
         Ok(())
     }

@@ -46,7 +46,10 @@ pub(crate) fn accept_data_loss(
     check_replicas(state, shards.iter().flat_map(|one| &one.replicas)).map_err(Refusal::BadPlan)?;
     let is_single = |one: &&Arrangement| one.replicas.len() == 1 && state.shards.shard(one.shard).is_some();
     if let Some(wrong) = shards.iter().find(|one| !is_single(one)) {
-        return Err(Refusal::BadPlan(format!("shard {} does not exist, or would not have one copy", wrong.shard)));
+        return Err(Refusal::BadPlan(format!(
+            "shard {} does not exist or would not have exactly one replica",
+            wrong.shard
+        )));
     }
     for Arrangement { shard, replicas } in shards {
         let Some(copy) = replicas.first() else { continue };

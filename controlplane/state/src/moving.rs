@@ -24,19 +24,19 @@ fn check(state: &ClusterState, plan: &Relocation, now_ms: u64) -> Result<Move, S
     let Relocation { group, from, replicas } = plan;
     let (name, copies) = (subject(*group), state.shards.copies(*group));
     if !copies.contains(from) {
-        return Err(format!("{name} has no copy on {}", from.node));
+        return Err(format!("{name} has no replica on {}", from.node));
     }
-    let new = added(copies, replicas).ok_or_else(|| format!("{name} would lose a copy, or have two on one node"))?;
+    let new = added(copies, replicas).ok_or_else(|| format!("{name} would lose a replica or have two on one node"))?;
     if replicas.last() != Some(from) || replicas.len() < 2 {
-        return Err(format!("the copy of {name} on {} goes, and stands last behind the others", from.node));
+        return Err(format!("the outgoing replica of {name} on {} must be listed last", from.node));
     }
     let to = match (state.moves.get(group), new) {
         (Some(known), 0) if known.to.as_ref() == Some(from) => Some(known.from.clone()),
-        (Some(_), _) => return Err(format!("a copy of {name} is being moved")),
+        (Some(_), _) => return Err(format!("a replica of {name} is already being moved")),
         (None, 1) => replicas.iter().find(|replica| !copies.contains(replica)).cloned(),
         // The group has more copies than it needs, or an even number of votes.
         (None, 0) if *group == GroupId::CLOCK || copies.len() > state.settings.replication_factor as usize => None,
-        (None, _) => return Err(format!("{name} would have {new} more copies, and one less")),
+        (None, _) => return Err(format!("{name} would gain {new} replicas and lose one")),
     };
     Ok(Move { from: from.clone(), to, since_ms: now_ms })
 }
@@ -51,7 +51,7 @@ pub(crate) fn begin(
     check_replicas(state, plans.iter().flat_map(|plan| &plan.replicas)).map_err(Refusal::BadPlan)?;
     let groups: BTreeSet<GroupId> = plans.iter().map(|plan| plan.group).collect();
     if groups.len() < plans.len() {
-        return Err(Refusal::BadPlan("a group would move two copies at a time".to_owned()));
+        return Err(Refusal::BadPlan("a group can move only one replica at a time".to_owned()));
     }
     let moves: Result<Vec<Move>, String> = plans.iter().map(|plan| check(state, plan, now_ms)).collect();
     let moves = moves.map_err(Refusal::BadPlan)?;
@@ -243,15 +243,15 @@ mod tests {
         let before = state.clone();
         let other = GroupId::shard(ShardId(0));
         for (group, from, replicas, rule) in [
-            (other, 4, &[1, 2, 3, 4][..], "shard 0 has no copy on node4"),
-            (other, 3, &[1, 2, 4], "shard 0 would lose a copy, or have two on one node"),
-            (other, 3, &[1, 2, 4, 4, 3], "shard 0 would lose a copy, or have two on one node"),
-            (other, 3, &[1, 3, 2, 4], "the copy of shard 0 on node3 goes, and stands last behind the others"),
-            (other, 3, &[1, 2, 3], "shard 0 would have 0 more copies, and one less"),
-            (other, 3, &[1, 2, 4, 5, 3], "shard 0 would have 2 more copies, and one less"),
-            (other, 3, &[1, 2, 9, 3], "node9 is no data node with identity 0000000000000009"),
-            (SHARD, 2, &[1, 4, 5, 3, 2], "a copy of shard 1 is being moved"),
-            (SHARD, 3, &[1, 2, 4, 3], "a copy of shard 1 is being moved"),
+            (other, 4, &[1, 2, 3, 4][..], "shard 0 has no replica on node4"),
+            (other, 3, &[1, 2, 4], "shard 0 would lose a replica or have two on one node"),
+            (other, 3, &[1, 2, 4, 4, 3], "shard 0 would lose a replica or have two on one node"),
+            (other, 3, &[1, 3, 2, 4], "the outgoing replica of shard 0 on node3 must be listed last"),
+            (other, 3, &[1, 2, 3], "shard 0 would gain 0 replicas and lose one"),
+            (other, 3, &[1, 2, 4, 5, 3], "shard 0 would gain 2 replicas and lose one"),
+            (other, 3, &[1, 2, 9, 3], "node9 is not a data node with identity 0000000000000009"),
+            (SHARD, 2, &[1, 4, 5, 3, 2], "a replica of shard 1 is already being moved"),
+            (SHARD, 3, &[1, 2, 4, 3], "a replica of shard 1 is already being moved"),
         ] {
             let Outcome::Refused(refusal) = begin(&mut state, group, from, replicas) else { panic!("{rule}") };
             assert_eq!(refusal, Refusal::BadPlan(rule.to_owned()));

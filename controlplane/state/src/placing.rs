@@ -18,7 +18,7 @@ pub(crate) fn check_replicas<'a>(
         state.nodes.get(&replica.node).is_none_or(|known| known.node.raft_id != replica.raft_id || !known.node.data)
     };
     match replicas.find(is_unknown) {
-        Some(replica) => Err(format!("{} is no data node with identity {}", replica.node, replica.raft_id)),
+        Some(replica) => Err(format!("{} is not a data node with identity {}", replica.node, replica.raft_id)),
         None => Ok(()),
     }
 }
@@ -45,14 +45,17 @@ pub(crate) fn arrange(
         let placed = map.shards.iter_mut().find(|placed| placed.id == *shard);
         let placed = placed.ok_or_else(|| Refusal::BadPlan(format!("shard {shard} does not exist")))?;
         let new = added(&placed.replicas, replicas)
-            .ok_or_else(|| Refusal::BadPlan(format!("shard {shard} would lose a copy, or have two on one node")))?;
+            .ok_or_else(|| Refusal::BadPlan(format!("shard {shard} would lose a replica or have two on one node")))?;
         let goes = state.moves.get(&GroupId::shard(*shard)).map(|known| &known.from);
         if goes.is_some() && replicas.first() == goes {
-            return Err(Refusal::BadPlan(format!("shard {shard} would be led by the copy that goes")));
+            return Err(Refusal::BadPlan(format!("shard {shard} would be led by the replica being removed")));
         }
         if new > 0 {
             if replicas.len() > most {
-                return Err(Refusal::BadPlan(format!("shard {shard} would have {} copies of {most}", replicas.len())));
+                return Err(Refusal::BadPlan(format!(
+                    "shard {shard} would have {} replicas; the limit is {most}",
+                    replicas.len()
+                )));
             }
             placed.epoch = epoch;
         }
@@ -61,8 +64,9 @@ pub(crate) fn arrange(
     }
     if !clock.is_empty() {
         let new = added(&map.clock, clock).filter(|_| !clock.len().is_multiple_of(2));
-        let new =
-            new.ok_or_else(|| Refusal::BadPlan("the clock group keeps its copies, and an odd number".to_owned()))?;
+        let new = new.ok_or_else(|| {
+            Refusal::BadPlan("the clock group must keep its replicas and have an odd number of them".to_owned())
+        })?;
         if new > 0 {
             (map.clock, map.clock_epoch) = (clock.to_vec(), epoch);
             more += new;
@@ -88,14 +92,18 @@ fn check_plan(state: &ClusterState, shards: &[Vec<Replica>], clock: &[Replica]) 
     check_replicas(state, shards.iter().flatten().chain(clock))?;
     let (wanted, most) = (state.settings.shard_count as usize, state.settings.replication_factor as usize);
     if shards.len() != wanted {
-        return Err(format!("it has {} shards, not {wanted}", shards.len()));
+        return Err(format!("its shard count is {}; expected {wanted}", shards.len()));
     }
     if let Some((shard, copies)) = (0..).zip(shards).find(|(_, copies)| copies.is_empty() || copies.len() > most) {
-        return Err(format!("shard {} has {} copies, not 1 to {most}", ShardId(shard), copies.len()));
+        return Err(format!("shard {} has {} replicas; expected 1 to {most}", ShardId(shard), copies.len()));
     }
     let voters: BTreeSet<&NodeName> = clock.iter().map(|replica| &replica.node).collect();
     if voters.len() != clock.len() || clock.len().is_multiple_of(2) {
-        return Err(format!("the clock group has {} copies on {} nodes, not an odd number", clock.len(), voters.len()));
+        return Err(format!(
+            "the clock group needs an odd number of replicas on distinct nodes (replicas: {}, nodes: {})",
+            clock.len(),
+            voters.len()
+        ));
     }
     Ok(())
 }

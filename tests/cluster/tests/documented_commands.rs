@@ -44,7 +44,7 @@ async fn the_documented_commands_form_the_documented_cluster() {
     assert!(out.contains("phoenixmldb-server --cluster --node-id node1 --data /data/node1"), "{out}");
     let (code, _, error) = hosts.run(1, INIT);
     assert_eq!(code, 1);
-    assert!(error.contains("already initialised (cluster my-cluster"), "{error}");
+    assert!(error.contains("already initialized (cluster my-cluster"), "{error}");
     for n in [2, 3] {
         let (code, _, error) = hosts.run(n, &JOIN.replace("node2", &format!("node{n}")));
         assert_eq!(code, 0, "{error}");

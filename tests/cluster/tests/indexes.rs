@@ -116,7 +116,7 @@ async fn a_building_that_was_cancelled_goes_on() {
     if client.cancel_index_build("orders").await.unwrap() {
         until("the index is listed as cancelled", || async { state().await == "cancelled" }).await;
         let listed = ok(&cli(&endpoints, &["ops", "ls"]));
-        assert!(listed.contains("the build was cancelled"), "{listed}");
+        assert!(listed.contains("the build was canceled"), "{listed}");
         assert_eq!(count(&client, 7).await.0, OLD / 100);
     }
     let rebuilt = ok(&cli(&endpoints, &["index", "rebuild", "orders"]));

@@ -74,7 +74,7 @@ async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
         assert_eq!(table.lines().count(), 2, "a query takes one line: {table}");
 
         let begun = Instant::now();
-        assert_eq!(ok(&cli(&at[2..], &["kill", &seen.id])), format!("{} cancelled\n", seen.id));
+        assert_eq!(ok(&cli(&at[2..], &["kill", &seen.id])), format!("{} canceled\n", seen.id));
         let told = refusal(asks.await.unwrap().unwrap_err());
         println!("{query:?}: its caller was told after {:?}", begun.elapsed());
         assert_eq!((told.code, told.message.as_str()), (Code::QueryKilled, "the query was killed by an operator"));

@@ -65,7 +65,7 @@ Examples:
         /// Container name
         container: String,
     },
-    /// Rebuild one or all indexes of a container, or resume a cancelled build
+    /// Rebuild one or all indexes of a container, or resume a canceled build
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster index rebuild orders
@@ -202,7 +202,7 @@ async fn wait(
         match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
             Some(known) if known.state == "cancelled" => {
                 let next = format!("phoenixmldb-cluster index rebuild {container}");
-                return Err(CliError::new(Exit::Failed, "the index build was cancelled").next(next));
+                return Err(CliError::new(Exit::Failed, "the index build was canceled").next(next));
             }
             Some(known) => open.clone_from(&known),
             None => {}

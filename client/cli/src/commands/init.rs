@@ -49,7 +49,7 @@ pub(crate) struct Init {
 
 impl Command for Init {
     fn aim(&self) -> String {
-        format!("initialise {}", self.node_id)
+        format!("initialize {}", self.node_id)
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {

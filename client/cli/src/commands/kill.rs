@@ -45,7 +45,7 @@ impl Command for Kill {
             let refused = refused.iter().map(|(id, error)| json!({ "id": id, "why": error.why }));
             out.value("KilledQueries", &json!({ "killed": ended, "refused": refused.collect::<Vec<Value>>() }))?;
         } else {
-            ended.iter().try_for_each(|id| out.line(&format!("{id} cancelled")))?;
+            ended.iter().try_for_each(|id| out.line(&format!("{id} canceled")))?;
         }
         let reasons: Vec<&str> = refused.iter().map(|(_, error)| error.why.as_str()).collect();
         let why = reasons.join("; ");

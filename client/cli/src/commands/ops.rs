@@ -151,7 +151,7 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
     let is_member = |name: &str| cluster.nodes.iter().any(|node| node.name == name && !node.raft_id.is_empty());
     Some(match id.split_once('-') {
         Some(("remove", node)) if is_member(node) => {
-            End::Undone(format!("{node} is still a member: its removal was cancelled or never started"))
+            End::Undone(format!("{node} is still a member: its removal was canceled or never started"))
         }
         Some(("remove", node)) => End::Done(format!("{node} is not a member")),
         Some(("rebuild", node)) => End::Done(format!("no replicas of {node} are being rebuilt")),
@@ -231,7 +231,7 @@ async fn cancel(out: &Out, client: &Client, id: &str) -> Result<Exit, CliError> 
         "index" => {
             let container = id.strip_prefix("index-").unwrap_or(id);
             client.cancel_index_build(container).await?;
-            tell(out, id, &format!("cancelled; to resume: phoenixmldb-cluster index rebuild {container}"))
+            tell(out, id, &format!("canceled; to resume: phoenixmldb-cluster index rebuild {container}"))
         }
         "rebuild" => refuse(
             format!("the disk of {node} was declared lost, and its replicas are being rebuilt"),

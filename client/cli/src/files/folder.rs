@@ -72,7 +72,7 @@ impl Folder {
                 fs_err::rename(&path, marked)?;
                 fs_err::create_dir(&path)?;
             } else if !found.is_dir() {
-                return Err(Error::other(format!("{} is a link, which is not followed", path.display())));
+                return Err(Error::other(format!("{} is a symbolic link, which is not followed", path.display())));
             }
         }
         self.known.insert(relative.to_owned());

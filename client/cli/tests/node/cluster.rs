@@ -208,7 +208,7 @@ impl ClusterService for Cluster {
             return Ok(Response::new(RebuildNodeResponse { former: "node3-old".into(), copies: 17 }));
         }
         let refusal = PublicError::new(Code::Refused, format!("{node} runs with its disk: it was heard of 0 s ago"));
-        Err(refusal.help(format!("stop {node}, empty its folder, and try again")).into())
+        Err(refusal.help(format!("stop {node}, empty its data directory, and try again")).into())
     }
 
     async fn remove_node(&self, request: Request<RemoveNodeRequest>) -> Result<Response<RemoveNodeResponse>, Status> {

@@ -204,17 +204,17 @@ fn an_impossible_snapshot_is_refused() {
         let message = ClusterState::from_bytes(&state.to_bytes()).unwrap_err().to_string();
         assert_eq!(message, format!("a control snapshot is inconsistent: {rule}"));
     };
-    wrong(|s| s.identity = None, "there is no cluster, but something in it");
-    wrong(|s| s.next_container = 1, "container orders has id 1, which is not its own");
-    wrong(|s| s.shards.clock.clear(), "shards and clock group are placed together");
-    wrong(|s| s.nodes.clear(), "node1 is no data node with identity 0000000000000001");
+    wrong(|s| s.identity = None, "the state has contents but no cluster identity");
+    wrong(|s| s.next_container = 1, "container orders has an invalid or duplicate ID, 1");
+    wrong(|s| s.shards.clock.clear(), "the shards and the clock group must be placed together");
+    wrong(|s| s.nodes.clear(), "node1 is not a data node with identity 0000000000000001");
     wrong(|s| drop(s.shards.shards.pop()), "hash ranges do not reach the end of the hash space");
     wrong(
         |s| {
             let known = Inconsistency { difference: "x".into(), since_ms: 1 };
             s.inconsistent.insert(ShardId(99), known);
         },
-        "shard 99 is inconsistent and does not exist",
+        "shard 99 is marked inconsistent but does not exist",
     );
-    wrong(|s| drop(s.events.remove(2)), "events are not numbered without gaps");
+    wrong(|s| drop(s.events.remove(2)), "event IDs are not consecutive");
 }

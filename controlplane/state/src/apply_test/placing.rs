@@ -14,15 +14,21 @@ fn shards_are_placed_once_by_a_valid_plan() {
     let mut wrong = |command: &Command, rule: &str| {
         assert_eq!(refusal(&mut state, command), Refusal::BadPlan(rule.into()));
     };
-    wrong(&place("node1", 7), "node1 is no data node with identity 0000000000000007");
-    wrong(&place("control1", 9), "control1 is no data node with identity 0000000000000009");
-    wrong(&place("node9", 9), "node9 is no data node with identity 0000000000000009");
-    wrong(&plan(vec![copies(1..=3); 3], copies(1..=3)), "it has 3 shards, not 4");
-    wrong(&plan(vec![copies(1..=4); 4], copies(1..=3)), "shard 0 has 4 copies, not 1 to 3");
-    wrong(&plan(vec![vec![]; 4], copies(1..=3)), "shard 0 has 0 copies, not 1 to 3");
-    wrong(&plan(vec![copies(1..=3); 4], copies(1..=2)), "the clock group has 2 copies on 2 nodes, not an odd number");
+    wrong(&place("node1", 7), "node1 is not a data node with identity 0000000000000007");
+    wrong(&place("control1", 9), "control1 is not a data node with identity 0000000000000009");
+    wrong(&place("node9", 9), "node9 is not a data node with identity 0000000000000009");
+    wrong(&plan(vec![copies(1..=3); 3], copies(1..=3)), "its shard count is 3; expected 4");
+    wrong(&plan(vec![copies(1..=4); 4], copies(1..=3)), "shard 0 has 4 replicas; expected 1 to 3");
+    wrong(&plan(vec![vec![]; 4], copies(1..=3)), "shard 0 has 0 replicas; expected 1 to 3");
+    wrong(
+        &plan(vec![copies(1..=3); 4], copies(1..=2)),
+        "the clock group needs an odd number of replicas on distinct nodes (replicas: 2, nodes: 2)",
+    );
     let twice = vec![replica("node1", 1); 3];
-    wrong(&plan(vec![copies(1..=3); 4], twice.clone()), "the clock group has 3 copies on 1 nodes, not an odd number");
+    wrong(
+        &plan(vec![copies(1..=3); 4], twice.clone()),
+        "the clock group needs an odd number of replicas on distinct nodes (replicas: 3, nodes: 1)",
+    );
     wrong(&plan(vec![twice; 4], copies(1..=3)), "shard 0 has two replicas on one node");
     assert_eq!(apply(&mut state, &plan(vec![copies(1..=3); 4], copies(1..=5))), Outcome::Done);
     let map = state.map().unwrap();
@@ -55,12 +61,12 @@ fn arranging_copies_takes_none_away() {
     assert_eq!(state, before, "nothing is left to change");
 
     for (wrong, rule) in [
-        (arrange(&[(0, &[1, 2])], &[]), "shard 0 would lose a copy, or have two on one node"),
-        (arrange(&[(0, &[1, 2, 3, 3])], &[]), "shard 0 would lose a copy, or have two on one node"),
-        (arrange(&[(0, &[1, 2, 3, 4])], &[]), "shard 0 would have 4 copies of 3"),
-        (arrange(&[(0, &[1, 2, 3, 9])], &[]), "node9 is no data node with identity 0000000000000009"),
-        (arrange(&[], &[1, 2, 3, 4]), "the clock group keeps its copies, and an odd number"),
-        (arrange(&[], &[1]), "the clock group keeps its copies, and an odd number"),
+        (arrange(&[(0, &[1, 2])], &[]), "shard 0 would lose a replica or have two on one node"),
+        (arrange(&[(0, &[1, 2, 3, 3])], &[]), "shard 0 would lose a replica or have two on one node"),
+        (arrange(&[(0, &[1, 2, 3, 4])], &[]), "shard 0 would have 4 replicas; the limit is 3"),
+        (arrange(&[(0, &[1, 2, 3, 9])], &[]), "node9 is not a data node with identity 0000000000000009"),
+        (arrange(&[], &[1, 2, 3, 4]), "the clock group must keep its replicas and have an odd number of them"),
+        (arrange(&[], &[1]), "the clock group must keep its replicas and have an odd number of them"),
     ] {
         assert_eq!(refusal(&mut state, &wrong), Refusal::BadPlan(rule.into()));
     }
@@ -85,5 +91,5 @@ fn a_shard_without_a_majority_goes_on_with_what_is_left() {
     apply(&mut state, &arrange(&[(0, &[2, 4])], &[]));
     assert_eq!(state.shards.alone_since(group(0)), None, "it has grown again");
     let wrong = refusal(&mut state, &accept_data_loss(&[(1, 1), (9, 1)]));
-    assert_eq!(wrong, Refusal::BadPlan("shard 9 does not exist, or would not have one copy".into()));
+    assert_eq!(wrong, Refusal::BadPlan("shard 9 does not exist or would not have exactly one replica".into()));
 }

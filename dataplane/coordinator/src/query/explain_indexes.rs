@@ -81,7 +81,7 @@ fn describe(container: &MapContainer, condition: &Condition) -> String {
     let why = match unfinished.iter().find(answers) {
         Some(index) if container.index_changes.is_cancelled => {
             let (name, container) = (index.definition.name(), &container.name);
-            format!("cannot use index {name}, whose build was cancelled; phoenixmldb-cluster index rebuild {container}")
+            format!("cannot use index {name}, whose build was canceled; phoenixmldb-cluster index rebuild {container}")
         }
         Some(index) => format!("cannot use index {}, which is being built", index.definition.name()),
         None => without_index(container, &definition),

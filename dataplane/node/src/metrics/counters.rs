@@ -125,7 +125,7 @@ counters! {
     fragments_running: gauge "phoenixmldb_fragments_running",
         "Query fragments and scans currently open on this node.";
     fragments_cut_short: counter "phoenixmldb_fragments_cut_short_total",
-        "Query fragments and scans cancelled because the deadline expired or the reader disconnected.";
+        "Query fragments and scans canceled because the deadline expired or the reader disconnected.";
     fragment_documents: counter "phoenixmldb_fragment_documents_total",
         "Documents read by query fragments and scans.";
     decoded_hits: counter "phoenixmldb_decoded_documents_hits_total",

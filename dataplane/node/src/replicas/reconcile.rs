@@ -133,7 +133,7 @@ impl Replicas {
                 continue;
             }
             if let Err(error) = group.initialize(members(replicas)).await {
-                return Err(StateFault::new(format!("initialising group {id}"), error));
+                return Err(StateFault::new(format!("initializing group {id}"), error));
             }
         }
         Ok(())
