@@ -371,7 +371,9 @@ fn the_manual_and_the_messages_use_standard_terms() {
     for (path, page) in pages() {
         page.prose.iter().for_each(|text| check(&path, text));
     }
-    let is_product = |path: &&PathBuf| !name(path).contains("tests/") && !name(path).contains("_test");
+    // The text of events is part of the replicated state, which every version must produce identically.
+    let is_product =
+        |path: &&PathBuf| !["tests/", "_test", "controlplane/state/"].iter().any(|part| name(path).contains(part));
     for path in files(".rs").iter().filter(is_product) {
         let source = fs::read_to_string(path).unwrap();
         let code = source.split("#[cfg(test)]\nmod tests").next().unwrap();
