@@ -58,7 +58,9 @@ fn valid(root: &serde_json::Value, schema: &serde_json::Value, value: &serde_jso
 
 /// Panics unless the program accepts the line, or shows the help or version that it asks for.
 fn assert_accepted(words: &[String], place: &str) {
-    if let Err(error) = phoenixmldb_cli::args::grammar().try_get_matches_from(words) {
+    // A shell would expand this variable to a number.
+    let expanded = words.iter().map(|word| word.replace("$VERSION", "1"));
+    if let Err(error) = phoenixmldb_cli::args::grammar().try_get_matches_from(expanded) {
         let is_shown = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
         assert!(is_shown, "{place}: {words:?}: {error}");
     }

@@ -272,7 +272,6 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
     text.split(begin.as_str()).skip(1).filter_map(|rest| rest.split("```").next()).collect()
 }
 
-/// The XQuery reference.
 fn guide() -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/xquery.md")).unwrap()
 }

@@ -59,7 +59,7 @@ const CASES: &[(Change, &[&str])] = &[
             "survival: the cluster does not survive the loss of any one node: the controllers have no quorum without \
              node1",
             "votes: control group: 2 voters, and a quorum requires both",
-            "zones: the cluster does not survive the loss of any one zone: zone a: the controllers have no majority \
+            "zones: the cluster does not survive the loss of any one zone: zone a: the controllers have no quorum \
              without node1",
         ],
     ),

@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn the_help_for_a_relative_path_is_the_absolute_one() {
-        assert_eq!(ShardKeyPath::parse("order/@id").unwrap_err().help(), "type /order/@id");
+        assert_eq!(ShardKeyPath::parse("order/@id").unwrap_err().help(), "use /order/@id");
         assert!(ShardKeyPath::parse("/order[1]").unwrap_err().help().contains("/order/@customer"));
     }
 }

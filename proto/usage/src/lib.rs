@@ -181,6 +181,14 @@ fn is_safe_correction(typed: &str, near: &str) -> bool {
     !DESTRUCTIVE.contains(&near) && (near.starts_with(typed) || strsim::levenshtein(typed, near) <= TYPO_EDITS_MAX)
 }
 
+/// Whether a message already shows a value, and not just a word that contains it.
+fn names_value(message: &str, value: &str) -> bool {
+    message.match_indices(value).any(|(at, _)| {
+        !message[..at].ends_with(char::is_alphanumeric)
+            && !message[at + value.len()..].starts_with(char::is_alphanumeric)
+    })
+}
+
 /// The text for a command line that `clap` has refused.
 fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String {
     let line: Vec<String> = line.iter().map(|word| word.to_string_lossy().into_owned()).collect();
@@ -209,7 +217,7 @@ fn explain(grammar: &Command, line: &[OsString], error: &clap::Error) -> String 
             let rule = std::error::Error::source(error).map(ToString::to_string).unwrap_or_default();
             // The standard library's text for a number with wrong characters.
             let rule = rule.replace("invalid digit found in string", "expected an integer");
-            if rule.contains(&value) { format!("{arg}: {rule}") } else { format!("{arg}: {value:?}: {rule}") }
+            if names_value(&rule, &value) { format!("{arg}: {rule}") } else { format!("{arg}: {value:?}: {rule}") }
         }
         ErrorKind::UnknownArgument => {
             let near = arg_name(&first(ContextKind::SuggestedArg));

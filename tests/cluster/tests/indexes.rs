@@ -86,7 +86,7 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
     assert_eq!(ok(&cli(&endpoints, &["index", "drop", "orders", "total"])), "");
     assert_eq!(count(&client, 7).await.0, expected(7));
     let (code, error) = refused(&cli(&endpoints, &["index", "drop", "orders", "total"]));
-    assert!(code == 1 && error.contains("it has numbers"), "{error}");
+    assert!(code == 1 && error.contains("its indexes: numbers"), "{error}");
 
     // All copies are equal, and a cluster that starts anew still has the index.
     let checked = ok(&cli(&endpoints, &["check", "--shards"]));

@@ -15,7 +15,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Parses GitHub-flavored Markdown.
+    /// Parses Markdown as GitHub renders it, with tables.
     #[must_use]
     pub fn parse(markdown: &str) -> Page {
         let mut page = Page::default();

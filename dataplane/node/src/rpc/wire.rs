@@ -183,7 +183,7 @@ mod tests {
         let id = v1::WriteId { session: vec![0; 15].into(), ..whole.clone() };
         assert!(session_stamp(Some(id)).unwrap_err().message().contains("16 bytes"));
         let id = v1::WriteId { sequence: 0, ..whole };
-        assert!(session_stamp(Some(id)).unwrap_err().message().contains("from 1"));
+        assert!(session_stamp(Some(id)).unwrap_err().message().contains("1 or greater"));
     }
 
     #[test]
