@@ -22,8 +22,9 @@ pub(crate) fn decoded_bytes_max() -> u64 {
 /// `None` where the system does not tell.
 fn memory_bytes() -> Option<u64> {
     let machine = read_to_string("/proc/meminfo").ok().and_then(|text| total_bytes(&text));
-    let cgroups = read_to_string("/proc/self/cgroup").unwrap_or_default();
-    machine.into_iter().chain(cgroup_bytes(Path::new("/sys/fs/cgroup"), &cgroups)).min()
+    let cgroups = read_to_string("/proc/self/cgroup").ok();
+    let cgroup = cgroups.and_then(|text| cgroup_bytes(Path::new("/sys/fs/cgroup"), &text));
+    machine.into_iter().chain(cgroup).min()
 }
 
 /// The lowest memory limit of the cgroups listed in `/proc/self/cgroup` and of their ancestors, in cgroup v1 or v2.
