@@ -98,7 +98,7 @@ async fn compose_clusters_form_and_survive_a_killed_container() {
     let (started, text) = three.call(&["start", "node3"]);
     assert!(started, "{text}");
     three.healthy("node1").await;
-    // The steps of docs/tls.md, as they are typed for containers.
+    // The steps of docs/operate/tls.md, as they are typed for containers.
     for level in ["tls", "peers"] {
         let secure = ["exec", "-T", "node1", "/bin/phoenixmldb-cluster", "secure", level, "--timeout", "60s"];
         let (closed, text) = three.call(&secure);
