@@ -39,7 +39,7 @@ const FIRST: &str = "1.json";
 pub enum Kind {
     /// The file is a document.
     Whole,
-    /// Each JSON value is a document, or is split by itself if there is a `--split`.
+    /// Each JSON value is a document, or is split separately if there is a `--split`.
     Values,
     /// Each element at the path of `--split` is a document.
     Split,
