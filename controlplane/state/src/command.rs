@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Generation of the newest commands. A controller says it to the leader, who proposes nothing that others cannot read.
-pub const GENERATION: u32 = 10;
+pub const GENERATION: u32 = phoenixmldb_types::GENERATION;
 
 /// Indexes that all shards have completed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -8,6 +8,7 @@
 
 use crate::access::Access;
 use crate::declared_index::{DeclaredIndex, IndexChanges};
+use crate::generation::Feature;
 use crate::ids::{ClusterId, ContainerId, NodeName, RaftId};
 use crate::index::Index;
 use crate::key_path::ShardKeyPath;
@@ -200,6 +201,13 @@ pub struct ClusterMap {
     /// Users, roles and keys.
     #[serde(default, skip_serializing_if = "is_unset")]
     pub access: Arc<Access>,
+    /// The [generation](crate::generation) that every member has reached. 0 if the control leader does not publish one.
+    #[serde(default, skip_serializing_if = "is_unpublished")]
+    pub generation: u32,
+}
+
+fn is_unpublished(generation: &u32) -> bool {
+    *generation == 0
 }
 
 /// Without users, maps look as they did before there were any.
@@ -212,6 +220,12 @@ impl ClusterMap {
     #[must_use]
     pub fn is_newer_than(&self, known: Option<&Self>) -> bool {
         known.is_none_or(|known| known.version < self.version)
+    }
+
+    /// True when every member understands the feature, including members that are down and those that join later.
+    #[must_use]
+    pub const fn supports(&self, feature: Feature) -> bool {
+        self.generation >= feature.generation()
     }
 
     /// A bound, and the numbers of all containers that exist. Other containers below the bound are deleted. Containers

@@ -25,6 +25,7 @@ pub mod declared_index;
 pub mod drill;
 pub mod escapes;
 pub mod exposition;
+pub mod generation;
 pub mod ids;
 pub mod index;
 pub mod index_path;
@@ -58,6 +59,7 @@ pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Setti
 pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use declared_index::{DeclaredIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES};
+pub use generation::{Feature, GENERATION};
 pub use ids::{CallId, ClusterId, ContainerId, GroupId, NodeName, RaftId, SessionId, ShardId, TxnHandle, TxnId};
 pub use index::{Index, IndexKey};
 pub use index_path::IndexPath;

@@ -1,0 +1,40 @@
+//! The cluster generation: what every member is known to understand.
+//!
+//! Each release has a generation, which its nodes report to the control leader. When all members have reported one, the
+//! leader records it, and it reaches the data plane as [`ClusterMap::generation`](crate::ClusterMap::generation). From
+//! then on a node of an earlier generation cannot join. A sender checks the generation before it uses a [`Feature`];
+//! a receiver accepts whatever it can decode.
+
+/// The generation of this release. A feature that ships in a later release takes the next number.
+pub const GENERATION: u32 = 11;
+
+/// The first generation that the cluster map publishes, and that a data directory is marked for.
+pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
+
+/// Something that a node of an earlier release would misread, reject, or stop at.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Feature {
+    /// Document names that are not [plain](crate::DocumentName::is_plain), written or read.
+    ExtendedNames,
+    /// Uploads in several log entries, versions that share blocks, and reads of single blocks.
+    BlockStorage,
+}
+
+impl Feature {
+    /// The generation from which every node understands the feature.
+    #[must_use]
+    pub const fn generation(self) -> u32 {
+        match self {
+            Self::ExtendedNames | Self::BlockStorage => 10,
+        }
+    }
+
+    /// Names the feature in an error message.
+    #[must_use]
+    pub const fn description(self) -> &'static str {
+        match self {
+            Self::ExtendedNames => "a document name with characters other than letters, digits, '-', '_', '.' and '/'",
+            Self::BlockStorage => "a streamed document",
+        }
+    }
+}
