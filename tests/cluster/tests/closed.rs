@@ -2,7 +2,7 @@
 
 use phoenixmldb_access::{Need, calls::CALLS};
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
+use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, RetryPolicy, Tls};
 use phoenixmldb_cluster_tests::recorder::Recorder;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, single, turn, until};
@@ -10,6 +10,7 @@ use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_status::balanced;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 fn signed_in(nodes: Vec<String>, ca: &Path, credentials: Option<Credentials>) -> Client {
     let tls = Some(Tls { ca: Some(ca.to_owned()), ..Tls::default() });
@@ -49,6 +50,33 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
         assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{step:?}");
         assert_eq!(lost(&changed, "drill", &seen.acknowledged).await, Ok(0));
     }
+    a_restarted_node_rejects_a_key_revoked_while_it_was_down(&mut cluster, &changed, &ca).await;
+}
+
+async fn a_restarted_node_rejects_a_key_revoked_while_it_was_down(
+    cluster: &mut LocalCluster,
+    admin: &Client,
+    ca: &Path,
+) {
+    let key = admin.create_key("anna", None).await.unwrap();
+    let options =
+        signed_in(vec![cluster.nodes[2].client.clone()], ca, Some(Credentials::Key(key.key))).options().clone();
+    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
+    let revoked = Client::new(ClusterClientOptions { no_discovery: true, retry_policy, ..options }).unwrap();
+    until("the node knows the key", || async { revoked.who_am_i().await.is_ok() }).await;
+    cluster.nodes[2].stop().unwrap();
+    admin.remove_key(&key.id).await.unwrap();
+    cluster.nodes[2].start().unwrap();
+    // The calls follow each other without a pause, because only the first moments after the start are of interest.
+    let rejected = async {
+        loop {
+            let error = revoked.who_am_i().await.expect_err("the key was revoked");
+            if error.code() == Some(Code::Unauthenticated) {
+                break;
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), Box::pin(rejected)).await.unwrap();
 }
 
 /// Only what programs ask that watch nodes is answered without a login.

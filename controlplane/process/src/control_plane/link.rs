@@ -47,8 +47,9 @@ pub struct Link {
     dir: Arc<DataDir>,
     addresses: Addresses,
     maintained: Arc<watch::Sender<Maintained>>,
-    /// Locked while a map is accepted, so that an older one never replaces a newer one on the disk.
-    accepting: Arc<Mutex<()>>,
+    /// Locked while a map is accepted, so that an older one never replaces a newer one on the disk. Holds the version
+    /// of the newest map received, including one that could not be stored.
+    accepting: Arc<Mutex<u64>>,
     /// `None`: nothing is known of certificates.
     security: Option<Arc<NodeSecurity>>,
     /// The heartbeat that was sent last.
@@ -127,15 +128,21 @@ impl Link {
 
     /// Accepts a map if it is newer than the known one: first stores it, then publishes it.
     fn accept_map(&self, map: ClusterMap) {
-        let _one = self.accepting.lock();
+        let mut newest_version = self.accepting.lock();
         let known = self.map.borrow().clone();
-        if !map.is_newer_than(known.as_deref()) {
+        if !map.is_newer_than(known.as_deref()) || map.version < *newest_version {
             return;
         }
+        *newest_version = map.version;
         if let Err(error) = self.dir.write("map.json", &map) {
             // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
             // since. The next heartbeat fetches the map again.
             tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
+            // Revoked credentials must stop working even on a full disk.
+            if let Some(known) = known.filter(|known| known.access != map.access) {
+                let access = map.access.clone();
+                self.map.send_replace(Some(Arc::new(ClusterMap { access, ..ClusterMap::clone(&known) })));
+            }
             return;
         }
         self.client.update(&map);
@@ -155,6 +162,12 @@ impl Link {
     #[boxed]
     pub async fn run(self, groups: Arc<Groups>, load: LoadProbe, readiness: Readiness) {
         let mut registered = self.try_to_register(&groups, &readiness).await;
+        if !registered {
+            self.fetch_map_without_leader().await;
+        }
+        if let Some(security) = &self.security {
+            security.is_access_refreshed.send_replace(true);
+        }
         // A node that has a map serves from it, and registers later, together with its heartbeats.
         while !registered && self.map.borrow().is_none() {
             tokio::time::sleep(Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
@@ -196,6 +209,22 @@ impl Link {
                 readiness.update_waiting(&error.message);
                 false
             }
+        }
+    }
+
+    /// Accepts the map of every controller that responds. A controller without a quorum may still know of changes that
+    /// this node missed while it was down.
+    async fn fetch_map_without_leader(&self) {
+        let fetches = self.client.addresses().into_iter().map(|address| async move {
+            let fetch = async {
+                // With the known version, a controller that has nothing newer would not respond.
+                let mut stream = self.client.watch(&address, 0).await.ok()?;
+                decode_map(&stream.message().await.ok()??.map).ok()
+            };
+            tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), fetch).await.ok().flatten()
+        });
+        for map in futures::future::join_all(fetches).await.into_iter().flatten() {
+            self.accept_map(map);
         }
     }
 
@@ -334,6 +363,22 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
         }
+    }
+
+    #[test]
+    fn access_rules_apply_even_if_the_map_cannot_be_stored() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = Arc::new(DataDir::open(folder.path()).unwrap());
+        // A file cannot replace a directory.
+        std::fs::create_dir(dir.path().join("map.json")).unwrap();
+        let client = Arc::new(ControlClient::new(String::new(), String::new(), Vec::new(), Vec::new()));
+        let node = NodeDescription::default();
+        let link = Link::new(client, node, false, Vec::new(), dir, Some(map(2)), Addresses::default());
+        let access = Arc::new(phoenixmldb_types::Access { requires_login: true, ..Default::default() });
+        link.accept_map(ClusterMap { access, ..map(4) });
+        link.accept_map(map(3));
+        let published = link.map().borrow().clone().unwrap();
+        assert_eq!((published.version, published.access.requires_login), (2, true));
     }
 
     #[test]

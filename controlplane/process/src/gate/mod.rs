@@ -254,6 +254,9 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     if needed == Need::Nobody {
         return serve_anybody(&gate, request, next).await;
     }
+    // The gate owns the sender, so the wait cannot fail. The link limits its duration.
+    let mut is_refreshed = gate.security.is_access_refreshed.subscribe();
+    drop(is_refreshed.wait_for(|is_refreshed| *is_refreshed).await);
     gate.note(request.extensions().get());
     if gate.access().is_open() {
         if gate.awaits_users {

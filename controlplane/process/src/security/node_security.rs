@@ -43,6 +43,9 @@ pub struct NodeSecurity {
     client_port: Arc<watch::Sender<Encryption>>,
     raft_port: Arc<watch::Sender<Encryption>>,
     pub(crate) callers: Callers,
+    /// Whether the controllers have been asked for the access rules since the start. Until then the saved rules may
+    /// admit callers whose credentials were revoked while the node was down.
+    pub(crate) is_access_refreshed: watch::Sender<bool>,
 }
 
 impl NodeSecurity {
@@ -57,8 +60,16 @@ impl NodeSecurity {
     ) -> Result<Arc<Self>, TlsError> {
         let folder = TlsFolder::of(data);
         let known = Mutex::new(Known { own: folder.own()?, ..Known::default() });
-        let callers = Callers::default();
-        let open = Self { known, folder, is_required_here, answers_near_only, client_port, raft_port, callers };
+        let open = Self {
+            known,
+            folder,
+            is_required_here,
+            answers_near_only,
+            client_port,
+            raft_port,
+            callers: Callers::default(),
+            is_access_refreshed: watch::Sender::new(false),
+        };
         open.change(|known| saved.into_iter().for_each(|map| known.follow(map)))?;
         Ok(Arc::new(open))
     }
