@@ -5,6 +5,7 @@ use crate::names::Subject;
 use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use std::net::IpAddr;
 use x509_parser::extensions::GeneralName;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,6 +16,20 @@ pub struct Certificate {
     pub begins_ms: u64,
     /// In milliseconds since 1970.
     pub ends_ms: u64,
+    /// Its DNS names and IP addresses, sorted.
+    pub hosts: Vec<String>,
+}
+
+fn host(name: &GeneralName<'_>) -> Option<String> {
+    match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        GeneralName::IPAddress(bytes) => {
+            let short = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+            let address = short.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
+            address.ok().map(|address| address.to_string())
+        }
+        _ => None,
+    }
 }
 
 impl Certificate {
@@ -30,6 +45,8 @@ impl Certificate {
         let (_, certificate) = x509_parser::parse_x509_certificate(der).map_err(|error| malformed(&error))?;
         let names = certificate.subject_alternative_name().map_err(|error| malformed(&error))?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
+        let mut hosts: Vec<String> = names.clone().filter_map(host).collect();
+        hosts.sort();
         let mut subjects = names.filter_map(|name| match name {
             GeneralName::URI(address) => Subject::parse(address),
             _ => None,
@@ -39,7 +56,7 @@ impl Certificate {
         let ms = |time: i64| u64::try_from(time).unwrap_or(0).saturating_mul(1_000);
         let validity = certificate.validity();
         let (begins_ms, ends_ms) = (ms(validity.not_before.timestamp()), ms(validity.not_after.timestamp()));
-        Ok(Self { subject, begins_ms, ends_ms })
+        Ok(Self { subject, begins_ms, ends_ms, hosts })
     }
 }
 

@@ -1,11 +1,13 @@
 //! What another authority, such as that of a company, says of the cluster's one. Nodes show it behind their own certificates, so
 //! that clients which trust that authority accept them. Nodes trust nobody because of it.
 
+use crate::certificate::Certificate;
 use crate::error::TlsError;
+use crate::name_constraints::{permits, restrict_identity};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{NameConstraints, ParsedExtension};
 
 /// Most certificates of a chain, in certificates: clients follow no more than six between a node and a root.
 const CERTIFICATES_MAX: usize = 5;
@@ -78,7 +80,28 @@ fn check(signed: &X509Certificate<'_>, own: &X509Certificate<'_>, now_ms: u64) -
     Ok(())
 }
 
+/// Whether the name constraints of every certificate in a PEM text pass a test.
+fn all_constraints(text: &str, test: impl Fn(&NameConstraints<'_>) -> bool) -> bool {
+    certificates(text).iter().filter_map(|text| binary(text).ok()).all(|binary| {
+        let Ok(certificate) = parse(&binary) else { return true };
+        let constraints = certificate.name_constraints().ok().flatten();
+        constraints.is_none_or(|constraints| test(constraints.value))
+    })
+}
+
 impl Chain {
+    /// Whether the chain in a PEM text permits a DNS name or IP address in node certificates. An empty text permits all.
+    #[must_use]
+    pub fn permits(text: &str, host: &str) -> bool {
+        all_constraints(text, |constraints| permits(constraints, host))
+    }
+
+    /// When the first certificate in a PEM text expires, in milliseconds since 1970. `None`: the text has none.
+    #[must_use]
+    pub fn ends_ms(text: &str) -> Option<u64> {
+        certificates(text).iter().filter_map(|text| Some(Certificate::from_text(text).ok()?.ends_ms)).min()
+    }
+
     /// Reads the certificates in a text, in any order. `authority` is the certificate of the cluster's authority, in PEM form.
     ///
     /// Error: none of them is one that another authority has made for that one.
@@ -97,6 +120,12 @@ impl Chain {
         let first = parsed.iter().position(|certificate| certificate.public_key().raw == own.public_key().raw);
         let first = first.ok_or_else(|| wrong("none of its certificates matches the key of the newest cluster CA"))?;
         check(&parsed[first], &own, now_ms)?;
+        if !all_constraints(text, |constraints| !restrict_identity(constraints)) {
+            return Err(wrong(
+                "its name constraints restrict URIs or directory names, which node certificates cannot satisfy; \
+                 restrict only DNS names and IP addresses",
+            ));
+        }
         all[..=first].rotate_right(1);
         Ok(Self { text: all.concat(), signed_by: parsed[first].issuer().to_string() })
     }

@@ -21,6 +21,7 @@ mod connector;
 mod error;
 mod handshake;
 mod join_token;
+mod name_constraints;
 mod names;
 mod pair;
 

@@ -83,8 +83,28 @@ async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
     let shown = ok(&shell(documented.split("```").next().unwrap()));
     assert!(shown.contains("signed by CN=Company"), "{shown}");
     until("the node shows the chain", || async { accepts("company.crt") }).await;
+
+    let install_permitting = |network: &str| {
+        shell(&format!(
+            "echo 'nameConstraints=critical,permitted;DNS:example.com,permitted;IP:{network}/255.0.0.0' > names.cnf
+             openssl x509 -req -in cluster.csr -copy_extensions copy -extfile names.cnf -days 9 \
+                 -CA company.crt -CAkey company.key -out constrained.crt
+             phoenixmldb-cluster secure --chain constrained.crt"
+        ))
+    };
+    let (code, error) = refused(&install_permitting("10.0.0.0"));
+    assert!(code == 2 && error.contains("its name constraints do not permit 127.0.0.1"), "{code} {error}");
+    drop(ok(&install_permitting("127.0.0.0")));
+    let names =
+        format!("openssl s_client -connect {} </dev/null | openssl x509 -noout -ext subjectAltName", node.client);
+    until("the certificate has only permitted names", || async { !ok(&shell(&names)).contains("localhost") }).await;
+    assert!(accepts("company.crt"));
+    let shown = ok(&shell("phoenixmldb-cluster secure"));
+    assert!(shown.contains("Warning: the certificate chain of the external CA expires in 8 days"), "{shown}");
+
     drop(ok(&shell("phoenixmldb-cluster secure --new-authority")));
     assert!(accepts("company.crt") && accepts("first.crt"), "the old authority vouches for the new one");
     drop(ok(&shell("phoenixmldb-cluster secure --no-chain")));
     until("the node shows it no more", || async { !accepts("company.crt") }).await;
+    until("the certificate has all names again", || async { ok(&shell(&names)).contains("localhost") }).await;
 }

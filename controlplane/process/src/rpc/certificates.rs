@@ -5,6 +5,7 @@ use super::caller::proven;
 use super::control::ControlRpc;
 use crate::control_plane::client::hello;
 use crate::forming::greeting::hello_to_wire;
+use crate::security::signer::host;
 use phoenixmldb_controller::Controller;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SecurityView;
@@ -12,6 +13,7 @@ use phoenixmldb_proto::internal::CertifyRequest;
 use phoenixmldb_state::{ClusterState, Command};
 use phoenixmldb_tls::{Certificate, Chain, fingerprint};
 use phoenixmldb_types::{Code, Connection, Identity, MapNode, NEWCOMER, NodeName, RaftId, SecurityLevel};
+use std::collections::BTreeSet;
 
 fn refused(message: String) -> PublicError {
     PublicError::new(Code::Refused, message).help("phoenixmldb-cluster secure")
@@ -44,6 +46,20 @@ fn check_newcomer(state: &ClusterState, name: &NodeName, request: &CertifyReques
         return Err(refused(message).help(format!("if its disk is lost: phoenixmldb-cluster rebuild-node {name}")));
     }
     Ok(())
+}
+
+/// Checks that the name constraints of a chain permit the host at which clients call each node.
+fn check_hosts(state: &ClusterState, chain: &str) -> Result<(), PublicError> {
+    let nodes = state.map().map(|map| map.nodes).unwrap_or_default();
+    let hosts: BTreeSet<String> = nodes.iter().map(|node| host(&node.client_address)).collect();
+    let denied: Vec<String> =
+        hosts.into_iter().filter(|host| !host.is_empty() && !Chain::permits(chain, host)).collect();
+    if denied.is_empty() {
+        return Ok(());
+    }
+    let message = format!("certificate chain: its name constraints do not permit {}", denied.join(", "));
+    let help = "have your CA permit these hosts, or restart the nodes with a permitted --advertise address";
+    Err(PublicError::new(Code::InvalidArgument, message).help(help))
 }
 
 impl ControlRpc {
@@ -195,6 +211,8 @@ impl ControlRpc {
                      cluster.csr",
             )
         })?;
+        let state = controller.state().borrow().clone();
+        check_hosts(&state, &chain)?;
         controller.propose(&Command::SetChain { chain, now_ms }).await?;
         self.change_security(controller, "", false).await
     }

@@ -2,7 +2,7 @@
 //! one long before it ends. On a controller also the authorities.
 
 use super::node_security::NodeSecurity;
-use super::signer::Signer;
+use super::signer::{Signer, hosts};
 use crate::control_plane::client::ControlClient;
 use crate::forming::greeting_state::GreetingState;
 use crate::limits::{CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
@@ -78,7 +78,9 @@ impl Follower {
         }
         self.security.folder.write_certificates(&map.security.node_authorities).map_err(|error| fault(&error))?;
         let soon_ms = self.clock.wall_ms() + CERTIFICATE_RENEW_MS;
-        if self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms) {
+        let own = map.nodes.iter().find(|node| node.raft_id == self.own.1);
+        let has_other_hosts = own.is_some_and(|own| !self.security.has_hosts(&hosts(own, &map.security.chain)));
+        if has_other_hosts || self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms) {
             self.renew(Some(map)).await?;
         }
         let others = map.nodes.iter().map(|node| node.peer_address.clone()).collect();

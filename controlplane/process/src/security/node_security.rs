@@ -139,6 +139,11 @@ impl NodeSecurity {
         known.own.as_ref().filter(|own| own.is_signed_by(newest)).map(|own| own.certificate().ends_ms)
     }
 
+    /// Whether the node's certificate is for exactly these hosts, which must be sorted.
+    pub(super) fn has_hosts(&self, hosts: &[String]) -> bool {
+        self.known.lock().own.as_ref().is_some_and(|own| own.certificate().hosts == hosts)
+    }
+
     /// What still lets strangers in, in words. Empty: nothing does.
     pub(crate) fn lacks(&self, requires_login: bool) -> Vec<&'static str> {
         let known = self.known.lock();

@@ -5,8 +5,9 @@ use super::tls_folder::{Authorities, TlsFolder, Written};
 use crate::limits::NEWCOMER_CERTIFICATE_MS;
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_tls::{Authority, JoinToken, Signs, Subject};
+use phoenixmldb_tls::{Authority, Chain, JoinToken, Signs, Subject};
 use phoenixmldb_types::{ClusterId, Code, Identity, MapNode, NodeName, RaftId, Security};
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -21,15 +22,18 @@ fn fault(error: &dyn std::fmt::Display) -> PublicError {
     PublicError::new(Code::Internal, format!("certificate authorities: {error}"))
 }
 
-/// The names and addresses by which others reach a node. Its own machine may also use the loopback address.
-fn hosts(node: &MapNode) -> Vec<String> {
-    let host = |address: &str| {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        host.trim_start_matches('[').trim_end_matches(']').to_owned()
-    };
+/// The host of a `host:port` address, spelled as it is read back from a certificate.
+pub(crate) fn host(address: &str) -> String {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    host.parse::<IpAddr>().map_or_else(|_| host.to_owned(), |address| address.to_string())
+}
+
+/// The names and addresses by which others reach a node. Its own machine may also use the loopback address. Names that
+/// the chain of an external CA does not permit are omitted, because clients would reject the whole certificate.
+pub(super) fn hosts(node: &MapNode, chain: &str) -> Vec<String> {
     let mut hosts = vec![host(&node.client_address), host(&node.peer_address), node.name.to_string()];
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    hosts.retain(|host| !host.is_empty());
+    hosts.retain(|host| !host.is_empty() && Chain::permits(chain, host));
     hosts.sort();
     hosts.dedup();
     hosts
@@ -96,7 +100,7 @@ impl Signer {
     ) -> Result<String, PublicError> {
         let identity = Identity::Node { name: node.name.clone(), raft_id: node.raft_id };
         let subject = Subject { cluster: cluster.clone(), identity };
-        let signed = self.known(security)?.nodes.sign(&subject, &hosts(node), key, now_ms);
+        let signed = self.known(security)?.nodes.sign(&subject, &hosts(node, &security.chain), key, now_ms);
         signed.map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))
     }
 
@@ -197,7 +201,8 @@ mod tests {
         let certificate = again.sign((&cluster, &security), &member, &public, 1_000_000_000).unwrap();
         let subject = Pair::from_text(&certificate, &key).unwrap().certificate().subject.clone().unwrap();
         assert_eq!(subject.to_string(), "phoenixmldb://c/node/node2/0000000000000002");
-        assert_eq!(hosts(&member), ["127.0.0.1", "::1", "fd00::2", "host2.example", "localhost", "node2"]);
+        assert_eq!(Pair::from_text(&certificate, &key).unwrap().certificate().hosts, hosts(&member, ""));
+        assert_eq!(hosts(&member, ""), ["127.0.0.1", "::1", "fd00::2", "host2.example", "localhost", "node2"]);
         assert!(again.sign((&cluster, &security), &member, b"no key", 0).is_err());
 
         // New authorities count once the cluster has agreed on them.
