@@ -35,6 +35,9 @@ pub mod internal {
 /// File descriptors of the public interfaces, for the reflection service. The internal interface is not among them.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
 
+/// File descriptors of the `google.rpc` messages in error details, which gRPC tools look up through reflection.
+pub const ERROR_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
+
 /// The metadata in which a client says who asks for a change of the cluster.
 pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 

@@ -61,10 +61,24 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
     assert!(SERVICES.iter().all(|name| names.iter().any(|known| known == name)), "{names:?}");
     assert!(names.iter().all(|name| !name.contains("internal")), "{names:?}");
     let symbol = |name: &str| MessageRequest::FileContainingSymbol(name.to_owned());
-    let described = reflected(channel.clone(), symbol(SERVICES[2])).await;
-    assert!(matches!(described, Ok(MessageResponse::FileDescriptorResponse(_))), "{described:?}");
+    for name in [SERVICES[2], "google.rpc.ErrorInfo", "google.rpc.RetryInfo"] {
+        let described = reflected(channel.clone(), symbol(name)).await;
+        assert!(matches!(described, Ok(MessageResponse::FileDescriptorResponse(_))), "{name}: {described:?}");
+    }
     let described = reflected(channel.clone(), symbol("phoenixmldb.internal.v1.ShardService")).await;
     assert!(!matches!(described, Ok(MessageResponse::FileDescriptorResponse(_))), "{described:?}");
+
+    // A strong read reports a timestamp at which it can be repeated.
+    ours.put_document("c", "read.xml", "<first/>").await.unwrap();
+    let get = async |at_timestamp: Option<u64>| {
+        let asked =
+            GetDocumentRequest { container: "c".into(), name: "read.xml".into(), at_timestamp, ..Default::default() };
+        DocumentServiceClient::new(channel.clone()).get_document(asked).await.unwrap().into_inner()
+    };
+    let first = get(None).await;
+    ours.put_document("c", "read.xml", "<second/>").await.unwrap();
+    assert_eq!(get(Some(first.read.unwrap().read_timestamp)).await.document, first.document);
+    ours.delete_document("c", "read.xml", false).await.unwrap();
 
     // The health of the node and of each service.
     for service in SERVICES.into_iter().chain([""]) {

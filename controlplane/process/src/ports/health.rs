@@ -37,6 +37,18 @@ fn services(data_role: bool) -> Vec<&'static str> {
     names
 }
 
+/// The error for a request that needs a data node. The message names the address too, because plain gRPC clients show
+/// nothing else.
+fn not_a_data_node(data_address: Option<&str>) -> PublicError {
+    let message = "this node is a controller and holds no documents";
+    match data_address {
+        Some(address) => PublicError::new(Code::NotLeader, format!("{message}; connect to the data node at {address}"))
+            .with("leader_address", address),
+        None => PublicError::new(Code::NotLeader, format!("{message}; the cluster has no data node yet"))
+            .help("phoenixmldb-cluster join --help"),
+    }
+}
+
 /// Answers calls for services that a node without the data role does not have. A call for documents gets the address of
 /// a data node, which clients follow as they follow that of a leader. The addresses take turns, because one of the
 /// nodes may be down.
@@ -47,14 +59,11 @@ pub(crate) fn redirect_to_data_nodes(
     move |request| {
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
         let error = if DATA_SERVICES.contains(&service) {
-            let error = PublicError::new(Code::NotLeader, "this node is a controller and holds no documents");
             let map = map.borrow();
             let nodes = map.iter().flat_map(|map| &map.nodes).filter(|node| node.data);
             let addresses: Vec<&String> = nodes.map(|node| &node.client_address).collect();
-            match turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len()) {
-                Some(next) => error.with("leader_address", addresses[next]),
-                None => error,
-            }
+            let next = turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len());
+            not_a_data_node(next.map(|next| addresses[next].as_str()))
         } else {
             PublicError::new(Code::Unsupported, format!("this node has no service {service:?}"))
         };
@@ -83,6 +92,7 @@ pub(crate) fn add(client: &mut RoutesBuilder, data_role: bool, readiness: &Readi
     let reflection = || {
         let all = tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(phoenixmldb_proto::DESCRIPTORS)
+            .register_encoded_file_descriptor_set(phoenixmldb_proto::ERROR_DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .with_service_name("grpc.health.v1.Health");
         services(data_role).into_iter().fold(all, |builder, name| builder.with_service_name(name))
@@ -91,4 +101,16 @@ pub(crate) fn add(client: &mut RoutesBuilder, data_role: bool, readiness: &Readi
     client.add_service(reflection().build_v1().map_err(fault)?);
     client.add_service(reflection().build_v1alpha().map_err(fault)?);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_names_a_data_node_in_the_message() {
+        let status = tonic::Status::from(not_a_data_node(Some("d1:5432")));
+        assert!(status.message().ends_with("connect to the data node at d1:5432"), "{status:?}");
+        assert_eq!(PublicError::from(&status).get("leader_address"), Some("d1:5432"));
+    }
 }

@@ -122,7 +122,7 @@ impl Replicas {
         how: Read,
         wanted: ContentWanted,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
-        let PreparedRead { at, served, guard } =
+        let PreparedRead { at, mut served, guard } =
             self.prepare_read(shard, how, LockScope::Document(container, name)).await?;
         let document = keyspace::document(shard, container, name);
         let bytes_max = wanted.bytes_max();
@@ -132,8 +132,14 @@ impl Replicas {
         let (info, content) = {
             let view = self.kv.snapshot();
             check_view(&*view, &guard, (shard, container), at)?;
-            let found = read::info(&*view, shard, container, name, at).map_err(|error| failed(&error))?;
-            let Some(info) = found else { return Ok((None, served)) };
+            let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
+            if at == Timestamp::MAX {
+                // Report a timestamp at which a later read finds the same version: nothing can commit at or below the
+                // resolved timestamp, and no write to this document can commit below its newest record.
+                let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved).map_err(|error| failed(&error))?;
+                served.read_ts = record.as_ref().map_or(resolved, |record| record.commit_ts().max(resolved));
+            }
+            let Some(info) = record.and_then(|record| record.into_put()) else { return Ok((None, served)) };
             let content = load(&*view, &info);
             (info, content)
         };
