@@ -20,7 +20,7 @@ use phoenixmldb_coordinator::transport::{
     TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
-use phoenixmldb_shard::{meta, read, snapshot};
+use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
