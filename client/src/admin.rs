@@ -5,10 +5,11 @@ use crate::leader_cache::{cluster, topology};
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, BalanceView, ChangeSettingsRequest, CheckShardsRequest, ClusterSetting, ClusterSnapshot,
-    CreateJoinTokenRequest, Event, GetClusterRequest, GetSecurityRequest, LastBackup, ListEventsRequest, LocateRequest,
-    LocateResponse, RebalanceRequest, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RemoveNodeRequest,
-    RemoveNodeResponse, SecurityView, SetMaintenanceRequest, SetSecurityLevelRequest, ShardCheck, ShardLeft, Topology,
-    TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
+    CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest, GetSecurityRequest, LastBackup,
+    ListEventsRequest, LocateRequest, LocateResponse, RebalanceRequest, RebuildNodeRequest, RebuildNodeResponse,
+    RecordBackupRequest, RemoveNodeRequest, RemoveNodeResponse, SecurityView, SetMaintenanceRequest,
+    SetSecurityLevelRequest, ShardCheck, ShardLeft, Topology, TransferLeadershipRequest, WatchClusterRequest,
+    WatchClusterResponse,
 };
 use phoenixmldb_proto::v1::Consistency;
 use phoenixmldb_proto::{OPERATOR, PublicError};
@@ -162,6 +163,18 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(cluster(channel).check_shards(request).await?.into_inner().shards) }
+        })
+        .await
+    }
+
+    /// Returns the metrics of a member in the Prometheus text format. Any node relays them, so the member need not be
+    /// reachable from the client.
+    ///
+    /// Errors: `UNSUPPORTED` if either node runs an older release, and `REFUSED` if the member does not respond.
+    pub async fn get_node_metrics(&self, node: &str) -> Result<String, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(GetNodeMetricsRequest { node: node.to_owned() });
+            async move { Ok(cluster(channel).get_node_metrics(request).await?.into_inner().text) }
         })
         .await
     }

@@ -50,6 +50,9 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
         assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{step:?}");
         assert_eq!(lost(&changed, "drill", &seen.acknowledged).await, Ok(0));
     }
+    let diagnosis = tokio::task::block_in_place(|| cli(&at[..1], &[&["doctor"][..], &as_anna].concat()));
+    let diagnosis = String::from_utf8_lossy(&diagnosis.stdout);
+    assert!(diagnosis.contains("Findings: ") && !diagnosis.contains("unasked"), "{diagnosis}");
     a_restarted_node_rejects_a_key_revoked_while_it_was_down(&mut cluster, &changed, &ca).await;
 }
 

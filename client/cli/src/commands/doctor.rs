@@ -4,12 +4,14 @@
 
 use crate::cluster::snapshot;
 use crate::command::Command;
+use crate::commands::secure::expiry::expiring;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use futures::future::join_all;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
+use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::{Finding, Known, NodePage, Survival, findings};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,9 +54,15 @@ impl Command for Doctor {
         let (out, client) = (global.out()?, global.client()?);
         let check = async {
             let cluster = snapshot(&client).await?;
-            let nodes = ask_all(&cluster).await;
+            let mut nodes = BTreeMap::new();
+            let mut texts = Vec::new();
+            for (name, answer) in ask_all(&client, &cluster).await {
+                texts.extend(answer.as_ref().ok().map(|answer| (name.clone(), answer.text.clone())));
+                nodes.insert(name, answer.map(|answer| answer.page));
+            }
             let backup_ms_max = self.backup_hours.saturating_mul(3_600_000);
-            let found = findings(&Known { cluster: &cluster, nodes: &nodes, backup_ms_max });
+            let mut found = findings(&Known { cluster: &cluster, nodes: &nodes, backup_ms_max });
+            found.extend(expiring(&texts, cluster.taken_ms));
             show(&out, &cluster, &found)?;
             Ok(if found.is_empty() { Exit::Ok } else { Exit::Unhealthy })
         };
@@ -62,30 +70,49 @@ impl Command for Doctor {
     }
 }
 
+/// What a node says about itself.
+struct Answer {
+    page: NodePage,
+    /// Its metrics at the first look.
+    text: String,
+}
+
 /// What each node that should run says about itself, or why it does not answer.
-async fn ask_all(cluster: &ClusterSnapshot) -> BTreeMap<String, Result<NodePage, String>> {
+async fn ask_all(client: &Client, cluster: &ClusterSnapshot) -> Vec<(String, Result<Answer, String>)> {
     let heartbeat_ms = cluster.settings.as_ref().map_or(0, |settings| u64::from(settings.heartbeat_ms));
     // Not a whole number of heartbeats, so that each look comes at another moment between two of them.
     let pause = Duration::from_millis((heartbeat_ms * 3 / 5).clamp(1, LOOK_MS_MAX));
-    let runs = |node: &&NodeView| node.state != "down" && !node.client_address.is_empty();
-    let ask = |node: &NodeView| {
-        let (name, address) = (node.name.clone(), node.client_address.clone());
-        async move { (name, ask(&address, pause).await) }
-    };
-    join_all(cluster.nodes.iter().filter(runs).map(ask)).await.into_iter().collect()
+    let mut answers = Vec::new();
+    for node in cluster.nodes.iter().filter(|node| node.state != "down" && !node.client_address.is_empty()) {
+        answers.push(async move { (node.name.clone(), ask(client, node, pause).await) });
+    }
+    join_all(answers).await
 }
 
-async fn ask(address: &str, pause: Duration) -> Result<NodePage, String> {
-    let mut page = NodePage::read(&metrics(address).await?);
+async fn ask(client: &Client, node: &NodeView, pause: Duration) -> Result<Answer, String> {
+    let text = metrics(client, node).await?;
+    let mut page = NodePage::read(&text);
     for _ in 1..LOOKS {
         sleep(pause).await;
-        page = page.and_later(&NodePage::read(&metrics(address).await?));
+        page = page.and_later(&NodePage::read(&metrics(client, node).await?));
     }
-    Ok(page)
+    Ok(Answer { page, text })
 }
 
-/// The page `/metrics` of a node.
-async fn metrics(address: &str) -> Result<String, String> {
+/// The metrics of a node, through the same connection and with the same credentials as any other request.
+async fn metrics(client: &Client, node: &NodeView) -> Result<String, String> {
+    match client.get_node_metrics(&node.name).await {
+        Ok(text) => Ok(text),
+        // Older releases do not relay metrics, and require the admin permission for a call that they do not know.
+        Err(error) if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied)) => {
+            metrics_over_http(&node.client_address).await
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// The page `/metrics` of a node that runs an older release.
+async fn metrics_over_http(address: &str) -> Result<String, String> {
     let get = async {
         let mut stream = TcpStream::connect(address).await?;
         // With HTTP/1.0 the answer comes in one piece, and the connection ends with it.

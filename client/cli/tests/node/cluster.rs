@@ -126,6 +126,13 @@ impl ClusterService for Cluster {
         Ok(Response::new(AcceptDataLossResponse { shards }))
     }
 
+    async fn get_node_metrics(
+        &self,
+        _: Request<GetNodeMetricsRequest>,
+    ) -> Result<Response<GetNodeMetricsResponse>, Status> {
+        Err(Status::unimplemented("as in older releases, the metrics are served over HTTP only"))
+    }
+
     async fn get_security(&self, _: Request<GetSecurityRequest>) -> Result<Response<GetSecurityResponse>, Status> {
         Ok(Response::new(GetSecurityResponse { security: Some(security("tls")) }))
     }

@@ -2,6 +2,7 @@
 //! the control leader.
 
 use super::caller::check_encrypted;
+use super::node_metrics;
 use super::verbs::Verb;
 use crate::control_plane::client::ControlClient;
 use crate::gate::denied;
@@ -16,12 +17,12 @@ use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, AcceptDataLossResponse, ChangeSettingsRequest, ChangeSettingsResponse, CheckShardsRequest,
     CheckShardsResponse, CreateJoinTokenRequest, CreateJoinTokenResponse, GetClusterRequest, GetClusterResponse,
-    GetSecurityRequest, GetSecurityResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
-    ListEventsResponse, LocateRequest, LocateResponse, RebalanceRequest, RebalanceResponse, RebuildNodeRequest,
-    RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse, RemoveNodeRequest, RemoveNodeResponse,
-    SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest, SetSecurityLevelResponse,
-    TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest, WatchClusterResponse,
-    WatchTopologyRequest, WatchTopologyResponse,
+    GetNodeMetricsRequest, GetNodeMetricsResponse, GetSecurityRequest, GetSecurityResponse, GetTopologyRequest,
+    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, RebalanceRequest,
+    RebalanceResponse, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse,
+    RemoveNodeRequest, RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest,
+    SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest,
+    WatchClusterResponse, WatchTopologyRequest, WatchTopologyResponse,
 };
 use phoenixmldb_proto::internal::{RemoveResponse, ReplaceDiskResponse, TransferControlResponse};
 use phoenixmldb_types::shard_map::key_hash;
@@ -232,6 +233,15 @@ impl ClusterService for AdminRpc {
         pairs.sort();
         let verb = Verb::new(&request, "control", format!("config set {}", pairs.join(" ")));
         Ok(Response::new(verb.carry_out(&self.view.client, change).await?))
+    }
+
+    async fn get_node_metrics(
+        &self,
+        request: Request<GetNodeMetricsRequest>,
+    ) -> Result<Response<GetNodeMetricsResponse>, Status> {
+        let map = self.view.known_map()?;
+        let node = request.into_inner().node;
+        Ok(Response::new(GetNodeMetricsResponse { text: node_metrics::fetch(&map, &node).await? }))
     }
 
     async fn get_security(&self, _: Request<GetSecurityRequest>) -> Result<Response<GetSecurityResponse>, Status> {

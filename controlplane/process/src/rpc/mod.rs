@@ -7,5 +7,6 @@ mod certificates;
 mod check_shards;
 pub mod control;
 mod exported_access;
+pub(crate) mod node_metrics;
 mod registration;
 mod verbs;

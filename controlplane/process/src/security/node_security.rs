@@ -5,7 +5,9 @@ use super::tls_folder::TlsFolder;
 use crate::ports::encryption::Encryption;
 use parking_lot::Mutex;
 use phoenixmldb_raft::encryption::{self, Rule};
-use phoenixmldb_tls::{Acceptor, Connector, JoinToken, Pair, TlsError, Trust, authorities_from_text, check_private};
+use phoenixmldb_tls::{
+    Acceptor, Chain, Connector, JoinToken, Pair, TlsError, Trust, authorities_from_text, check_private,
+};
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::{ClusterMap, NodeName, RaftId, Security, SecurityLevel};
 use std::collections::BTreeSet;
@@ -165,6 +167,10 @@ impl NodeSecurity {
         );
         for (name, pair) in [("cluster", &known.own), ("given", &known.given)] {
             ends.add(&[("certificate", name)], pair.as_ref().map_or(0, |pair| pair.certificate().ends_ms / 1_000));
+        }
+        let authority = known.security.node_authorities.first().map_or("", String::as_str);
+        for (name, text) in [("authority", authority), ("chain", known.security.chain.as_str())] {
+            ends.add(&[("certificate", name)], Chain::ends_ms(text).unwrap_or(0) / 1_000);
         }
         vec![ends]
     }

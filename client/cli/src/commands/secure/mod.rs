@@ -2,9 +2,11 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `expiry` | certificates that expire soon |
 //! | `steps` | waits until a step holds, and takes all steps at once |
 //! | `text` | what is printed |
 
+pub(crate) mod expiry;
 pub(crate) mod steps;
 mod text;
 
