@@ -111,6 +111,8 @@ async fn no_call_is_answered_without_a_login() {
         }
     }
     assert!(refused > 60, "{refused}");
+    let page = http::get(&node.client, "/metrics").await.body;
+    assert!(page.contains("Authorization: Bearer") && !page.contains("phoenixmldb-cluster login"), "{page}");
 }
 
 /// The files below a folder, but for those that are there to hold keys.

@@ -41,6 +41,8 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     for _ in 0..2 {
         assert_ends(run(&hosts, 1, &format!("{close} --yes")), 0, "Level: clients");
     }
+    assert_ends(run(&hosts, 1, "whoami"), 0, "anna");
+    assert_ends(run(&hosts, 1, "secure"), 0, "Login: required");
     let shown = run(&hosts, 1, &format!("secure --user anna --secret-file {password} --tls-ca /data/ca.crt")).1;
     let fingerprint = shown.lines().find_map(|line| line.strip_prefix("Fingerprint: ")).unwrap();
 

@@ -142,6 +142,8 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why))
     };
     until("the others miss it", || async { misses(&ok(&run(&["secure"]))) }).await;
+    let (code, error) = refused(&run(&["secure", "--new-authority", "--timeout", "2s"]));
+    assert!(code == 8 && error.contains("node3") && error.contains("the CA was not changed"), "{code} {error}");
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
     until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("it ") }).await;
     assert!(ok(&run(&["secure", "peers", "--timeout", "60s"])).contains("Level: peers"));
@@ -282,9 +284,14 @@ async fn plain_clients_are_shut_out_and_authorities_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let (cluster, plain, ca) = closed_to_strangers(folder.path()).await;
     let (at, tls) = (cluster.endpoints(), encrypted(cluster.endpoints(), &ca));
-    plain.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));
     let trusting = |args: &[&str]| run(&[args, &["--tls-ca", &ca.display().to_string()]].concat());
+    // The earlier steps were plain calls too, but do not block the last one.
+    assert!(ok(&run(&["secure", "clients"])).starts_with("Level: clients "));
+    until("a plain command exits with status 4", || async { run(&["secure"]).status.code() == Some(4) }).await;
+    drop(ok(&trusting(&["secure", "clients", "--undo"])));
+    until("plain commands are served", || async { run(&["secure"]).status.success() }).await;
+    plain.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     until("its clients are known", || async { ok(&run(&["secure"])).contains("in the last hour: 127.0.0.1") }).await;
     let (code, error) = refused(&trusting(&["secure", "clients"]));
     assert!(code == 8 && error.contains("these clients recently connected without TLS: 127.0.0.1"), "{error}");

@@ -40,7 +40,7 @@ pub(crate) struct Login {
 }
 
 /// Writes a file beside that of the contexts.
-fn keep(path: &Path, text: &str) -> Result<(), CliError> {
+pub(super) fn keep(path: &Path, text: &str) -> Result<(), CliError> {
     let folder = path.parent().map_or(Ok(()), fs_err::create_dir_all);
     folder.and_then(|()| write(path, text.as_bytes())).map_err(|error| CliError::io(&error))
 }

@@ -144,16 +144,28 @@ impl Command for User {
         let missing = match self {
             Self::Add { name, roles, password_file, no_password } => {
                 let password = if no_password { None } else { Some(global.new_password(password_file.as_deref())?) };
-                client.add_user(&name, password.as_deref(), roles).await?
+                let added = format!("added user {name} with roles: {}", roles.join(", "));
+                let missing = client.add_user(&name, password.as_deref(), roles).await?;
+                out.note(&added);
+                missing
             }
-            Self::Set { name, roles } => client.set_user(&name, None, roles).await?,
+            Self::Set { name, roles } => {
+                let changed = format!("user {name} now has roles: {}", roles.join(", "));
+                let missing = client.set_user(&name, None, roles).await?;
+                out.note(&changed);
+                missing
+            }
             Self::Reset { name, password_file, data: _ } => {
                 let password = global.new_password(password_file.as_deref())?;
-                client.set_user(&name, Some(&password), Vec::new()).await?
+                let missing = client.set_user(&name, Some(&password), Vec::new()).await?;
+                out.note(&format!("the password of {name} was reset"));
+                missing
             }
             Self::Rm { name } => {
                 global.confirm("user", &name, "removes the user and all their API keys")?;
-                client.remove_user(&name).await?
+                let missing = client.remove_user(&name).await?;
+                out.note(&format!("removed user {name}"));
+                missing
             }
             Self::Ls => {
                 let users = client.list_users().await?;

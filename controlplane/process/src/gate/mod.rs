@@ -53,6 +53,10 @@ use tokio::sync::watch;
 /// Longest name of a call in the audit log, in characters: the longest that exists has 70, and strangers choose the rest.
 const CALL_CHARS_MAX: usize = 128;
 
+/// Replaces the advice to log in with the command line, which is of no use to curl or Prometheus.
+const HTTP_LOGIN_HELP: &str = "use HTTP Basic authentication (curl -u NAME; basic_auth in Prometheus), or send an API key \
+                               in the header \"Authorization: Bearer KEY\"";
+
 /// The names that a call is about, as the services note them.
 type About = Arc<Mutex<Vec<String>>>;
 
@@ -94,7 +98,8 @@ fn refuse(error: PublicError, is_grpc: bool) -> Response {
     if is_grpc {
         return tonic::Status::from(error).into_http();
     }
-    let text = format!("{}\n{}\n", error.message, error.help);
+    let help = if error.help.starts_with("phoenixmldb-cluster login") { HTTP_LOGIN_HELP } else { error.help.as_str() };
+    let text = format!("{}\n{help}\n", error.message);
     match error.code {
         Code::Unauthenticated => {
             let ask = [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"phoenixmldb\""))];
@@ -257,7 +262,9 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     // The gate owns the sender, so the wait cannot fail. The link limits its duration.
     let mut is_refreshed = gate.security.is_access_refreshed.subscribe();
     drop(is_refreshed.wait_for(|is_refreshed| *is_refreshed).await);
-    gate.note(request.extensions().get());
+    if rules::reveals_plain_client(request.uri().path(), needed) {
+        gate.note(request.extensions().get());
+    }
     if gate.access().is_open() {
         if gate.awaits_users {
             let message = "the users in the configuration file have not been loaded into the cluster yet";

@@ -19,6 +19,14 @@ pub(super) fn needed(rules: &CallerRules, path: &str) -> Need {
     if rules.open_metrics && matches!(path, "/metrics" | "/cluster/metrics") { Need::Nobody } else { need(path) }
 }
 
+/// Whether a call without TLS reveals a client that `secure clients` would lock out. The calls with which an
+/// administrator secures the cluster do not, because the procedure would otherwise block its own last step.
+pub(super) fn reveals_plain_client(path: &str, needed: Need) -> bool {
+    let is_for_admins = matches!(needed, Need::Cluster(needed) if needed.has(Permission::Admin));
+    let method = path.rsplit('/').next().unwrap_or_default();
+    !is_for_admins && !matches!(method, "GetSecurity" | "GetNodeMetrics" | "GetTopology" | "WhoAmI")
+}
+
 /// Whether others depend on what a call changes, or the operator wants to know of it.
 pub(super) fn audited(rules: &CallerRules, path: &str, needed: Need) -> Audited {
     let yes_if = |is_wanted: bool| if is_wanted { Audited::Yes } else { Audited::No };
@@ -85,6 +93,21 @@ mod tests {
         ] {
             let all = [rules(false, false), rules(true, false), rules(false, true)];
             assert_eq!(all.map(|rules| audited(&rules, path, need(path))), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn securing_a_cluster_does_not_count_as_a_plain_client() {
+        for (path, expected) in [
+            ("/phoenixmldb.admin.v1.ClusterService/SetSecurityLevel", false),
+            ("/phoenixmldb.admin.v1.ClusterService/GetSecurity", false),
+            ("/phoenixmldb.admin.v1.ClusterService/GetTopology", false),
+            ("/phoenixmldb.admin.v1.AccessService/AddUser", false),
+            ("/phoenixmldb.admin.v1.ClusterService/GetCluster", true),
+            ("/phoenixmldb.v1.DocumentService/GetDocument", true),
+            ("/metrics", true),
+        ] {
+            assert_eq!(reveals_plain_client(path, need(path)), expected, "{path}");
         }
     }
 

@@ -2,10 +2,12 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `all` | the password and the context of `--all` |
 //! | `expiry` | certificates that expire soon |
 //! | `steps` | waits until a step holds, and takes all steps at once |
 //! | `text` | what is printed |
 
+mod all;
 pub(crate) mod expiry;
 pub(crate) mod steps;
 mod text;
@@ -16,10 +18,14 @@ use crate::exit::Exit;
 use crate::files::{extended, read_text, replace};
 use crate::global::Global;
 use crate::output::{Out, quoted};
+use futures::future::join_all;
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::SecurityView;
+use phoenixmldb_status::Finding;
 use phoenixmldb_types::SecurityLevel;
+use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::path::{Path, PathBuf};
-use steps::{close_all, settled};
+use steps::{rotate, settled};
 
 /// Show the security level, or enable TLS and authentication
 #[derive(clap::Parser)]
@@ -38,7 +44,8 @@ pub(crate) struct Secure {
     /// Revert to the level below the given one
     #[arg(long, requires = "level")]
     undo: bool,
-    /// Rotate the certificate authority (CA) without downtime; a second rotation revokes the current CA
+    /// Rotate the certificate authority (CA) without downtime; a second rotation revokes the current CA. All
+    /// nodes must be up, unless --yes is given
     #[arg(long, conflicts_with = "level")]
     new_authority: bool,
     /// Write the CA certificates to this file, for use with --tls-ca
@@ -104,6 +111,27 @@ fn read_chain(file: &Path) -> Result<String, CliError> {
     Ok(chain)
 }
 
+/// The result with `--json`.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Report<'a> {
+    #[serde(flatten)]
+    view: &'a SecurityView,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    login_required: Option<bool>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    expiring_certificates: Vec<Finding>,
+}
+
+/// The certificates that expire soon, on the nodes that respond.
+async fn expiring_certificates(client: &Client, view: &SecurityView) -> Vec<Finding> {
+    let mut pages = Vec::new();
+    for node in &view.nodes {
+        pages.push(async move { (node.node.clone(), client.get_node_metrics(&node.node).await.unwrap_or_default()) });
+    }
+    expiry::expiring(&join_all(pages).await, SystemClock.wall_ms())
+}
+
 impl Command for Secure {
     fn aim(&self) -> String {
         match self.level {
@@ -119,24 +147,27 @@ impl Command for Secure {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let out = global.out()?;
         let client = match self.ca.as_deref().filter(|_| self.all) {
-            Some(ca) => {
-                let options = global.options()?;
-                let admin = global.given_user().unwrap_or_else(|| "admin".to_owned());
-                global.confirm("admin", &admin, "locks out every client that does not use TLS and authenticate")?;
-                Box::pin(close_all(options, ca, global.timeout)).await?
-            }
+            Some(ca) => Box::pin(all::secure_all(&global, &out, ca)).await?,
             None => global.client()?,
         };
         // Who is let in does not depend on what is encrypted.
         if self.level == Some(SecurityLevel::Login) {
             let missing = client.require_login(!self.undo).await?;
+            out.note(if self.undo {
+                "clients without credentials are admitted again, with the role anonymous"
+            } else {
+                "clients must now log in; to save your own credentials, run: phoenixmldb-cluster login NAME"
+            });
             return Ok(out.missing(&missing));
         }
+        // Asked before the change, which may lock out this client.
+        let caller = match client.who_am_i().await {
+            Ok(caller) => Some(caller),
+            Err(error) if error.code().is_some() => None,
+            Err(error) => return Err(error.into()),
+        };
         let view = match self.level {
-            None if self.new_authority => {
-                let view = client.replace_authorities().await?;
-                settled(&client, view, global.timeout).await?
-            }
+            None if self.new_authority => Box::pin(rotate(&client, global.yes, global.timeout)).await?,
             None if self.no_chain => client.set_chain("").await?,
             None => match &self.chain {
                 Some(file) => client.set_chain(&read_chain(file)?).await?,
@@ -157,10 +188,17 @@ impl Command for Secure {
             let next = "have it signed, then: phoenixmldb-cluster secure --chain FILE";
             write(&out, &view, &view.signing_request, file, next)?;
         }
+        // Right after a change, the nodes may still report the certificates that it replaces.
+        let is_change = self.level.is_some() || self.new_authority || self.chain.is_some() || self.no_chain;
+        let expiring = if is_change { Vec::new() } else { expiring_certificates(&client, &view).await };
         if out.json() {
-            out.value("Security", &view)?;
+            let login_required = caller.map(|caller| caller.login_required);
+            out.value("Security", &Report { view: &view, login_required, expiring_certificates: expiring })?;
         } else {
-            out.text(&text::shown(&view))?;
+            out.text(&text::shown(&view, caller.as_ref(), &expiring))?;
+        }
+        if view.level == SecurityLevel::Clients.name() && client.options().tls.is_none() {
+            out.note("further commands need TLS: pass --tls-ca ca.crt, or set PHOENIXMLDB_TLS_CA");
         }
         Ok(Exit::Ok)
     }

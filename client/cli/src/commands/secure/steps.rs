@@ -31,6 +31,28 @@ pub(super) async fn settled(
     Ok(view)
 }
 
+/// Longest wait for a node to become ready before a rotation is rejected: several heartbeats.
+const READY_LIMIT: Duration = Duration::from_secs(5);
+
+/// Rotates the CA and waits for the new certificates. Unless `is_forced`, every node must be ready beforehand.
+pub(super) async fn rotate(client: &Client, is_forced: bool, limit: Duration) -> Result<SecurityView, CliError> {
+    let before = client.get_security().await?;
+    if !is_forced && !before.authorities.is_empty() {
+        settled(client, before, limit.min(READY_LIMIT)).await.map_err(|error| match error.exit {
+            Exit::Timeout => CliError::new(Exit::Refused, format!("{}; the CA was not changed", error.why))
+                .next("start or remove that node, or add --yes to rotate the CA without it"),
+            _ => error,
+        })?;
+    }
+    let rotated = client.replace_authorities().await?;
+    settled(client, rotated, limit).await.map_err(|error| {
+        let why = format!("the new CA is in use, but not every node has confirmed a new certificate: {}", error.why);
+        CliError::new(error.exit, why).next(
+            "do not rotate again; nodes renew their certificates when they return. Check with: phoenixmldb-cluster secure",
+        )
+    })
+}
+
 /// A client that may close the cluster: a stranger while there are no users, because a password is not sent to another machine
 /// before there is encryption; otherwise the admin, with the authorities of an earlier run if the cluster wants encryption.
 async fn reach(given: &ClusterClientOptions, encrypted: &ClusterClientOptions) -> Result<Client, CliError> {

@@ -1,7 +1,8 @@
 //! How closed the cluster is, as `secure` prints it.
 
 use crate::table::{day, table};
-use phoenixmldb_client::admin_v1::SecurityView;
+use phoenixmldb_client::admin_v1::{SecurityView, WhoAmIResponse};
+use phoenixmldb_status::Finding;
 use phoenixmldb_types::SecurityLevel;
 use std::collections::BTreeSet;
 
@@ -23,9 +24,25 @@ fn date(ms: u64) -> String {
     Some(ms).filter(|ms| *ms > 0).and_then(day).unwrap_or_else(|| "-".to_owned())
 }
 
-pub(super) fn shown(view: &SecurityView) -> String {
+/// Whether clients must log in, and the next step towards that.
+fn login(caller: &WhoAmIResponse) -> (&'static str, &'static str) {
+    if caller.open {
+        ("not required (the cluster has no users)", "phoenixmldb-cluster user add NAME --role admin")
+    } else if caller.login_required {
+        ("required", "")
+    } else {
+        ("not required (clients without credentials have the role anonymous)", "phoenixmldb-cluster secure login")
+    }
+}
+
+/// `caller` is `None` if the node did not say whether clients must log in.
+pub(super) fn shown(view: &SecurityView, caller: Option<&WhoAmIResponse>, expiring: &[Finding]) -> String {
     let (meaning, next) = explained(&view.level);
+    let (login_state, login_next) = caller.map(login).unwrap_or_default();
     let mut text = format!("Level: {} ({meaning})\n", view.level);
+    if !login_state.is_empty() {
+        text += &format!("Login: {login_state}\n");
+    }
     if view.authority_ends_ms > 0 {
         let signed = if view.signed_by.is_empty() { String::new() } else { format!(", signed by {}", view.signed_by) };
         text += &format!("CA: valid until {}{signed}\n", date(view.authority_ends_ms));
@@ -47,8 +64,13 @@ pub(super) fn shown(view: &SecurityView) -> String {
             text += &format!("Clients without {lacks} in the last hour: {}\n", Vec::from_iter(clients).join(", "));
         }
     }
-    if !next.is_empty() {
-        text += &format!("Next: {next}\n");
+    for found in expiring {
+        text += &format!("Warning: {}; {}\n", found.what, found.next);
+    }
+    // Passwords can be sent from other machines only after TLS has been enabled.
+    let login_next = if view.level == SecurityLevel::Open.name() { "" } else { login_next };
+    for step in [next, login_next].into_iter().filter(|step| !step.is_empty()) {
+        text += &format!("Next: {step}\n");
     }
     text
 }
@@ -59,10 +81,24 @@ mod tests {
     use phoenixmldb_client::admin_v1::NodeCertificate;
 
     #[test]
+    fn an_encrypted_cluster_is_led_on_to_logins() {
+        let view = SecurityView { level: "clients".into(), ..SecurityView::default() };
+        for (open, login_required, end) in [
+            (true, false, "(the cluster has no users)\nNext: phoenixmldb-cluster user add NAME --role admin\n"),
+            (false, false, "the role anonymous)\nNext: phoenixmldb-cluster secure login\n"),
+            (false, true, "\nLogin: required\n"),
+        ] {
+            let caller = WhoAmIResponse { open, login_required, ..WhoAmIResponse::default() };
+            let text = shown(&view, Some(&caller), &[]);
+            assert!(text.ends_with(end), "{text}");
+        }
+    }
+
+    #[test]
     fn an_open_cluster_is_told_the_next_step() {
         let view = SecurityView { level: "open".into(), ..SecurityView::default() };
         let text = "Level: open (TLS is not required)\nNext: phoenixmldb-cluster secure tls\n";
-        assert_eq!(shown(&view), text);
+        assert_eq!(shown(&view, None, &[]), text);
         let node = |node: &str, ends_ms, obstacle: &str| NodeCertificate {
             node: node.into(),
             ends_ms,
@@ -80,7 +116,7 @@ mod tests {
             ..SecurityView::default()
         };
         assert_eq!(
-            shown(&view),
+            shown(&view, None, &[]),
             "Level: tls (TLS between nodes, optional for clients)\n\
              CA: valid until 2036-01-01, signed by CN=Company\n\
              Fingerprint: 0f\n\
