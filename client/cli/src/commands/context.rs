@@ -1,7 +1,7 @@
 //! `context`: names for clusters, and which of them commands talk to.
 
 use crate::command::Command;
-use crate::contexts::{Contexts, endpoints};
+use crate::contexts::{Context as Saved, Contexts, endpoints};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -43,6 +43,31 @@ Examples:
     },
 }
 
+/// Adds or replaces a context and switches to it. It inherits the login of the context that it replaces, or else of the
+/// current one, if they share an address and thus a cluster. Returns notes on what was kept or dropped.
+fn add(contexts: &mut Contexts, name: &str, mut new: Saved) -> Vec<String> {
+    let mut notes = Vec::new();
+    let replaced = contexts.contexts.get(name);
+    if replaced.is_some_and(|replaced| replaced.tls.is_some()) && new.tls.is_none() {
+        notes.push(format!("context {name} no longer uses TLS; to use it, add the context again with --tls-ca"));
+    }
+    let earlier = replaced.or_else(|| contexts.contexts.get(contexts.current.as_deref()?));
+    if let Some(earlier) = earlier.filter(|earlier| earlier.secret_file.is_some()) {
+        if earlier.endpoints.iter().any(|address| new.endpoints.contains(address)) {
+            new.user.clone_from(&earlier.user);
+            new.secret_file.clone_from(&earlier.secret_file);
+            notes.push(format!("context {name} keeps the login of {}", new.user.as_deref().unwrap_or("an API key")));
+        } else {
+            notes.push(format!(
+                "context {name} has no login, because its addresses are new; run: phoenixmldb-cluster login NAME"
+            ));
+        }
+    }
+    contexts.contexts.insert(name.to_owned(), new);
+    contexts.current = Some(name.to_owned());
+    notes
+}
+
 impl Command for Context {
     fn aim(&self) -> String {
         match self {
@@ -75,11 +100,38 @@ impl Command for Context {
                 contexts.save()?;
             }
             Self::Add { name, endpoints: given } => {
-                contexts.add(&name, endpoints("<ENDPOINTS>", &given)?);
-                contexts.contexts.entry(name).and_modify(|context| global.tls.apply(context));
+                let mut context = Saved { endpoints: endpoints("<ENDPOINTS>", &given)?, ..Saved::default() };
+                global.tls.apply(&mut context);
+                let notes = add(&mut contexts, &name, context);
                 contexts.save()?;
+                notes.iter().for_each(|note| out.note(note));
             }
         }
         Ok(Exit::Ok)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_follows_its_cluster_and_no_other() {
+        let at = |addresses: &[&str]| Saved {
+            endpoints: addresses.iter().map(|address| (*address).to_owned()).collect(),
+            ..Saved::default()
+        };
+        let mut contexts = Contexts::default();
+        let signed_in = Saved { user: Some("anna".into()), secret_file: Some("/anna".into()), ..at(&["a:1"]) };
+        assert!(add(&mut contexts, "default", signed_in).is_empty());
+        for addresses in [["a:1", "b:1"], ["b:1", "c:1"]] {
+            assert_eq!(
+                add(&mut contexts, "production", at(&addresses)),
+                ["context production keeps the login of anna"]
+            );
+            assert_eq!(contexts.contexts["production"].secret_file, Some("/anna".into()));
+        }
+        assert!(add(&mut contexts, "test", at(&["z:1"]))[0].starts_with("context test has no login"));
+        assert_eq!(contexts.contexts["test"], at(&["z:1"]));
     }
 }
