@@ -57,11 +57,43 @@ fn exit(code: Code) -> Exit {
             Exit::Unhealthy
         }
         Code::Refused => Exit::Refused,
-        Code::Unauthenticated | Code::PermissionDenied => Exit::Auth,
+        Code::Unauthenticated | Code::PermissionDenied | Code::TlsRequired => Exit::Auth,
         Code::DeadlineExceeded => Exit::Timeout,
         // Other crates cannot list all codes, because later releases may add some. A test below lists those of today.
         _ => Exit::Failed,
     }
+}
+
+/// What to do about a failed TLS handshake, by a part of its reason. The client reports the reasons as text only.
+const HANDSHAKE_ADVICE: [(&str, &str); 7] = [
+    (
+        "its certificate has expired",
+        "renew the node's certificate (after replacing the files of --tls-cert, send it SIGHUP), or correct this machine's clock",
+    ),
+    ("its certificate is not yet valid", "correct the clock of this machine or of the node"),
+    (
+        "issued for a different host name",
+        "use a host name from the node's certificate in --endpoint, or reissue the certificate for this name",
+    ),
+    ("an untrusted CA", "pass the CA that issued the node's certificate: --tls-ca FILE"),
+    (
+        "not issued by a trusted CA",
+        "pass the cluster's current CA, which is tls/ca.crt in a node's data directory: --tls-ca FILE",
+    ),
+    (
+        "rejected the local certificate",
+        "ask an administrator for a new client certificate: phoenixmldb-cluster key certificate --help",
+    ),
+    (
+        "this port does not use TLS",
+        "remove --tls-ca from the command, its context and PHOENIXMLDB_TLS_CA, or enable TLS on the node",
+    ),
+];
+
+/// The advice for the first attempt that failed in the TLS handshake; empty if none did.
+fn handshake_advice(tried: &[(String, String)]) -> &'static str {
+    let known = tried.iter().find_map(|(_, why)| HANDSHAKE_ADVICE.into_iter().find(|(part, _)| why.contains(*part)));
+    known.map_or("", |(_, advice)| advice)
 }
 
 impl From<LocalError> for CliError {
@@ -76,8 +108,8 @@ impl From<ClientError> for CliError {
         match error {
             ClientError::Options(OptionsError::Tls { help, .. }) => Self::usage(why).next(help),
             ClientError::Options(_) => Self::usage(why),
-            ClientError::Unreachable { .. } => Self::new(Exit::Unreachable, why),
-            ClientError::Timeout { .. } => Self::new(Exit::Timeout, why),
+            ClientError::Unreachable { tried } => Self::new(Exit::Unreachable, why).next(handshake_advice(&tried)),
+            ClientError::Timeout { tried, .. } => Self::new(Exit::Timeout, why).next(handshake_advice(&tried)),
             ClientError::Custom(_) => Self::new(Exit::Failed, why),
             ClientError::Refused { error, .. } => {
                 let named = error.get("xquery_code").map(|code| format!("{code}: {why}")).unwrap_or(why);
@@ -101,6 +133,19 @@ mod tests {
              next: phoenixmldb-cluster container create orders\n"
         );
         assert!(error.lines("x").ends_with("  next: phoenixmldb-cluster status\n"));
+    }
+
+    #[test]
+    fn a_rejected_certificate_has_its_own_advice() {
+        for (why, next) in [
+            ("its certificate has expired", "next: renew the node's certificate"),
+            ("its certificate was issued for a different host name", "next: use a host name from"),
+            ("Connection refused", "next: specify a running node"),
+        ] {
+            let error = CliError::from(ClientError::Unreachable { tried: vec![("node1:5432".into(), why.into())] });
+            assert_eq!(error.exit, Exit::Unreachable);
+            assert!(error.lines("connect").contains(next), "{error:?}");
+        }
     }
 
     /// A new code fails here until somebody has chosen its exit code.
@@ -138,7 +183,6 @@ mod tests {
             Code::ShuttingDown,
             Code::Internal,
             Code::QueryNotFound,
-            Code::TlsRequired,
         ];
         assert_eq!(failed, chosen);
     }

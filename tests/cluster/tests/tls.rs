@@ -59,6 +59,7 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     let [other, ..] = write_pair(elsewhere.path());
     let (code, error) = refused(&run(&["get", "orders", "o1.xml", "--tls-ca", &other.display().to_string()]));
     assert!(code == 6 && error.contains("was not issued by a trusted CA"), "{code} {error}");
+    assert!(error.contains("next: pass the cluster's current CA"), "{error}");
 
     node.stop().unwrap();
     node.add_args(&["--require-tls"]);
