@@ -8,7 +8,7 @@ use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, Na
 use phoenixmldb_status::format::is_obeyed;
 use phoenixmldb_xquery::syntax::locate;
 use std::fmt;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Look {
@@ -44,13 +44,15 @@ impl Problem {
     pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
         let message: String = message.into();
         let message = shown(&message).into_owned();
-        Self { code: code.into(), message, help: None, source: None, span: (0, 0) }
+        let code: String = code.into();
+        Self { code: shown(&code).into_owned(), message, help: None, source: None, span: (0, 0) }
     }
 
     /// Adds what to do next.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
-        self.help = Some(help.into()).filter(|help| !help.is_empty());
+        let help: String = help.into();
+        self.help = Some(shown(&help).into_owned()).filter(|help| !help.is_empty());
         self
     }
 
@@ -67,8 +69,14 @@ impl Problem {
             2 => '¿',
             _ => '\u{fffd}',
         };
-        let shown = text.chars().map(|c| if is_obeyed(c) && c != '\r' { stand_in(c) } else { c }).collect::<String>();
-        self.source = Some(NamedSource::new(name, shown));
+        let safe = |(at, character): (usize, char)| match character {
+            // On its own, a carriage return would let the rest of the line overwrite its beginning.
+            '\r' if text[at..].starts_with("\r\n") => '\r',
+            '\r' => '\n',
+            _ if is_obeyed(character) => stand_in(character),
+            _ => character,
+        };
+        self.source = Some(NamedSource::new(shown(name), text.char_indices().map(safe).collect::<String>()));
         self
     }
 
@@ -102,6 +110,12 @@ impl Problem {
         // Padding at the ends of lines would get in the way of whoever copies the text.
         let lines: Vec<&str> = report.lines().map(str::trim_end).collect();
         format!("{}\n", lines.join("\n").trim_matches('\n'))
+    }
+
+    /// Prints the error on stderr. Its parts are already escaped, so its colours are written as they are.
+    pub fn report(&self) {
+        // An error here could only be reported on stderr, too.
+        drop(std::io::stderr().lock().write_all(self.render(Look::of_stderr()).as_bytes()));
     }
 
     /// Line and column of the place, both from 1.
@@ -147,6 +161,13 @@ impl Diagnostic for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_part_of_an_error_has_control_characters() {
+        let hostile = "a\u{9b}45m\u{202e}\rb";
+        let text = Problem::new(hostile, hostile).help(hostile).within(hostile, hostile, 0, 1).render(Look::Plain);
+        assert!(!text.contains(is_obeyed), "{text:?}");
+    }
 
     #[test]
     fn offsets_and_columns_name_the_same_place() {

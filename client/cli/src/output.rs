@@ -100,7 +100,7 @@ impl Out {
     }
 
     fn shown<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        if self.is_terminal { shown(text) } else { Cow::from(text) }
+        if self.is_terminal { shown_result(text) } else { Cow::from(text) }
     }
 
     /// Writes without escaping. When the reader has closed its end of the pipe, the program ends with code 0.
@@ -167,10 +167,30 @@ pub fn complain(text: &str) {
     drop(std::io::stderr().lock().write_all(text.as_bytes()));
 }
 
-/// Prints a line on stderr as it is: colours of an error report stay.
-#[allow(clippy::print_stderr)] // the text is made here, and holds nothing that a terminal must not see
+/// Prints a line on stderr even with `--quiet`, with control characters escaped on a terminal.
 pub(crate) fn report(text: &str) {
-    eprintln!("{text}");
+    complain(&format!("{text}\n"));
+}
+
+/// Like [`shown`], except that JSON remains valid and keeps its value.
+pub(crate) fn shown_result(text: &str) -> Cow<'_, str> {
+    if !text.contains(is_obeyed) || serde_json::from_str::<serde::de::IgnoredAny>(text).is_err() {
+        return shown(text);
+    }
+    let mut all = String::with_capacity(text.len() + 8);
+    // In valid JSON, a carriage return can only be whitespace, and the other characters can only be within strings.
+    for character in text.chars().filter(|character| *character != '\r') {
+        if is_obeyed(character) { all += &format!("\\u{:04x}", u32::from(character)) } else { all.push(character) }
+    }
+    Cow::from(all)
+}
+
+/// Parses an argument that the cluster stores and shows to others, such as an index definition.
+pub(crate) fn printable(text: &str) -> Result<String, String> {
+    match text.chars().find(|character| is_obeyed(*character)) {
+        Some(character) => Err(format!("it contains the control character {}", character.escape_unicode())),
+        None => Ok(text.to_owned()),
+    }
 }
 
 /// The text with the characters escaped that a terminal would obey.
@@ -224,6 +244,18 @@ mod tests {
             shown("\u{9b}2J \u{1b}]0;x\u{7} \r\u{7f} abc\u{202e}gpj"),
             r"\u{9b}2J \u{1b}]0;x\u{7} \u{d}\u{7f} abc\u{202e}gpj"
         );
+    }
+
+    #[test]
+    fn escaped_json_keeps_its_value() {
+        assert_eq!(shown_result("{\"a\":\r\n\"\u{9b}\u{202e}\"}\n"), "{\"a\":\n\"\\u009b\\u202e\"}\n");
+        assert_eq!(shown_result("<a>\u{202e}</a>"), r"<a>\u{202e}</a>");
+    }
+
+    #[test]
+    fn stored_arguments_have_no_control_characters() {
+        assert_eq!(printable("Q{urn:größe}a").as_deref(), Ok("Q{urn:größe}a"));
+        assert_eq!(printable("Q{\u{1b}}a").unwrap_err(), r"it contains the control character \u{1b}");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, printable};
 use crate::table::table;
 use phoenixmldb_client::admin_v1::OperationView;
 use phoenixmldb_client::v1::IndexInfo;
@@ -34,6 +34,7 @@ Examples:
         container: String,
         /// Index definition: element names (total), attribute names (@status) or metadata(KEY); see
         /// docs/develop/indexes.md for the full syntax
+        #[arg(value_parser = printable)]
         definition: String,
         /// Succeed if an index with the same definition already exists
         #[arg(long)]

@@ -112,6 +112,11 @@ async fn change(out: &Out, client: &Client, document: &Document, change: Metadat
     Ok(Exit::Ok)
 }
 
+/// The text as it is, or as a JSON string if a line break in it would look like the start of another entry.
+fn on_one_line(text: &str) -> String {
+    if text.contains(['\n', '\r']) { json!(text).to_string() } else { text.to_owned() }
+}
+
 async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>) -> Result<Exit, CliError> {
     let Document { container, name, txn } = document;
     let found = match txn {
@@ -134,8 +139,19 @@ async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>)
     for (known, value) in &values {
         match key {
             Some(_) => out.line(value)?,
-            None => out.line(&format!("{known}={value}"))?,
+            None => out.line(&format!("{}={}", on_one_line(known), on_one_line(value)))?,
         }
     }
     Ok(Exit::Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_with_a_line_break_stays_one_entry() {
+        assert_eq!(on_one_line("x\nb=1"), r#""x\nb=1""#);
+        assert_eq!(on_one_line(r"C:\new"), r"C:\new");
+    }
 }

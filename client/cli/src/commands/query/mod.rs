@@ -10,7 +10,7 @@ mod variables;
 use crate::command::Command;
 use crate::commands::txn::tell_changed;
 use crate::consistency::tell_age;
-use crate::diagnostic::{Look, Problem, hint};
+use crate::diagnostic::{Problem, hint};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -147,6 +147,6 @@ fn refused(error: ClientError, source: &Source) -> Result<Exit, CliError> {
     if let (Some(line), Some(column)) = (number("line"), number("column")) {
         problem = problem.at(&source.name, &source.text, line, column);
     }
-    report(problem.render(Look::of_stderr()).trim_end());
+    problem.report();
     Ok(CliError::from(error).exit)
 }

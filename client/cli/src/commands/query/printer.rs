@@ -2,9 +2,10 @@
 //! it holds in the same way for a cluster and for this machine: what stands between two items, and which bytes come out.
 
 use crate::error::CliError;
-use crate::output::shown;
+use crate::output::{shown, shown_result};
 use phoenixmldb_client::v1::OutputForm;
 use phoenixmldb_xdm::serialize::Parameters;
+use std::borrow::Cow;
 use std::io::{ErrorKind, IsTerminal, Write};
 
 pub(super) struct Printer {
@@ -38,9 +39,11 @@ impl Printer {
     /// The bytes for the next item.
     pub(super) fn item(&mut self, text: &str) -> Vec<u8> {
         let is_first = std::mem::replace(&mut self.is_first, false);
+        // Each item may be a JSON text of its own; the separator is escaped below.
+        let text = if self.is_terminal { shown_result(text) } else { Cow::from(text) };
         let text = match &self.separator {
             None => format!("{text}\n"),
-            Some(_) if is_first => text.to_owned(),
+            Some(_) if is_first => text.into_owned(),
             Some(separator) => format!("{separator}{text}"),
         };
         let text = if self.is_terminal { shown(&text).into_owned() } else { text };
