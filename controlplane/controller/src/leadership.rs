@@ -1,11 +1,13 @@
 //! Operators move the leadership of the control group, and of shards.
 
 use crate::controller::{Controller, refused};
-use crate::limits::PIN_MS_DEFAULT;
+use crate::limits::{PIN_MS_DEFAULT, PLAN_STEPS_MAX, TRANSFER_PLANS_MAX};
+use crate::pins;
 use crate::time_span::span;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::BalanceView;
 use phoenixmldb_raft::GroupStatus;
-use phoenixmldb_state::{Arrangement, Command, Refusal};
+use phoenixmldb_state::{ClusterState, Command, Refusal};
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{Code, NodeName, ShardId, boxed};
 
@@ -72,16 +74,13 @@ impl Controller {
                 format!("{to} has no replica of shard {}; its replicas are on {}", elsewhere.id, nodes.join(", "));
             return Err(PublicError::new(Code::Unsupported, message).help("phoenixmldb-cluster shards"));
         }
-        let chosen = all.iter().filter(|shard| is_there(shard) && (wanted.is_empty() || wanted.contains(&shard.id)));
-        let arranged = |shard: &Shard| {
-            let mut replicas = shard.replicas.clone();
-            replicas.sort_by_key(|replica| replica.node != *to);
-            Arrangement { shard: shard.id, replicas }
-        };
-        let shards: Vec<Arrangement> = chosen.map(arranged).collect();
-        let ids: Vec<ShardId> = shards.iter().map(|arranged| arranged.shard).collect();
+        let ids: Vec<ShardId> = pins::led_by(&state, to, wanted).iter().map(|arranged| arranged.shard).collect();
+        if let Some(leaving) = wanted.iter().find(|id| !ids.contains(id)) {
+            let message = format!("the replica of shard {leaving} is moving from {to} to another node");
+            return Err(PublicError::new(Code::Unsupported, message).help("phoenixmldb-cluster shards"));
+        }
         if ids.is_empty() {
-            let message = format!("{to} holds no shard replicas");
+            let message = format!("{to} holds no shard replicas that will stay on it");
             return Err(PublicError::new(Code::Unsupported, message).help("phoenixmldb-cluster shards"));
         }
         let (now_ms, pin_ms) = (self.clock.wall_ms(), pin_ms.unwrap_or(PIN_MS_DEFAULT));
@@ -93,8 +92,45 @@ impl Controller {
             // While some controllers have an older release, nobody evens out leaders either.
             tracing::debug!(%error, "leaders are not pinned");
         }
-        self.propose(&Command::Arrange { shards, clock: Vec::new(), now_ms }).await?;
-        Ok(ids)
+        self.prefer_leader(to, &ids).await
+    }
+
+    /// Makes a node the preferred leader of these shards, and returns those whose replica still stays on it. A plan lists
+    /// every replica, so it is made again if a move starts or ends before it is applied.
+    async fn prefer_leader(&self, to: &NodeName, wanted: &[ShardId]) -> Result<Vec<ShardId>, PublicError> {
+        for _ in 0..TRANSFER_PLANS_MAX {
+            let state = self.state.borrow().clone();
+            let shards = pins::led_by(&state, to, wanted);
+            let ids: Vec<ShardId> = shards.iter().map(|arranged| arranged.shard).collect();
+            if ids.is_empty() {
+                break;
+            }
+            let command = Command::Arrange { shards, clock: Vec::new(), now_ms: self.clock.wall_ms() };
+            let Err(error) = self.propose(&command).await else { return Ok(ids) };
+            if self.state.borrow().shards == state.shards {
+                return Err(error);
+            }
+        }
+        let error = PublicError::new(Code::Refused, "replicas of these shards are moving between nodes");
+        Err(error.help("run the command again after: phoenixmldb-cluster status --wait balanced"))
+    }
+
+    /// Releases all pinned leaders. Returns whether there were any.
+    pub(crate) async fn release_pins(&self, state: &ClusterState) -> Result<bool, PublicError> {
+        let Some(command) = pins::release(state, self.clock.wall_ms()) else { return Ok(false) };
+        self.propose(&command).await?;
+        Ok(true)
+    }
+
+    /// The present balance, with the steps that `rebalance` would take after releasing the pinned leaders.
+    pub(crate) fn rebalance_plan(&self, state: &ClusterState) -> BalanceView {
+        let mut view = self.balance(state, PLAN_STEPS_MAX);
+        if pins::release(state, self.clock.wall_ms()).is_some() {
+            let mut released = state.clone();
+            released.pinned.clear();
+            view.steps = self.balance(&released, PLAN_STEPS_MAX).steps;
+        }
+        view
     }
 
     /// Moves the leadership of the control group to a voter, and waits until that one leads.

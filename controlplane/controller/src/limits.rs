@@ -82,6 +82,13 @@ pub const NOTE_BYTES_MAX: usize = 256;
 /// a slow sync or a pause of a busy machine, and short enough to be noticed before another copy is lost.
 pub const BEHIND_AFTER_MS: u64 = 10_000;
 
+/// Most samples of one group's log that are kept to express lag as a time, in samples: half a minute at full resolution.
+pub const LOG_SAMPLES_MAX: usize = 64;
+
+/// Most times that a leadership transfer is planned, in attempts: each replica move that starts or ends meanwhile
+/// invalidates the plan, and at most this many moves run at a time.
+pub const TRANSFER_PLANS_MAX: usize = COPIES_ARRIVING_MAX;
+
 /// Time after which an unfinished change of a group's members is a problem, in milliseconds: a change takes two rounds
 /// of the group, and is tried again each second.
 pub const JOINT_AFTER_MS: u64 = 10_000;

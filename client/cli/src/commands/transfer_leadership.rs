@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::values::duration;
+use phoenixmldb_status::format::span;
 use phoenixmldb_types::NodeName;
 use serde_json::json;
 use std::time::Duration;
@@ -28,7 +29,7 @@ pub(crate) struct TransferLeadership {
     /// Transfer leadership of every shard that has a replica on the node
     #[arg(long, conflicts_with = "shard")]
     shards: bool,
-    /// Prevent rebalancing from moving these leaders for this long
+    /// Prevent rebalancing from moving these leaders for this long; the rebalance command releases them earlier
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration)]
     pin: Duration,
 }
@@ -76,6 +77,8 @@ impl TransferLeadership {
                 } else {
                     let noun = if done.len() == 1 { "shard" } else { "shards" };
                     out.line(&format!("{to} leads {noun} {}", list(&done)))?;
+                    let time = span(u64::try_from(self.pin.as_millis()).unwrap_or(u64::MAX));
+                    out.note(&format!("pinned for {time}; to release earlier: phoenixmldb-cluster rebalance"));
                 }
                 return Ok(Exit::Ok);
             }
