@@ -5,6 +5,7 @@ use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_status::facts::lag_entries;
 use std::time::Duration;
 
 /// Time between two looks at the cluster while a command waits for it to change.
@@ -40,7 +41,7 @@ pub(crate) fn node_table(out: &Out, cluster: &ClusterSnapshot) -> String {
             node.control_role.clone(),
             node.shard_leaders.to_string(),
             node.shard_copies.to_string(),
-            node.lag_entries.to_string(),
+            lag_entries(node).map_or_else(|| "-".to_owned(), |entries| entries.to_string()),
             or_dash(&node.zone),
             or_dash(&node.client_address),
             or_dash(&node.peer_address),
@@ -72,7 +73,10 @@ pub(crate) fn shard_table<'a>(out: &Out, shards: impl IntoIterator<Item = &'a Sh
             leader.to_owned(),
             shard.term.to_string(),
             shard.commit_index.to_string(),
-            shard.replicas.iter().map(|replica| replica.lag_entries).max().unwrap_or(0).to_string(),
+            match shard.replicas.iter().map(|replica| replica.lag_entries).max().unwrap_or(0) {
+                0 if shard.replicas.iter().any(|replica| replica.lag_unknown) => "-".to_owned(),
+                entries => entries.to_string(),
+            },
             copies.join(","),
             shard.range.clone(),
         ];

@@ -1,8 +1,9 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
+use crate::event_text;
 use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
-use crate::limits::LAGGING_ENTRIES;
-use crate::problems::{Observations, cause, problems};
+use crate::limits::{DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
+use crate::problems::{Observations, cause, full, problems};
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{
     ClusterSnapshot, ContainerView, Event, LastBackup, MoveView, NodeView, ReplicaView, SettingsView, ShardView,
@@ -113,10 +114,20 @@ pub fn snapshot(
         security: security(state.security.level, &state.access),
         security_details: (!state.security.is_default() || !state.access.is_open())
             .then(|| crate::security_view::view(state, heartbeats, viewpoint.now)),
+        oldest_member_since_ms: state.nodes.values().map(|record| record.since_ms).min().unwrap_or(0),
         // The control leader adds these: they depend on moves that have failed.
         balance: None,
         operations: Vec::new(),
         last_backup: state.last_backup.map(|Backup { at_ms, documents, bytes }| LastBackup { at_ms, documents, bytes }),
+    }
+}
+
+/// A cluster is not balanced while a shard is between two leaders, because the outcome is not known yet.
+pub(crate) fn note_leader_changes(cluster: &mut ClusterSnapshot) {
+    let changing = cluster.shards.iter().find(|shard| shard.leader.is_empty() && shard.state != "unavailable");
+    if let (Some(shard), Some(balance)) = (changing, cluster.balance.as_mut().filter(|balance| balance.balanced)) {
+        balance.balanced = false;
+        balance.waits_for = format!("shard {} is changing its leader", shard.id);
     }
 }
 
@@ -152,7 +163,7 @@ pub fn events(state: &ClusterState, after_id: u64, count: usize) -> Vec<Event> {
             time_ms: event.time_ms,
             level: event.level.name().to_owned(),
             subject: event.subject.clone(),
-            text: event.text.clone(),
+            text: event_text::shown(&event.text),
             by: event.by.clone(),
         })
         .collect();
@@ -174,7 +185,14 @@ pub fn settings_view(settings: &Settings) -> SettingsView {
         snapshot_threshold: settings.snapshot_threshold,
         max_log_entries: settings.max_log_entries,
         repair_after_ms: settings.repair_after_ms,
+        copy_bytes_per_s: settings.copy_bytes_per_s,
     }
+}
+
+/// Longest time without a reported leader that counts as a leader change, in milliseconds: two elections, plus the
+/// heartbeats that report the old leader, its resignation and its successor.
+fn leader_change_ms_max(settings: &Settings) -> u64 {
+    settings.election_timeout_max_ms.saturating_mul(2).saturating_add(3 * HEARTBEAT_INTERVAL_MS)
 }
 
 fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
@@ -182,6 +200,7 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
     let group = GroupId::shard(shard.id);
     let led = heartbeats.leader(group, now);
     let leader_last = led.map_or(0, |(_, report)| report.last_index);
+    let reported = led.and_then(|(name, _)| heartbeats.get(name)).map_or(now, |heartbeat| heartbeat.at);
     let (mut live, mut voting) = (0, 0);
     let replicas: Vec<ReplicaView> = shard
         .replicas
@@ -196,14 +215,18 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
                 Some((_, report)) => report.matched.get(&replica.raft_id.0).copied().unwrap_or(0),
                 None => own.map_or(0, |report| report.last_index),
             };
-            let lag_entries = if led.is_some() { leader_last.saturating_sub(matched) } else { 0 };
+            let has_vote = led.is_none_or(|(_, report)| has_vote(report, replica.raft_id));
+            // A new leader reports 0 for a replica until it answers. Only a new replica really has nothing.
+            let is_empty = !has_vote && own.is_none_or(|report| report.last_index == 0);
+            let lag_unknown = led.is_none() || (matched == 0 && leader_last > 0 && !is_empty);
+            let lag_entries = if lag_unknown { 0 } else { leader_last.saturating_sub(matched) };
+            let lag_ms = if lag_entries == 0 { 0 } else { trends.lag_ms(group, matched, reported) };
             let state = match (health, own) {
                 (Health::Down, _) => "down",
                 (_, None) => "unknown",
                 (_, Some(_)) if lag_entries > LAGGING_ENTRIES || behind_ms > 0 => "lagging",
                 (_, Some(_)) => "healthy",
             };
-            let has_vote = led.is_none_or(|(_, report)| has_vote(report, replica.raft_id));
             voting += usize::from(has_vote);
             live += usize::from(has_vote && own.is_some() && known.counts(group, replica));
             ReplicaView {
@@ -220,11 +243,14 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
                 applied_index: own.map_or(0, |report| report.applied),
                 lag_entries,
                 behind_ms,
+                lag_ms,
+                lag_unknown,
             }
         })
         .collect();
     let inconsistency = state.inconsistent.get(&shard.id).map(|known| known.difference.clone()).unwrap_or_default();
-    let state = if led.is_none() || live * 2 <= voting {
+    let is_changing = trends.leaderless_ms(group, now).is_some_and(|ms| ms <= leader_change_ms_max(&state.settings));
+    let state = if (led.is_none() && !is_changing) || live * 2 <= voting {
         "unavailable"
     } else if !inconsistency.is_empty() {
         "inconsistent"
@@ -261,6 +287,28 @@ fn left_on(state: &ClusterState, record: &NodeRecord) -> String {
     }
 }
 
+/// When the removal of a node began. If that event has expired, the removal is older than every remaining event.
+fn draining_since_ms(state: &ClusterState, record: &NodeRecord) -> u64 {
+    let name = record.node.name.as_str();
+    let abandoned = format!("and {name} is removed");
+    let begun = state.events.iter().rev().find(|event| {
+        (event.subject == name && event.text.starts_with("is to go: ")) || event.text.ends_with(&abandoned)
+    });
+    begun.or(state.events.front()).map_or(record.since_ms, |event| event.time_ms)
+}
+
+/// When a node that is suspect or down was last heard from, in milliseconds since 1970.
+fn silent_since_ms(heartbeats: &Heartbeats, record: &NodeRecord, viewpoint: &Viewpoint<'_>) -> u64 {
+    let name = &record.node.name;
+    let observed_ms = viewpoint.wall_ms.saturating_sub(heartbeats.silent_ms(name, viewpoint.now));
+    if heartbeats.get(name).is_none() && record.state == NodeState::Down {
+        // An earlier control leader saw the failure, and recorded it after the usual delay.
+        observed_ms.min(record.state_since_ms.saturating_sub(DOWN_AFTER_MS))
+    } else {
+        observed_ms
+    }
+}
+
 fn node_views(
     known: &Observations<'_>,
     control: &GroupStatus,
@@ -274,6 +322,9 @@ fn node_views(
         let heartbeat = heartbeats.get(&node.name);
         let copies = || shards.iter().flat_map(|shard| &shard.replicas).filter(|replica| replica.node == name);
         let lag_entries = copies().map(|replica| replica.lag_entries).max().unwrap_or(0);
+        let lag_ms = copies().map(|replica| replica.lag_ms).max().unwrap_or(0);
+        let disk_full = heartbeat.and_then(|heartbeat| full(&heartbeat.load));
+        let is_read_only = disk_full.is_some();
         let health = match heartbeats.health(&node.name, viewpoint.now) {
             // The node has started long ago, and only this new leader has no heartbeat of it yet.
             Health::Joining if record.state != NodeState::Joining => Health::Suspect,
@@ -293,10 +344,12 @@ fn node_views(
             Health::Healthy if record.draining => left_on(state, record),
             Health::Healthy if is_maintained && shard_leaders == 1 => "still leads 1 shard".to_owned(),
             Health::Healthy if is_maintained && shard_leaders > 0 => format!("still leads {shard_leaders} shards"),
+            Health::Healthy if is_read_only => disk_full.unwrap_or_default(),
             Health::Healthy if behind_ms > 0 => {
                 let copies = if copies_behind == 1 { "replica" } else { "replicas" };
                 format!("{copies_behind} {copies} behind for {} s", behind_ms / 1000)
             }
+            Health::Healthy if lagging && lag_ms > 0 => format!("{lag_entries} entries behind, {lag_ms} ms"),
             Health::Healthy if lagging => format!("{lag_entries} entries behind"),
             Health::Healthy => String::new(),
         };
@@ -305,17 +358,23 @@ fn node_views(
             state: match health {
                 Health::Healthy if record.draining => "draining",
                 Health::Healthy if is_maintained => "maintenance",
+                Health::Healthy if is_read_only => "read-only",
                 Health::Healthy if lagging => "lagging",
                 health => health.name(),
             }
             .to_owned(),
             reason,
             since_ms: match health {
-                Health::Healthy if is_maintained && !record.draining => record.maintenance_since_ms.unwrap_or(0),
-                // The replicated state knows the time even if another leader recorded it.
-                health if record.state.name() == health.name() => record.state_since_ms,
-                Health::Healthy => record.since_ms,
-                Health::Joining | Health::Suspect | Health::Down => viewpoint.wall_ms.saturating_sub(silent_ms),
+                Health::Healthy if record.draining => draining_since_ms(state, record),
+                Health::Healthy if is_maintained => record.maintenance_since_ms.unwrap_or(0),
+                Health::Healthy if is_read_only => {
+                    viewpoint.wall_ms.saturating_sub(trends.read_only_ms(&node.name, viewpoint.now))
+                }
+                Health::Healthy if lagging => viewpoint.wall_ms.saturating_sub(behind_ms.max(lag_ms)),
+                // The node has recovered a moment ago, and that is not recorded yet.
+                Health::Healthy if record.state != NodeState::Healthy => viewpoint.wall_ms,
+                Health::Healthy | Health::Joining => record.state_since_ms,
+                Health::Suspect | Health::Down => silent_since_ms(heartbeats, record, viewpoint),
             },
             control_role: if leads {
                 "leader"
@@ -335,6 +394,8 @@ fn node_views(
             shard_leaders: u32::try_from(shard_leaders).unwrap_or(0),
             shard_copies: u32::try_from(copies().count()).unwrap_or(0),
             lag_entries,
+            lag_ms,
+            lag_unknown: copies().any(|replica| replica.lag_unknown),
             load: heartbeat.map(|heartbeat| heartbeat.load),
             last_seen_ms: silent_ms,
             raft_id: node.raft_id.to_string(),
@@ -364,6 +425,7 @@ fn node_views(
 mod tests {
     use super::*;
     use crate::fixture::{Beat, WALL_MS, cluster, control};
+    use phoenixmldb_proto::admin::BalanceView;
     use phoenixmldb_state::Command;
 
     /// The view after so many seconds of heartbeats. `beat(node, second)` is one of them.
@@ -429,7 +491,7 @@ mod tests {
         (
             "its disk is full, and it still runs",
             |node, _| Beat { disk_free_bytes: if node == 3 { 12 << 20 } else { 50 << 30 }, ..Beat::default() },
-            ("healthy", "", "", "ok", &["warn node3: disk full, 12 MiB left"]),
+            ("read-only", "disk full, 12 MiB left", "", "ok", &["warn node3: disk full, 12 MiB left"]),
         ),
         (
             "its clock is eight hours ahead",
@@ -466,6 +528,67 @@ mod tests {
             assert_eq!((found.0, found.1, found.2, found.3, &problems[..]), *expected, "{what}");
             assert!(cluster.problems.iter().all(|found| !found.next.is_empty()), "{what}");
         }
+    }
+
+    #[test]
+    fn lag_is_unknown_until_the_leader_has_heard_from_the_replica() {
+        let cluster = seen(&cluster(), 2, |_, _| Beat { last: 5_000, matched: [5_000, 0], ..Beat::default() });
+        let lag = |node: &NodeView| (node.state.clone(), node.lag_entries, node.lag_unknown);
+        assert_eq!(lag(&cluster.nodes[1]), ("healthy".to_owned(), 0, false));
+        assert_eq!(lag(&cluster.nodes[2]), ("healthy".to_owned(), 0, true));
+    }
+
+    #[test]
+    fn lag_is_measured_in_entries_and_in_time() {
+        let beat =
+            |_, second: u64| Beat { last: second * 10, matched: [second * 10, second.min(5) * 10], ..Beat::default() };
+        let cluster = seen(&cluster(), 8, beat);
+        let lags: Vec<(u64, u64)> = cluster.nodes.iter().map(|node| (node.lag_entries, node.lag_ms)).collect();
+        assert_eq!(lags, [(0, 0), (0, 0), (30, 2_000)]);
+    }
+
+    #[test]
+    fn a_shard_is_available_while_its_leader_changes() {
+        let beat = |_, second: u64| Beat { leader: u64::from(second <= 5), ..Beat::default() };
+        let mut changing = seen(&cluster(), 6, beat);
+        assert_eq!((changing.shards[0].state.as_str(), changing.shards[0].leader.as_str()), ("ok", ""));
+        changing.balance = Some(BalanceView { balanced: true, ..BalanceView::default() });
+        note_leader_changes(&mut changing);
+        assert!(!changing.balance.unwrap().balanced);
+        assert_eq!(seen(&cluster(), 20, beat).shards[0].state, "unavailable");
+    }
+
+    #[test]
+    fn the_age_of_a_state_counts_from_its_cause() {
+        let mut state = cluster();
+        crate::fixture::join(&mut state, 4, false);
+        let node = crate::fixture::name(2);
+        phoenixmldb_state::apply(&mut state, &Command::Drain { node, now_ms: WALL_MS + 18_000 });
+        let node = crate::fixture::name(3);
+        let reason = String::new();
+        let down = Command::NodeStateChanged { node, state: NodeState::Down, reason, now_ms: WALL_MS + 14_000 };
+        phoenixmldb_state::apply(&mut state, &down);
+        let cluster = seen(&state, 20, |node, second| Beat {
+            is_silent: node == 3 && second > 10,
+            disk_free_bytes: if node == 1 && second >= 12 { 7 << 20 } else { 50 << 30 },
+            ..Beat::default()
+        });
+        let ages: Vec<(&str, u64)> =
+            cluster.nodes[..3].iter().map(|node| (node.state.as_str(), cluster.taken_ms - node.since_ms)).collect();
+        assert_eq!(ages, [("read-only", 8_000), ("draining", 2_000), ("down", 10_000)]);
+    }
+
+    #[test]
+    fn a_full_disk_is_reported_first_and_needs_no_restart() {
+        let cluster = seen(&cluster(), 20, |node, second| Beat {
+            last: second * 10,
+            matched: [second * 10, 50],
+            disk_free_bytes: if node == 3 { 7 << 20 } else { 50 << 30 },
+            ..Beat::default()
+        });
+        let kinds: Vec<&str> = cluster.problems.iter().map(|problem| problem.kind.as_str()).collect();
+        assert_eq!(kinds, ["disk", "copies"]);
+        assert!(cluster.problems.iter().all(|problem| problem.next.starts_with("free up disk space")));
     }
 
     #[test]

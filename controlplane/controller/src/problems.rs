@@ -79,10 +79,15 @@ fn reserve(all: u64) -> u64 {
     (all / 100 * DISK_FULL_PERCENT).clamp(DISK_FULL_BYTES_MIN, DISK_FULL_BYTES_MAX)
 }
 
+/// Whether a node rejects writes because of its disk. Older releases report only their free space.
+pub(crate) fn is_read_only(load: &NodeLoad) -> bool {
+    load.read_only || is_disk_full(load, false)
+}
+
 /// `disk full, 12 MiB left`; `None` while there is room.
-fn full(load: &NodeLoad) -> Option<String> {
-    let (free, all) = room(load)?;
-    (free < reserve(all)).then(|| format!("disk full, {} left", size(free)))
+pub(crate) fn full(load: &NodeLoad) -> Option<String> {
+    let (free, _) = room(load)?;
+    is_read_only(load).then(|| format!("disk full, {} left", size(free)))
 }
 
 /// `disk 93% full, 5.2 GiB left`; `None` while there is enough room.
@@ -109,8 +114,9 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     let mut found: Vec<Problem> = known.timestamps().into_iter().collect();
     found.extend(known.half_changed());
     for name in known.state.nodes.keys().filter(|name| known.is_there(name)) {
-        found.extend(known.copies(name));
+        // The cause precedes its effect: replicas on a full disk fall behind.
         found.extend(known.disk(name));
+        found.extend(known.copies(name));
         found.extend(known.clock(name));
     }
     found.extend(known.database_time());
@@ -174,7 +180,11 @@ impl Observations<'_> {
         let named: Vec<String> = groups.iter().take(GROUPS_NAMED_MAX).map(|group| subject(*group)).collect();
         let more = if groups.len() > named.len() { ", …" } else { "" };
         let text = format!("copies behind for {}: {}{more}", span(longest_ms / 1_000), named.join(", "));
-        let next = "check the node's log, disk and load; if they look healthy, restart the node";
+        let next = if self.heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load)) {
+            "free up disk space; the replicas then catch up without a restart"
+        } else {
+            "check the node's log, disk and load; if they look healthy, restart the node"
+        };
         (!groups.is_empty()).then(|| problem("copies", "warn", name, text, next.to_owned()))
     }
 

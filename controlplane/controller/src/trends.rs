@@ -8,6 +8,8 @@ use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_SAMPLES_MAX, CLOCK_SAMPLES_MIN, DATABASE_AHEAD_MS, HEARTBEAT_INTERVAL_MS, JOINT_AFTER_MS,
 };
+use crate::log_ages::LogAges;
+use crate::problems::is_read_only;
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::{GroupId, NodeName, RaftId, Timestamp};
@@ -19,6 +21,11 @@ pub struct Trends {
     marks: BTreeMap<(GroupId, RaftId), Mark>,
     /// Groups with an unfinished change of members, and when it was first seen.
     joint: BTreeMap<GroupId, Duration>,
+    logs: BTreeMap<GroupId, LogAges>,
+    /// When each group was last seen with a leader.
+    led: BTreeMap<GroupId, Duration>,
+    /// Nodes that reject writes because their disk is full, and when that was first seen.
+    read_only: BTreeMap<NodeName, Duration>,
     clocks: BTreeMap<NodeName, ClockSamples>,
     /// The highest resolved timestamp of all shards.
     resolved: Timestamp,
@@ -82,6 +89,12 @@ impl Trends {
             known.insert(group);
             self.resolved = self.resolved.max(Timestamp(report.resolved_timestamp));
             let matched = |copy: RaftId| report.matched.get(&copy.0).copied().unwrap_or(0);
+            let others = replicas.iter().filter(|copy| copy.node != *leader);
+            // A replica that has not answered the leader has no lag to measure.
+            let replicated = others.map(|copy| matched(copy.raft_id)).filter(|index| *index > 0).min().unwrap_or(0);
+            let reported = heartbeats.get(leader).map_or(now, |heartbeat| heartbeat.at);
+            self.logs.entry(group).or_default().record(report.last_index, replicated, reported);
+            self.led.insert(group, now);
             let log = Log { group, last_index: report.last_index, matched: &matched };
             for copy in replicas.iter().filter(|copy| copy.node != *leader && has_vote(report, copy.raft_id)) {
                 followers.insert((group, copy.raft_id));
@@ -101,6 +114,7 @@ impl Trends {
         self.update_joint(GroupId::CONTROL, control.joint, now);
         self.marks.retain(|copy, _| followers.contains(copy));
         self.joint.retain(|group, _| known.contains(group));
+        self.update_read_only(state, heartbeats, now);
         self.update_clocks(state, heartbeats, now, wall_ms);
         (self.updated, self.updated_wall_ms) = (now, wall_ms);
     }
@@ -127,6 +141,12 @@ impl Trends {
         } else {
             self.joint.remove(&group);
         }
+    }
+
+    fn update_read_only(&mut self, state: &ClusterState, heartbeats: &Heartbeats, now: Duration) {
+        let is_full = |name: &&NodeName| heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load));
+        let since = |name: &NodeName| (name.clone(), self.read_only.get(name).copied().unwrap_or(now));
+        self.read_only = state.nodes.keys().filter(is_full).map(since).collect();
     }
 
     fn update_clocks(&mut self, state: &ClusterState, heartbeats: &Heartbeats, now: Duration, wall_ms: u64) {
@@ -156,6 +176,21 @@ impl Trends {
     #[must_use]
     pub fn behind_ms(&self, group: GroupId, copy: RaftId) -> u64 {
         self.lasting(self.marks.get(&(group, copy)).map(|mark| mark.since), BEHIND_AFTER_MS)
+    }
+
+    /// The age of the oldest entry after `matched` when the leader reported at the time `reported`, in milliseconds.
+    pub(crate) fn lag_ms(&self, group: GroupId, matched: u64, reported: Duration) -> u64 {
+        self.logs.get(&group).map_or(0, |log| ms(log.lag(matched, reported)))
+    }
+
+    /// Milliseconds since the group was last seen with a leader. `None`: this control leader has never seen one.
+    pub(crate) fn leaderless_ms(&self, group: GroupId, now: Duration) -> Option<u64> {
+        self.led.get(&group).map(|led| ms(now.saturating_sub(*led)))
+    }
+
+    /// For how long a node has been read-only, in milliseconds.
+    pub(crate) fn read_only_ms(&self, node: &NodeName, now: Duration) -> u64 {
+        self.read_only.get(node).map_or(0, |since| ms(now.saturating_sub(*since)))
     }
 
     /// For how long a change of a group's members has not ended, in milliseconds; 0 if there is none, or if it has only

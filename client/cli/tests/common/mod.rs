@@ -71,6 +71,7 @@ pub(crate) fn snapshot() -> ClusterSnapshot {
             snapshot_threshold: 10_000,
             max_log_entries: 100_000,
             repair_after_ms: 300_000,
+            copy_bytes_per_s: 0,
         }),
         view_from: "node1".into(),
         taken_ms: 1_767_225_600_000,
