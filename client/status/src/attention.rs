@@ -1,5 +1,6 @@
 //! What needs an operator, with what to do next: the lines of `status` that begin with `Attention:`.
 
+use super::advice::{Advice, even_control_group, out_of_service};
 use super::health::is_cut_off;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 
@@ -7,6 +8,7 @@ pub(crate) const FORMING: &str = "forming";
 pub(crate) const DOWN: &str = "down";
 pub(crate) const CONTENT: &str = "content";
 pub(crate) const CONTROL: &str = "control";
+pub(crate) const VOTES: &str = "votes";
 
 pub(crate) struct Attention<'a> {
     /// One of the words above, or the kind of a problem that the cluster has reported.
@@ -40,8 +42,9 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
         };
         add(FORMING, format!("not serving requests yet{since}"), next);
     }
+    let down = || cluster.nodes.iter().filter(|node| node.state == "down");
     let (unexplained, explained): (Vec<&NodeView>, Vec<&NodeView>) =
-        cluster.nodes.iter().filter(|node| node.state == "down").partition(|node| node.cause.is_empty());
+        down().filter(|node| out_of_service(cluster, node).is_none()).partition(|node| node.cause.is_empty());
     if !unexplained.is_empty() {
         let names: Vec<&str> = unexplained.iter().map(|node| node.name.as_str()).collect();
         let next = match names.len() {
@@ -52,6 +55,9 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
     }
     for node in explained {
         add(DOWN, format!("{} down: {}", node.name, node.cause), "fix the cause, then restart the node");
+    }
+    for Advice { what, next } in down().filter_map(|node| out_of_service(cluster, node)) {
+        add(DOWN, what, &next);
     }
     for problem in &cluster.problems {
         add(&problem.kind, format!("{}: {}", problem.subject, problem.text), &problem.next);
@@ -68,6 +74,9 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
         };
         let what = format!("{} sees no control leader; {served}", cluster.view_from);
         add(CONTROL, what, "start or reconnect controllers");
+    }
+    if let Some(Advice { what, next }) = even_control_group(cluster) {
+        add(VOTES, what, &next);
     }
     found
 }

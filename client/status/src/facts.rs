@@ -1,47 +1,7 @@
-//! Figures of a snapshot: health, sums, and how uneven they are. Pure. An unknown figure is `None`, never zero.
+//! Figures of a snapshot: sums, and how uneven they are. Pure. An unknown figure is `None`, never zero.
 
+use crate::health::announced;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeLoad, NodeView, ReplicaView, ShardView};
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Health {
-    Healthy,
-    /// All documents are served, but a node or a copy is missing.
-    Degraded,
-    /// The cluster waits for members.
-    Forming,
-    /// Some documents cannot be written, or the cluster itself cannot be changed.
-    Unavailable,
-}
-
-impl Health {
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Healthy => "healthy",
-            Self::Degraded => "! DEGRADED",
-            Self::Forming => "~ FORMING",
-            Self::Unavailable => "! UNAVAILABLE",
-        }
-    }
-}
-
-#[must_use]
-pub fn health(cluster: &ClusterSnapshot) -> Health {
-    let has = |level: &str| cluster.problems.iter().any(|problem| problem.level == level);
-    if !cluster.formed {
-        Health::Forming
-    } else if !cluster.quorum || cluster.shards.iter().any(|shard| shard.state == "unavailable") || has("error") {
-        Health::Unavailable
-    } else if cluster.nodes.iter().any(|node| node.state != "healthy")
-        || cluster.shards.iter().any(|shard| !matches!(shard.state.as_str(), "ok" | "moving"))
-        || warnings(cluster).next().is_some()
-        || has("warn")
-    {
-        Health::Degraded
-    } else {
-        Health::Healthy
-    }
-}
 
 /// How urgent the state of a node is, from 0 (healthy) to 4 (down).
 #[must_use]
@@ -71,6 +31,12 @@ pub fn requests_per_s(node: &NodeView) -> Option<f64> {
 #[must_use]
 pub fn p99_ms(node: &NodeView) -> Option<f64> {
     load(node).map(|load| load.read_p99_ms.max(load.write_p99_ms))
+}
+
+/// The largest lag among a node's replicas, in log entries. `None`: no lag was measured, and some is unknown.
+#[must_use]
+pub fn lag_entries(node: &NodeView) -> Option<u64> {
+    (node.lag_entries > 0 || !node.lag_unknown).then_some(node.lag_entries)
 }
 
 /// The used part of a node's disk, from 0 to 1.
@@ -194,6 +160,21 @@ pub fn data_nodes(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> 
     cluster.nodes.iter().filter(|node| node.data)
 }
 
+fn is_in_service(node: &NodeView) -> bool {
+    matches!(node.state.as_str(), "healthy" | "lagging" | "read-only")
+}
+
+/// The data nodes among which leaders and replicas are compared.
+pub fn nodes_in_service(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
+    data_nodes(cluster).filter(|node| is_in_service(node))
+}
+
+/// Whether an imbalance deserves a warning. While a data node is out of service, nothing is rebalanced.
+#[must_use]
+pub fn can_rebalance(cluster: &ClusterSnapshot) -> bool {
+    data_nodes(cluster).all(|node| is_in_service(node) || announced(node))
+}
+
 /// The bytes of all copies on a node, as the leaders of the shards count them. `None`: not known.
 #[must_use]
 pub fn bytes_on(node: &str, cluster: &ClusterSnapshot) -> Option<f64> {
@@ -205,17 +186,6 @@ pub fn bytes_on(node: &str, cluster: &ClusterSnapshot) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::fixture;
-
-    #[test]
-    fn the_worst_part_decides_about_health() {
-        let mut cluster = fixture::healthy();
-        assert_eq!(health(&cluster), Health::Healthy);
-        cluster.nodes[1].state = "suspect".into();
-        assert_eq!(health(&cluster), Health::Degraded);
-        cluster.quorum = false;
-        assert_eq!(health(&cluster), Health::Unavailable);
-        assert_eq!(health(&ClusterSnapshot::default()), Health::Forming);
-    }
 
     #[test]
     fn an_unmeasured_figure_is_not_zero() {

@@ -2,7 +2,8 @@
 //!
 //! What the control leader or `status` have decided already is taken from there.
 
-use super::attention::{CONTENT, CONTROL, DOWN, FORMING, attention};
+use super::advice::{Advice, even_voters, out_of_service};
+use super::attention::{CONTENT, CONTROL, DOWN, FORMING, VOTES, attention};
 use super::health::announced;
 use super::node_page::NodePage;
 use super::survival::Survival;
@@ -93,7 +94,7 @@ const CHECKS: &[Check] = &[
 ];
 
 /// Kinds of problems that have a row of their own.
-const KINDS: &[&str] = &["timestamps", "copies", "members", "disk", "clock", FORMING, CONTENT, CONTROL, DOWN];
+const KINDS: &[&str] = &["timestamps", "copies", "members", "disk", "clock", FORMING, CONTENT, CONTROL, DOWN, VOTES];
 
 /// All findings, the most urgent first. None: all is well.
 #[must_use]
@@ -131,8 +132,12 @@ fn unavailable(known: &Known<'_>) -> Vec<Found> {
 fn nodes(known: &Known<'_>) -> Vec<Found> {
     let is_odd = |node: &&NodeView| !matches!(node.state.as_str(), "healthy" | "down") && !announced(node);
     let tell = |node: &NodeView| {
+        if let Some(Advice { what, next }) = out_of_service(known.cluster, node) {
+            return (what, next);
+        }
+        let next = if node.state == "read-only" { "free up disk space or enlarge the disk" } else { WAIT };
         let reason = if node.reason.is_empty() { String::new() } else { format!(": {}", node.reason) };
-        (format!("{} is {}{reason}", node.name, node.state), WAIT.to_owned())
+        (format!("{} is {}{reason}", node.name, node.state), next.to_owned())
     };
     let mut found = reported(known, DOWN);
     found.extend(known.cluster.nodes.iter().filter(is_odd).map(tell));
@@ -182,11 +187,8 @@ fn votes(known: &Known<'_>) -> Vec<Found> {
         return Vec::new();
     }
     let weak = |votes: usize| match votes {
-        0 => None,
         1 => Some("1 voter, which is a single point of failure".to_owned()),
-        2 => Some("2 voters, and a quorum requires both".to_owned()),
-        even if even.is_multiple_of(2) => Some(format!("{even} voters tolerate no more failures than {}", even - 1)),
-        _ => None,
+        votes => even_voters(votes),
     };
     let control = weak(controllers(cluster).count())
         .map(|how| (format!("control group: {how}"), "phoenixmldb-cluster join --as-controller --help".to_owned()));

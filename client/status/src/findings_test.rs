@@ -3,7 +3,7 @@
 use super::findings::{Known, findings};
 use super::health::{Health, health};
 use super::node_page::NodePage;
-use super::status_test::{Change, FAULTS, cluster};
+use super::status_test::{Change, FAULTS, cluster, operation};
 use super::survival::Survival;
 use phoenixmldb_client::admin_v1::{BalanceView, ClusterSnapshot, ContainerView, LastBackup, Problem};
 use std::collections::BTreeMap;
@@ -94,6 +94,16 @@ fn a_cluster_that_is_not_healthy_has_findings() {
         change(&mut cluster);
         assert!(health(&cluster) == Health::Healthy || !found(&cluster).is_empty(), "{line}");
     }
+}
+
+#[test]
+fn a_node_in_maintenance_has_to_be_resumed() {
+    let mut cluster = well();
+    cluster.nodes[0].state = "maintenance".into();
+    cluster.operations.push(operation("maintenance", "node1"));
+    let found = findings(&Known { cluster: &cluster, nodes: &BTreeMap::new(), backup_ms_max: u64::MAX });
+    assert_eq!(found[0].what, "node1 is in maintenance");
+    assert_eq!(found[0].next, "when the work is done: phoenixmldb-cluster node resume node1");
 }
 
 #[test]

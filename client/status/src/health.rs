@@ -23,7 +23,7 @@ pub fn health(cluster: &ClusterSnapshot) -> Health {
     let has = |level: &str| cluster.problems.iter().any(|problem| problem.level == level);
     if !cluster.formed {
         Health::Forming
-    } else if !cluster.quorum || cluster.shards.iter().any(|shard| shard.state == "unavailable") || has("error") {
+    } else if !cluster.quorum || !serves_documents(cluster) {
         Health::Unavailable
     } else if cluster.shards.iter().any(|shard| !shard.inconsistency.is_empty()) {
         Health::Inconsistent
@@ -35,6 +35,25 @@ pub fn health(cluster: &ClusterSnapshot) -> Health {
     } else {
         Health::Degraded
     }
+}
+
+/// The health as the dashboard's header shows it. It distinguishes the loss of the control group, during which
+/// documents are still served.
+#[must_use]
+pub fn headline(cluster: &ClusterSnapshot) -> &'static str {
+    match health(cluster) {
+        Health::Healthy => "healthy",
+        Health::Degraded => "! DEGRADED",
+        Health::Inconsistent => "! INCONSISTENT",
+        Health::Unavailable if serves_documents(cluster) => "! NO CONTROL LEADER",
+        Health::Unavailable => "! UNAVAILABLE",
+        Health::Forming => "~ FORMING",
+    }
+}
+
+fn serves_documents(cluster: &ClusterSnapshot) -> bool {
+    cluster.shards.iter().all(|shard| shard.state != "unavailable")
+        && cluster.problems.iter().all(|problem| problem.level != "error")
 }
 
 #[must_use]

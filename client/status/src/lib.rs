@@ -6,6 +6,9 @@
 //! |---|---|
 //! | `health` | one word for all, and whether shards are spread evenly |
 //! | `attention` | what needs an operator |
+//! | [`advice`] | what to do about a node that is not healthy |
+//! | [`waiting`] | the conditions of `status --wait` |
+//! | [`rebalancing`] | the duration and progress of a rebalance |
 //! | `survival` | which losses the cluster bears |
 //! | `text` | `status` as text |
 //! | `findings` | everything that `doctor` finds, with what it can cost |
@@ -16,6 +19,7 @@
 
 #![allow(missing_docs)] // only our own binaries and tests import this crate
 
+pub mod advice;
 mod attention;
 pub mod facts;
 mod findings;
@@ -27,17 +31,19 @@ pub mod format;
 mod health;
 mod node_page;
 pub mod operations;
+pub mod rebalancing;
 #[cfg(test)]
 mod status_test;
 mod survival;
 mod text;
+pub mod waiting;
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use serde::Serialize;
 use text::shards_state;
 
 pub use findings::{Finding, Known, findings};
-pub use health::{Health, balanced, health, healthy};
+pub use health::{Health, balanced, headline, health, healthy};
 pub use node_page::NodePage;
 pub use survival::Survival;
 pub use text::{details, render};

@@ -1,6 +1,6 @@
 //! What operators have begun, as text: the same in `ops`, in `status --verbose` and on the dashboard. Pure.
 
-use crate::format::span;
+use crate::format::{plural, span};
 use phoenixmldb_client::admin_v1::{OperationStep, OperationView};
 
 /// Most steps that one line names.
@@ -10,10 +10,11 @@ const STEPS_NAMED_MAX: usize = 4;
 #[must_use]
 pub fn progress(operation: &OperationView) -> String {
     let OperationView { done, all, .. } = operation;
+    let of = |what: &str| format!("{done} of {}", plural(*all as usize, what));
     match operation.kind.as_str() {
-        "maintenance" => format!("{done} of {all} leaders transferred"),
-        "index" => format!("{done} of {all} documents"),
-        _ => format!("{done} of {all} replicas"),
+        "maintenance" => format!("{} transferred", of("leader")),
+        "index" => of("document"),
+        _ => of("replica"),
     }
 }
 

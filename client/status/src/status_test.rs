@@ -1,8 +1,9 @@
 //! The status of clusters with every kind of fault.
 
-use super::{Health, details, health, render};
+use super::{Health, details, headline, health, render};
 use phoenixmldb_client::admin_v1::{
-    ClusterSnapshot, MoveView, NodeView, Problem, ReplicaView, SettingsView, ShardView,
+    BalanceView, ClusterSnapshot, Event, MoveView, NodeView, OperationView, Problem, ReplicaView, SettingsView,
+    ShardView,
 };
 
 fn node(name: &str, role: &str, leaders: u32) -> NodeView {
@@ -50,6 +51,10 @@ fn a_healthy_cluster_is_the_documented_text() {
 fn problem(level: &str) -> Problem {
     let (text, next) = ("clock 8h ahead of the others".into(), "have a time server set it".into());
     Problem { kind: "clock".into(), subject: "node3".into(), text, next, level: level.into() }
+}
+
+pub(crate) fn operation(kind: &str, node: &str) -> OperationView {
+    OperationView { id: format!("{kind}-{node}"), kind: kind.into(), node: node.into(), ..OperationView::default() }
 }
 
 pub(crate) type Change = fn(&mut ClusterSnapshot);
@@ -119,6 +124,26 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
         |c| c.problems.push(problem("notice")),
         Health::Healthy,
         "Attention: node3: clock 8h ahead of the others. Next: have a time server set it",
+    ),
+    (
+        |c| {
+            (c.nodes[2].name, c.nodes[2].state) = ("node3-old".into(), "down".into());
+            c.operations.push(operation("rebuild", "node3"));
+        },
+        Health::Degraded,
+        "Attention: node3-old is the abandoned disk of node3. Next: do not start a server on it; follow the rebuild: \
+         phoenixmldb-cluster ops wait rebuild-node3",
+    ),
+    (
+        |c| c.nodes.push(node("node4", "follower", 5)),
+        Health::Healthy,
+        "Attention: control group: 4 voters tolerate no more failures than 3. Next: use an odd number of voters: \
+         phoenixmldb-cluster join --as-controller --help",
+    ),
+    (
+        |c| c.balance = Some(BalanceView { waits_for: "node3 is not responding".into(), ..BalanceView::default() }),
+        Health::Healthy,
+        "Shards: 16 (unbalanced: node3 is not responding)",
     ),
     (|c| c.problems.push(problem("warn")), Health::Degraded, "Leader: node1"),
     (|c| c.problems.push(problem("error")), Health::Unavailable, "Leader: node1"),
@@ -254,6 +279,14 @@ fn every_fault_has_its_health_and_its_line() {
 }
 
 #[test]
+fn the_headline_says_unavailable_only_if_documents_are() {
+    let mut cluster = ClusterSnapshot { quorum: false, ..cluster() };
+    assert_eq!(headline(&cluster), "! NO CONTROL LEADER");
+    cluster.shards[0].state = "unavailable".into();
+    assert_eq!(headline(&cluster), "! UNAVAILABLE");
+}
+
+#[test]
 fn no_drill_begins_on_a_cluster_that_is_not_healthy() {
     assert_eq!(phoenixmldb_drills::safety::trouble(&cluster()), None);
     for (change, health, line) in FAULTS.iter().filter(|(_, health, _)| *health != Health::Healthy) {
@@ -268,8 +301,18 @@ fn details_name_the_copies_that_are_behind() {
     let mut behind = cluster();
     behind.nodes[2].lag_entries = 12;
     behind.shards[7].replicas[2].lag_entries = 12;
+    (behind.nodes[2].lag_ms, behind.shards[7].replicas[2].lag_ms) = (500, 500);
+    (behind.nodes[1].lag_unknown, behind.shards[3].replicas[1].lag_unknown) = (true, true);
+    let (subject, text, by) = ("node4".into(), "removed".into(), "operator".into());
+    behind.events.push(Event { subject, text, by, time_ms: 100_000, ..Event::default() });
     behind.warnings.push("node3: sharding.shardCount 32 is ignored".into());
     let text = details(&behind);
-    assert!(text.contains("  node3: 12 entries behind, last heartbeat 0 ms ago (shard 7: 12)\n"), "{text}");
+    for line in [
+        "  node2: lag unknown, last heartbeat 0 ms ago (shard 3: unknown)\n",
+        "  node3: 12 entries behind (500 ms), last heartbeat 0 ms ago (shard 7: 12 entries, 500 ms)\n",
+        "Recently removed:\n  node4: removed 2s ago\n",
+    ] {
+        assert!(text.contains(line), "{text}");
+    }
     assert!(text.ends_with("Warnings:\n  node3: sharding.shardCount 32 is ignored\n"), "{text}");
 }

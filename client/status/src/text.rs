@@ -4,7 +4,7 @@
 use super::attention::{Attention, attention, span};
 use super::health::{announced, balanced, imbalance_percent, is_cut_off};
 use super::survival::Survival;
-use crate::facts::{copies_wanted, warnings};
+use crate::facts::{copies_wanted, lag_entries, warnings};
 use crate::operations;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
 use std::fmt::Write;
@@ -69,8 +69,15 @@ pub(crate) fn shards_state(cluster: &ClusterSnapshot) -> String {
         (true, "paused") => "balanced, rebalancing paused".to_owned(),
         (true, _) => "balanced".to_owned(),
         (false, "running") => "rebalancing".to_owned(),
-        (false, _) if waits_for.is_empty() => format!("unbalanced {}%", imbalance_percent(cluster)),
-        (false, _) => format!("unbalanced {}%: {waits_for}", imbalance_percent(cluster)),
+        (false, _) => {
+            // The figure covers planned placement, so it is 0 while only the present leaders are uneven.
+            let figure = match imbalance_percent(cluster) {
+                0 => String::new(),
+                percent => format!(" {percent}%"),
+            };
+            let separator = if waits_for.is_empty() { "" } else { ": " };
+            format!("unbalanced{figure}{separator}{waits_for}")
+        }
     }
 }
 
@@ -125,6 +132,36 @@ fn security(cluster: &ClusterSnapshot) -> &str {
     }
 }
 
+fn entries(count: u64) -> String {
+    if count == 1 { "1 entry".to_owned() } else { format!("{count} entries") }
+}
+
+/// `node3: 12 entries behind (500 ms), last heartbeat 80 ms ago (shard 7: 12 entries, 500 ms; shard 9: unknown)`
+fn replication_line(cluster: &ClusterSnapshot, node: &NodeView) -> String {
+    let behind = cluster.shards.iter().filter_map(|shard| {
+        let copy = shard.replicas.iter().find(|copy| copy.node == node.name)?;
+        if copy.lag_unknown {
+            return Some(format!("shard {}: unknown", shard.id));
+        }
+        (copy.lag_entries > 0).then(|| format!("shard {}: {}, {} ms", shard.id, entries(copy.lag_entries), copy.lag_ms))
+    });
+    let behind: Vec<String> = behind.collect();
+    let shards = if behind.is_empty() { String::new() } else { format!(" ({})", behind.join("; ")) };
+    let lag = match lag_entries(node) {
+        Some(count) => format!("{} behind ({} ms)", entries(count), node.lag_ms),
+        None => "lag unknown".to_owned(),
+    };
+    format!("{}: {lag}, last heartbeat {} ms ago{shards}", node.name, node.last_seen_ms)
+}
+
+/// Former members whose removal is among the recent events.
+fn removed_lines(cluster: &ClusterSnapshot) -> Vec<String> {
+    let removals = cluster.events.iter().filter(|event| event.text == "removed" && event.by == "operator");
+    let gone = removals.filter(|event| cluster.nodes.iter().all(|node| node.name != event.subject));
+    gone.map(|event| format!("{}: removed {} ago", event.subject, span(cluster.taken_ms.saturating_sub(event.time_ms))))
+        .collect()
+}
+
 /// The lines that `--verbose` adds.
 #[must_use]
 pub fn details(cluster: &ClusterSnapshot) -> String {
@@ -163,17 +200,12 @@ pub fn details(cluster: &ClusterSnapshot) -> String {
     }
     line("Replication:".to_owned());
     for node in cluster.nodes.iter().filter(|node| !announced(node)) {
-        let behind = cluster.shards.iter().filter_map(|shard| {
-            let copy = shard.replicas.iter().find(|copy| copy.node == node.name && copy.lag_entries > 0)?;
-            Some(format!("shard {}: {}", shard.id, copy.lag_entries))
-        });
-        let behind: Vec<String> = behind.collect();
-        let shards = if behind.is_empty() { String::new() } else { format!(" ({})", behind.join(", ")) };
-        let entries = if node.lag_entries == 1 { "entry" } else { "entries" };
-        line(format!(
-            "  {}: {} {entries} behind, last heartbeat {} ms ago{shards}",
-            node.name, node.lag_entries, node.last_seen_ms
-        ));
+        line(format!("  {}", replication_line(cluster, node)));
+    }
+    let removed = removed_lines(cluster);
+    if !removed.is_empty() {
+        line("Recently removed:".to_owned());
+        removed.iter().for_each(|node| line(format!("  {node}")));
     }
     let warnings: Vec<&String> = warnings(cluster).collect();
     if !warnings.is_empty() {

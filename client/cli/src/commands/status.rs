@@ -9,7 +9,9 @@ use crate::output::Out;
 use crate::values::duration;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
-use phoenixmldb_status::{Report, balanced, details, healthy, render};
+use phoenixmldb_status::advice::Advice;
+use phoenixmldb_status::waiting::Goal;
+use phoenixmldb_status::{Report, details, healthy, render};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,8 +27,9 @@ pub(crate) struct Status {
     /// Exit with status 5 unless the cluster is healthy
     #[arg(long)]
     check: bool,
-    /// Wait until the cluster is healthy, or healthy and balanced; exits with status 7 if --timeout expires first
-    #[arg(long, value_name = "STATE", value_parser = ["healthy", "balanced"], conflicts_with = "watch")]
+    /// Wait until the cluster is healthy, also balanced, or caught-up (healthy apart from maintenance); exits with
+    /// status 7 if --timeout expires first
+    #[arg(long, value_name = "STATE", value_parser = ["healthy", "balanced", "caught-up"], conflicts_with = "watch")]
     wait: Option<String>,
     /// Refresh continuously at this interval [default: 1s]
     #[arg(long, value_name = "INTERVAL", value_parser = duration, num_args = 0..=1, default_missing_value = "1s")]
@@ -89,11 +92,11 @@ impl Status {
     /// Shows the cluster now, or with `--wait` as soon as it is in the state that was asked for.
     async fn once(&self, out: &Out, client: &Client, limit: Duration) -> Result<Exit, CliError> {
         let deadline = Instant::now() + limit;
-        let is_as_wanted = |cluster: &ClusterSnapshot| match self.wait.as_deref() {
-            None => true,
-            Some("balanced") => healthy(cluster) && balanced(cluster),
-            Some(_) => healthy(cluster),
-        };
+        let goal = self.wait.as_deref().map(|state| match state {
+            "balanced" => Goal::Balanced,
+            "caught-up" => Goal::CaughtUp,
+            _ => Goal::Healthy,
+        });
         let not_in_time = || {
             let state = self.wait.as_deref().unwrap_or_default();
             format!("the cluster was not {state} within {} ms", limit.as_millis())
@@ -102,13 +105,18 @@ impl Status {
             let seen = snapshot(client).await;
             let is_late = Instant::now() + POLL >= deadline;
             match seen {
-                Ok(cluster) if is_as_wanted(&cluster) => {
+                Ok(cluster) if goal.is_none_or(|goal| goal.is_reached(&cluster)) => {
                     self.show(out, &cluster)?;
                     return Ok(if self.check && !healthy(&cluster) { Exit::Unhealthy } else { Exit::Ok });
                 }
                 Ok(cluster) if is_late => {
                     self.show(out, &cluster)?;
-                    return Err(CliError::new(Exit::Timeout, not_in_time()));
+                    return Err(match goal.and_then(|goal| goal.obstacle(&cluster)) {
+                        Some(Advice { what, next }) => {
+                            CliError::new(Exit::Timeout, format!("{}: {what}", not_in_time())).next(next)
+                        }
+                        None => CliError::new(Exit::Timeout, not_in_time()),
+                    });
                 }
                 Err(error) if self.wait.is_none() => return Err(error),
                 Err(error) if is_late => {

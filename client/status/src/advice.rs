@@ -1,0 +1,65 @@
+//! What to do about a node or a group of voters, shared by `status`, `doctor` and the dashboard. Pure.
+
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, OperationView};
+use phoenixmldb_drills::safety::controllers;
+
+/// A finding, and the next step.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Advice {
+    pub what: String,
+    pub next: String,
+}
+
+/// The removal, rebuild or maintenance that a node is undergoing.
+fn operation_on<'a>(cluster: &'a ClusterSnapshot, node: &NodeView) -> Option<&'a OperationView> {
+    cluster.operations.iter().find(|operation| match operation.kind.as_str() {
+        "remove" | "maintenance" => operation.node == node.name,
+        // The lost disk of node3 is listed as node3-old, node3-old2 and so on.
+        "rebuild" => node.name.trim_end_matches(char::is_numeric).strip_suffix("-old") == Some(operation.node.as_str()),
+        _ => false,
+    })
+}
+
+/// Advice for a node that is out of service because of an operator. Restarting it, or waiting for it, does not help.
+#[must_use]
+pub fn out_of_service(cluster: &ClusterSnapshot, node: &NodeView) -> Option<Advice> {
+    let operation = operation_on(cluster, node)?;
+    let name = &node.name;
+    let follow = format!("phoenixmldb-cluster ops wait {}", operation.id);
+    let (what, next) = match (operation.kind.as_str(), node.state == "down") {
+        ("rebuild", _) => (
+            format!("{name} is the abandoned disk of {}", operation.node),
+            format!("do not start a server on it; follow the rebuild: {follow}"),
+        ),
+        ("remove", true) => (format!("{name} is down and is being removed"), format!("follow the removal: {follow}")),
+        ("remove", false) => (format!("{name} is being removed"), format!("follow the removal: {follow}")),
+        (_, true) => (
+            format!("{name} is down for maintenance"),
+            format!("when the work is done, start the node, then run: phoenixmldb-cluster node resume {name}"),
+        ),
+        (_, false) => (
+            format!("{name} is in maintenance"),
+            format!("when the work is done: phoenixmldb-cluster node resume {name}"),
+        ),
+    };
+    Some(Advice { what, next })
+}
+
+/// Why an even number of voters is a poor choice. `None`: the number is odd, or unknown.
+pub(crate) fn even_voters(voters: usize) -> Option<String> {
+    match voters {
+        0 => None,
+        2 => Some("2 voters, and a quorum requires both".to_owned()),
+        even if even.is_multiple_of(2) => Some(format!("{even} voters tolerate no more failures than {}", even - 1)),
+        _ => None,
+    }
+}
+
+/// Advice for a control group with an even number of voters, unless a removal or a rebuild is changing that number.
+#[must_use]
+pub fn even_control_group(cluster: &ClusterSnapshot) -> Option<Advice> {
+    let is_changing = cluster.operations.iter().any(|one| matches!(one.kind.as_str(), "remove" | "rebuild"));
+    let why = even_voters(controllers(cluster).count()).filter(|_| cluster.formed && !is_changing)?;
+    let next = "use an odd number of voters: phoenixmldb-cluster join --as-controller --help".to_owned();
+    Some(Advice { what: format!("control group: {why}"), next })
+}
