@@ -10,6 +10,7 @@
 //! | [`contexts`] | which cluster a command talks to |
 //! | `login`, `login_flags`, `secrets` | who a command signs in as; passwords and keys, which are never arguments |
 //! | [`output`], `table`, `confirm` | results to stdout, notes and questions to stderr |
+//! | `progress_line` | the progress of an operation that a command waits for |
 //! | [`error`], [`exit`] | what went wrong, and the table of exit codes |
 //! | `cluster` | nodes and shards as tables |
 //! | `bootstrap` | what `init` and `join` leave in a node's folder |
@@ -39,6 +40,7 @@ pub mod global;
 mod login;
 mod login_flags;
 pub mod output;
+mod progress_line;
 mod secrets;
 mod table;
 mod values;

@@ -107,7 +107,8 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
 
     let epoch = client.get_cluster().await.unwrap().epoch;
     let plan = ok(&cli(&at, &["rebalance", "--dry-run"]));
-    assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 17), "{plan}");
+    assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 18), "{plan}");
+    assert!(plan.lines().last().unwrap().starts_with("Estimated time: about "), "{plan}");
     let why = ok(&cli(&at, &["rebalance", "--explain"]));
     assert!(
         why.starts_with(
@@ -130,13 +131,14 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert_eq!(done, "balanced after 16 steps\n");
     assert_eq!(load(&client.get_cluster().await.unwrap()), [(12, 4); 4]);
 
-    // Leaders stay where an operator has put them, and then return.
-    let led = ok(&cli(&at, &["transfer-leadership", "--to", "node2", "--shards", "--pin", "15s"]));
+    // Leaders stay where an operator has put them, until an operator asks for a rebalance.
+    let led = ok(&cli(&at, &["transfer-leadership", "--to", "node2", "--shards"]));
     assert!(led.starts_with("node2 leads shards "), "{led}");
     let status = ok(&cli(&at, &["status"]));
-    assert!(status.ends_with("%: leaders are temporarily pinned by an operator)\n"), "{status}");
-    within(LIMIT, "the leaders are even again", || async {
-        load(&client.get_cluster().await.unwrap()) == [(12, 4); 4]
-    })
-    .await;
+    assert!(status.contains("%: an operator has pinned leaders for another "), "{status}");
+    let plan = ok(&cli(&at, &["rebalance", "--dry-run"]));
+    assert!(plan.contains("  leader  "), "{plan}");
+    let done = ok(&cli(&at, &["rebalance", "--timeout", "60s"]));
+    assert!(done.starts_with("balanced"), "{done}");
+    assert_eq!(load(&client.get_cluster().await.unwrap()), [(12, 4); 4]);
 }

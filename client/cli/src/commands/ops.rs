@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
+use crate::progress_line::ProgressLine;
 use crate::table::table;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequest};
@@ -69,10 +70,20 @@ impl Command for Ops {
             Self::Ls => list(&out, &snapshot(&client).await?),
             Self::Wait { id } => {
                 let end = follow(&out, &client, &id, global.timeout).await?;
-                tell(&out, &id, &end.text(&id)?)
+                let result = end.text(&id)?;
+                tell(&out, &id, if out.json() { &result } else { success(&id, &result) })
             }
             Self::Cancel { id } => cancel(&out, &client, &id).await,
         }
+    }
+}
+
+/// The last line of a successful wait. In JSON, `result` keeps its released wording for scripts.
+fn success<'a>(id: &str, result: &'a str) -> &'a str {
+    match id {
+        "copies" => "finished: no replicas remain to be added or removed",
+        "rebalance" => "finished: no rebalancing is in progress",
+        _ => result,
     }
 }
 
@@ -182,6 +193,7 @@ fn check(id: &str) -> Result<(), CliError> {
 pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration) -> Result<End, CliError> {
     check(id)?;
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
+    let mut shown = ProgressLine::new(out);
     loop {
         let seen = snapshot(client).await;
         if let Some(end) = seen.as_ref().ok().and_then(|cluster| end(cluster, id)) {
@@ -191,8 +203,8 @@ pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration
         if let Some(known) = known {
             // Without its age, which always changes.
             let text = line(&OperationView { since_ms: 0, ..known.clone() }, 0);
+            shown.show(&text);
             if text != last {
-                out.note(&text);
                 (deadline, last) = (Instant::now() + limit, text);
             }
         }

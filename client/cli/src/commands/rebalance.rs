@@ -6,15 +6,21 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
+use crate::progress_line::ProgressLine;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, RebalanceRequest};
 use phoenixmldb_client::{Client, ClientError, Code};
-use phoenixmldb_status::format::bytes;
-use phoenixmldb_status::format::plural;
+use phoenixmldb_status::format::{bytes, plural, span};
+use phoenixmldb_status::rebalancing::{MoveCount, estimated_ms, remaining_steps};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Replicas that the cluster moves at a time without --max-concurrent, in replicas.
+const CONCURRENT_MOVES_DEFAULT: u32 = 4;
+
 /// Balance replicas and leaders across the nodes
+///
+/// Leaders that transfer-leadership has pinned are released first.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -72,27 +78,45 @@ impl Command for Rebalance {
         if self.pause || self.resume {
             return tell(&out, &balance, if self.pause { "rebalancing is paused" } else { "rebalancing is resumed" });
         }
-        if request.dry_run {
-            let numbers = if self.explain { explanation(&balance) } else { String::new() };
-            return tell(&out, &balance, format!("{numbers}{}", plan(&balance)).trim_end());
-        }
-        if balance.steps.is_empty() && balance.state != "running" {
+        if !request.dry_run && balance.steps.is_empty() && balance.state != "running" {
             return match balance.balanced {
                 true => tell(&out, &balance, "already balanced"),
                 false => Err(unfinished(&balance, Exit::Failed)),
             };
         }
-        if self.no_wait {
-            return tell(&out, &balance, plan(&balance).trim_end());
+        // The snapshot only adds detail to the plan, and the caller may lack the right to read it.
+        let cluster = snapshot(&client).await.unwrap_or_default();
+        let steps = remaining_steps(&cluster, &balance);
+        let estimated_ms = estimated_ms(&cluster, &steps, self.max_concurrent.unwrap_or(CONCURRENT_MOVES_DEFAULT));
+        let text = plan(&balance, &steps, estimated_ms);
+        if request.dry_run || self.no_wait {
+            if out.json() {
+                out.value("Balance", &Plan { balance: &balance, estimated_ms })?;
+            } else {
+                let numbers = if self.explain { explanation(&balance) } else { String::new() };
+                out.line(&format!("{numbers}{text}"))?;
+            }
+            return Ok(Exit::Ok);
         }
-        out.note(plan(&balance).trim_end());
-        let steps = balance.steps.len();
-        let balance = follow(&out, &client, copies(&balance), global.timeout).await?;
+        out.note(&text);
+        let balance = follow(&out, &client, global.timeout).await?;
         if !balance.balanced {
             return Err(unfinished(&balance, Exit::Partial));
         }
-        tell(&out, &balance, &format!("balanced after {steps} step{}", if steps == 1 { "" } else { "s" }))
+        match steps.len() {
+            0 => tell(&out, &balance, "balanced"),
+            count => tell(&out, &balance, &format!("balanced after {}", plural(count, "step"))),
+        }
     }
+}
+
+/// A plan as JSON.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Plan<'a> {
+    #[serde(flatten)]
+    balance: &'a BalanceView,
+    estimated_ms: u64,
 }
 
 /// A refusal names what has to end first.
@@ -115,25 +139,22 @@ fn tell(out: &Out, balance: &BalanceView, text: &str) -> Result<Exit, CliError> 
     Ok(Exit::Ok)
 }
 
-/// How many copies still have to begin to move.
-fn copies(balance: &BalanceView) -> usize {
-    balance.steps.iter().filter(|step| step.kind == "copy").count()
-}
-
-fn plan(balance: &BalanceView) -> String {
-    if balance.steps.is_empty() {
-        return if balance.balanced {
-            "already balanced\n".to_owned()
-        } else {
-            "no moves are currently possible\n".to_owned()
-        };
+fn plan(balance: &BalanceView, steps: &[BalanceStep], estimated_ms: u64) -> String {
+    if steps.is_empty() {
+        return match (balance.balanced, balance.state.as_str()) {
+            (true, _) => "already balanced",
+            (false, "running") => "all moves have been made; waiting for leaders to take over",
+            (false, _) => "no moves are currently possible",
+        }
+        .to_owned();
     }
     let head = ["SHARD", "WHAT", "FROM", "TO", "SIZE", "WHY"].map(str::to_owned).to_vec();
     let row = |step: &BalanceStep| {
         let size = if step.kind == "copy" { bytes(step.bytes) } else { "-".to_owned() };
         vec![step.shard.to_string(), step.kind.clone(), step.from.clone(), step.to.clone(), size, step.reason.clone()]
     };
-    table(&[head].into_iter().chain(balance.steps.iter().map(row)).collect::<Vec<_>>())
+    let rows = table(&[head].into_iter().chain(steps.iter().map(row)).collect::<Vec<_>>());
+    format!("{rows}Estimated time: about {}", span(estimated_ms))
 }
 
 fn explanation(balance: &BalanceView) -> String {
@@ -150,18 +171,17 @@ fn explanation(balance: &BalanceView) -> String {
     text
 }
 
-/// `9 of 12 copies moved; shard 7 -> node2 41%`
-fn progress(cluster: &ClusterSnapshot, left: usize, all: usize) -> String {
-    let moved = all.saturating_sub(left + cluster.moves.len());
-    let moves = cluster.moves.iter().map(|one| format!("shard {} -> {} {:.0}%", one.shard, one.to, one.percent));
-    let moves: Vec<String> = moves.collect();
-    let moves = if moves.is_empty() { String::new() } else { format!("; {}", moves.join(", ")) };
-    format!("{moved} of {} moved{moves}", plural(all, "replica"))
+/// `; shard 7 -> node2 41%` for each move in progress.
+fn moves(cluster: &ClusterSnapshot) -> String {
+    let each = cluster.moves.iter().map(|one| format!("; shard {} -> {} {:.0}%", one.shard, one.to, one.percent));
+    each.collect::<Vec<_>>().concat()
 }
 
-/// Returns when nothing moves any more. `all` copies are to move. Error: nothing has changed for as long as `limit`.
-async fn follow(out: &Out, client: &Client, all: usize, limit: Duration) -> Result<BalanceView, CliError> {
+/// Returns when nothing moves any more. Error: nothing has changed for as long as `limit`.
+async fn follow(out: &Out, client: &Client, limit: Duration) -> Result<BalanceView, CliError> {
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
+    let mut line = ProgressLine::new(out);
+    let mut count = MoveCount::default();
     let plan = RebalanceRequest { dry_run: true, ..RebalanceRequest::default() };
     loop {
         let cluster = snapshot(client).await?;
@@ -169,9 +189,10 @@ async fn follow(out: &Out, client: &Client, all: usize, limit: Duration) -> Resu
         if balance.state != "running" && cluster.moves.is_empty() {
             return Ok(balance);
         }
-        let text = progress(&cluster, copies(&balance), all);
+        let summary = count.update(&cluster, &balance);
+        let text = format!("{summary}{}", moves(&cluster));
+        line.show(if out.wide() { &text } else { &summary });
         if text != last {
-            out.note(&text);
             (deadline, last) = (Instant::now() + limit, text);
         }
         if Instant::now() + POLL >= deadline {

@@ -7,6 +7,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
+use crate::progress_line::ProgressLine;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
 use phoenixmldb_status::format::plural;
@@ -129,15 +130,21 @@ async fn keep(out: &Out, client: &Client, nodes: &[&str]) -> Result<Exit, CliErr
     Ok(Exit::Ok)
 }
 
-/// How many copies a node still has, and where they are moving: `4 replicas left; shard 7 -> node2 41%`. `None`:
-/// the node is out of the cluster.
-fn progress(cluster: &ClusterSnapshot, node: &str) -> Option<(u32, String)> {
+/// How many replicas a node still has: `node4: 4 replicas left, 2 moving`. With `each_move`, the moves are listed:
+/// `; shard 7 -> node2 41%`. `None`: the node is out of the cluster.
+fn progress(cluster: &ClusterSnapshot, node: &str, each_move: bool) -> Option<String> {
     let copies = cluster.nodes.iter().find(|known| known.name == node)?.shard_copies;
+    let mut text = format!("{node}: {} left", plural(copies as usize, "replica"));
     let moves = cluster.moves.iter().filter(|one| one.from == node);
     let moves: Vec<String> =
         moves.map(|one| format!("shard {} -> {} {:.0}%", one.shard, one.to, one.percent)).collect();
-    let moves = if moves.is_empty() { String::new() } else { format!("; {}", moves.join(", ")) };
-    Some((copies, format!("{} left{moves}", plural(copies as usize, "replica"))))
+    match moves.len() {
+        0 => {}
+        _ if each_move => text += &format!("; {}", moves.join(", ")),
+        count => text += &format!(", {count} moving"),
+    }
+    let why = stall(cluster, node);
+    Some(if why.is_empty() { text } else { format!("{text}; {why}") })
 }
 
 /// Why the copies of a node stay where they are; empty if they move.
@@ -155,25 +162,17 @@ pub(super) async fn follow(
     next: &str,
 ) -> Result<(), CliError> {
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
-    let mut noted = vec![(u32::MAX, String::new()); nodes.len()];
+    let mut line = ProgressLine::new(out);
     loop {
         let cluster = snapshot(client).await?;
-        let mut texts = Vec::new();
-        for (node, (fewest, known)) in nodes.iter().zip(&mut noted) {
-            let Some((left, text)) = progress(&cluster, node) else { continue };
-            let why = stall(&cluster, node);
-            let text = if why.is_empty() { format!("{node}: {text}") } else { format!("{node}: {text}; {why}") };
-            if left < *fewest || (why != known && !why.is_empty()) {
-                out.note(&text);
-                *fewest = left;
-            }
-            why.clone_into(known);
-            texts.push(text);
-        }
-        if texts.is_empty() {
+        let describe = |each_move: bool| {
+            nodes.iter().filter_map(|node| progress(&cluster, node, each_move)).collect::<Vec<_>>().join("; ")
+        };
+        let text = describe(true);
+        if text.is_empty() {
             return Ok(());
         }
-        let text = texts.join("; ");
+        line.show(&describe(out.wide()));
         if text != last {
             (deadline, last) = (Instant::now() + limit, text);
         }
@@ -182,5 +181,22 @@ pub(super) async fn follow(
             return Err(CliError::new(Exit::Timeout, why).next(next));
         }
         tokio::time::sleep(POLL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_client::admin_v1::{MoveView, NodeView};
+
+    #[test]
+    fn progress_lists_the_moves_only_on_request() {
+        let node = NodeView { name: "node4".into(), shard_copies: 12, ..NodeView::default() };
+        let moving = |shard| MoveView { shard, from: "node4".into(), to: "node2".into(), ..MoveView::default() };
+        let moves = (0..8).map(moving).collect();
+        let cluster = ClusterSnapshot { nodes: vec![node], moves, ..ClusterSnapshot::default() };
+        assert_eq!(progress(&cluster, "node4", false).unwrap(), "node4: 12 replicas left, 8 moving");
+        assert!(progress(&cluster, "node4", true).unwrap().ends_with("shard 7 -> node2 0%"));
+        assert_eq!(progress(&cluster, "node5", false), None);
     }
 }
