@@ -3,8 +3,11 @@
 //! A test of the command line checks that it accepts all of these commands.
 
 use crate::format::{plural, span};
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
-use phoenixmldb_status::facts::{alive, copies_wanted, data_nodes, disk, urgency, wants_nodes, warnings};
+use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_status::advice::{Advice, even_control_group, out_of_service};
+use phoenixmldb_status::facts::{
+    alive, can_rebalance, copies_wanted, disk, nodes_in_service, urgency, wants_nodes, warnings,
+};
 
 /// Used part of a disk that is reported.
 const DISK_WARN: f64 = 0.80;
@@ -33,10 +36,11 @@ impl Severity {
 pub struct Item {
     pub severity: Severity,
     pub text: String,
-    /// The command to type, without the name of the program.
-    pub command: &'static str,
+    /// The command to type, without the name of the program. `None`: the remedy is not a command of this program.
+    pub command: Option<&'static str>,
 }
 
+const NO_COMMAND: &str = "";
 const STATUS: &str = "status";
 const WAIT: &str = "status --wait healthy";
 const MEMBERS: &str = "members";
@@ -44,9 +48,10 @@ const SHARDS: &str = "shards";
 const EVENTS: &str = "events";
 const JOIN: &str = "join --help";
 const CHECK: &str = "check --shards";
+const OPERATIONS: &str = "ops ls";
 
 /// All commands that the dashboard names, without the name of the program.
-pub const COMMANDS: [&str; 7] = [STATUS, WAIT, MEMBERS, SHARDS, EVENTS, JOIN, CHECK];
+pub const COMMANDS: [&str; 8] = [STATUS, WAIT, MEMBERS, SHARDS, EVENTS, JOIN, CHECK, OPERATIONS];
 
 /// The numbers of shards; of many only the first.
 fn named(ids: &[u32]) -> String {
@@ -58,9 +63,11 @@ fn named(ids: &[u32]) -> String {
 #[must_use]
 pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     let mut items = Vec::new();
-    let mut add = |severity, text, command| items.push(Item { severity, text, command });
+    let mut add = |severity, text, command: &'static str| {
+        items.push(Item { severity, text, command: (command != NO_COMMAND).then_some(command) });
+    };
     if let Some((ms, why)) = lost {
-        add(Severity::Bad, format!("cluster unreachable for {}: {why}", span(ms)), STATUS);
+        add(Severity::Bad, format!("no update for {}: {why}", span(ms)), STATUS);
     }
     if !cluster.formed {
         let formation = if cluster.formation.is_empty() { "forming" } else { &cluster.formation };
@@ -68,10 +75,10 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
         return items;
     }
     if !cluster.quorum {
-        let text = format!(
-            "no control leader for {}; documents are still served, nodes and containers cannot change",
-            span(cluster.leaderless_ms)
-        );
+        let is_served = cluster.shards.iter().all(|shard| shard.state != "unavailable");
+        let served = if is_served { "documents are still served, " } else { "" };
+        let since = span(cluster.leaderless_ms);
+        let text = format!("no control leader for {since}; {served}nodes and containers cannot change");
         add(Severity::Bad, text, MEMBERS);
     }
     let ids = |state: &str| -> Vec<u32> {
@@ -90,18 +97,19 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
     }
     for node in &cluster.nodes {
         let held = cluster.shards.iter().filter(|shard| shard.replicas.iter().any(|copy| copy.node == node.name));
-        match urgency(node) {
-            0 => {}
-            4 => {
+        match (urgency(node), out_of_service(cluster, node)) {
+            (0, _) => {}
+            (4, Some(Advice { what, next })) => add(Severity::Warn, format!("{what}; {next}"), OPERATIONS),
+            (4, None) => {
                 let since = span(cluster.taken_ms.saturating_sub(node.since_ms));
                 let short = plural(held.count(), "shard");
                 let lacks = if node.data { format!(": {short} under-replicated") } else { String::new() };
                 let next = if node.cause.is_empty() {
-                    "restart it".to_owned()
+                    "restart its server".to_owned()
                 } else {
-                    format!("{}: fix the cause, then restart it", node.cause)
+                    format!("{}: fix the cause, then restart its server", node.cause)
                 };
-                add(Severity::Bad, format!("{} down for {since}{lacks}; {next}", node.name), WAIT);
+                add(Severity::Bad, format!("{} down for {since}{lacks}; {next}", node.name), NO_COMMAND);
             }
             _ => {
                 let why = if node.reason.is_empty() { String::new() } else { format!(": {}", node.reason) };
@@ -140,11 +148,12 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
         let command = if wants_nodes(warning) { JOIN } else { STATUS };
         add(Severity::Warn, warning.clone(), command);
     }
-    // While a node is down, leaders cannot be spread evenly.
-    let whole = !cluster.nodes.iter().any(|node| node.state == "down");
-    let may_lead = |node: &&NodeView| whole && urgency(node) < 3 && node.state != "maintenance";
-    let leaders = || data_nodes(cluster).filter(may_lead).map(|node| node.shard_leaders);
+    if let Some(Advice { what, .. }) = even_control_group(cluster) {
+        add(Severity::Warn, what, JOIN);
+    }
+    let leaders = || nodes_in_service(cluster).map(|node| node.shard_leaders);
     if let (Some(most), Some(least)) = (leaders().max(), leaders().min())
+        && can_rebalance(cluster)
         && most - least > 1
     {
         add(Severity::Warn, format!("leaders are unbalanced: {least} to {most} per node"), SHARDS);
@@ -157,8 +166,7 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
 mod tests {
     use super::*;
     use phoenixmldb_client::admin_v1::Problem;
-    use phoenixmldb_status::facts::{Health, health};
-    use phoenixmldb_status::fixture;
+    use phoenixmldb_status::{Health, fixture, health};
 
     fn texts(cluster: &ClusterSnapshot) -> Vec<String> {
         of(cluster, None).into_iter().map(|item| format!("{} {}", item.severity.mark(), item.text)).collect()
@@ -173,8 +181,9 @@ mod tests {
     fn a_node_that_is_down_is_told_with_its_consequence() {
         assert_eq!(
             texts(&fixture::degraded()),
-            ["! node3 down for 1m42s: 16 shards under-replicated; restart it", "~ node2 disk 83% full"]
+            ["! node3 down for 1m42s: 16 shards under-replicated; restart its server", "~ node2 disk 83% full"]
         );
+        assert_eq!(of(&fixture::degraded(), None)[0].command, None, "no command starts a server");
     }
 
     #[test]
@@ -182,7 +191,7 @@ mod tests {
         let mut cluster = fixture::healthy();
         (cluster.shards[3].state, cluster.shards[3].inconsistency) = ("inconsistent".into(), "b on node3".into());
         let items = of(&cluster, None);
-        assert_eq!((items[0].text.as_str(), items[0].command), ("replicas of 1 shard differ: 03", "check --shards"));
+        assert_eq!((items[0].text.as_str(), items[0].command), ("replicas of 1 shard differ: 03", Some(CHECK)));
     }
 
     #[test]
@@ -213,7 +222,7 @@ mod tests {
     fn too_few_nodes_name_the_command_join() {
         let items = of(&fixture::single(), None);
         assert_eq!(items[0].text, "16 shards have 1 of 3 copies: add 2 more data nodes");
-        assert_eq!(items[0].command, "join --help");
+        assert_eq!(items[0].command, Some(JOIN));
     }
 
     #[test]
@@ -221,20 +230,20 @@ mod tests {
         let mut alone = fixture::alone();
         assert_eq!((texts(&alone), health(&alone)), (Vec::new(), Health::Healthy));
         alone.warnings.push("local: a flag is ignored".into());
-        assert_eq!((texts(&alone), health(&alone)), (vec!["~ local: a flag is ignored".into()], Health::Degraded));
+        assert_eq!((texts(&alone), health(&alone)), (vec!["~ local: a flag is ignored".into()], Health::Healthy));
     }
 
     #[test]
     fn a_lost_cluster_comes_first() {
         let items = of(&fixture::degraded(), Some((12_000, "connection refused")));
-        assert_eq!(items[0].text, "cluster unreachable for 12s: connection refused");
+        assert_eq!(items[0].text, "no update for 12s: connection refused");
     }
 
     #[test]
     fn every_command_is_listed() {
         for cluster in fixture::all() {
-            for item in of(&cluster, Some((1, ""))) {
-                assert!(COMMANDS.contains(&item.command), "{}", item.command);
+            for command in of(&cluster, Some((1, ""))).iter().filter_map(|item| item.command) {
+                assert!(COMMANDS.contains(&command), "{command}");
             }
         }
     }

@@ -9,6 +9,7 @@ use crate::limits::{RECONNECT_MS, SILENCE_MS_MAX, STALE_INTERVALS_MAX};
 use crate::record::{Lost, Record};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_status::facts;
 use phoenixmldb_types::clock::Clock;
 use std::io::Write;
 use std::sync::Arc;
@@ -75,6 +76,22 @@ fn forming(error: ClientError) -> Result<ClusterSnapshot, ClientError> {
     }
 }
 
+/// Describes the loss of the node that the snapshots came from. The transport's own error says nothing to an operator; if
+/// reconnecting fails too, that error is shown.
+fn node_lost(last: Option<&ClusterSnapshot>, can_ask_others: bool) -> String {
+    let Some(cluster) = last.filter(|cluster| !cluster.view_from.is_empty()) else {
+        return "the node does not answer; reconnecting".to_owned();
+    };
+    let from = &cluster.view_from;
+    let others = cluster.nodes.iter().filter(|node| node.name != *from && facts::urgency(node) == 0);
+    let others: Vec<&str> = others.map(|node| node.name.as_str()).collect();
+    match others.len() {
+        1 | 2 if can_ask_others => format!("{from} does not answer; asking {}", others.join(" or ")),
+        3.. if can_ask_others => format!("{from} does not answer; asking another node"),
+        _ => format!("{from} does not answer; reconnecting"),
+    }
+}
+
 /// Watches a cluster until the receiver is closed. A lost connection is an event. Error: the recording cannot be
 /// written.
 pub async fn watch(client: Client, interval_ms: u32, mut sink: Sink) -> Result<(), TuiError> {
@@ -84,12 +101,14 @@ pub async fn watch(client: Client, interval_ms: u32, mut sink: Sink) -> Result<(
             Ok(mut stream) => {
                 // The client learns the other nodes, to which it turns when this one fails.
                 let mut learned = false;
+                let mut last: Option<Arc<ClusterSnapshot>> = None;
                 loop {
                     match tokio::time::timeout(silence, stream.message()).await {
                         Ok(Ok(Some(answer))) => {
-                            let cluster = answer.cluster.unwrap_or_default();
+                            let cluster = Arc::new(answer.cluster.unwrap_or_default());
                             let is_confirmed = cluster.quorum || !cluster.formed;
-                            if sink.give(Record::ClusterSnapshot(Arc::new(cluster))).await?.is_err() {
+                            last = Some(Arc::clone(&cluster));
+                            if sink.give(Record::ClusterSnapshot(cluster)).await?.is_err() {
                                 return Ok(());
                             }
                             // This node sees no control leader, but another one may: watch the next node.
@@ -101,9 +120,7 @@ pub async fn watch(client: Client, interval_ms: u32, mut sink: Sink) -> Result<(
                                 learned = client.get_topology().await.is_ok();
                             }
                         }
-                        Ok(Ok(None)) => break "the node ended the stream".to_owned(),
-                        Ok(Err(status)) => break status.message().to_owned(),
-                        Err(_) => break format!("no response for {} s", silence.as_secs()),
+                        Ok(Ok(None) | Err(_)) | Err(_) => break node_lost(last.as_deref(), client.nodes().len() > 1),
                     }
                 }
             }
@@ -148,6 +165,13 @@ mod tests {
     use phoenixmldb_status::fixture;
     use phoenixmldb_types::clock::SystemClock;
     use tokio::sync::mpsc::channel;
+
+    #[test]
+    fn a_lost_stream_names_the_node_and_the_alternatives() {
+        let cluster = fixture::healthy();
+        assert_eq!(node_lost(Some(&cluster), true), "node2 does not answer; asking node1 or node3");
+        assert_eq!(node_lost(Some(&cluster), false), "node2 does not answer; reconnecting");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_recording_is_played_with_its_pauses() {

@@ -5,7 +5,8 @@ use crate::history::{History, Moment};
 use crate::limits::{FILTER_COMPILED_BYTES_MAX, STALE_INTERVALS_MAX};
 use crate::theme::Palette;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, ShardView};
-use phoenixmldb_status::facts::{self, Health, Heat};
+use phoenixmldb_status::facts::{self, Heat};
+use phoenixmldb_status::{Health, headline, health};
 use regex::{Regex, RegexBuilder};
 use std::cmp::Reverse;
 
@@ -230,9 +231,20 @@ impl Model {
         self.moment().map(|moment| moment.cluster.as_ref())
     }
 
+    /// The health of the cluster on screen. `None`: it is unknown, because no snapshots arrive.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
-        self.cluster().map(facts::health)
+        let cluster = self.cluster()?;
+        let is_lost = self.stopped_at.is_none() && matches!(self.feed, Feed::Lost { .. });
+        // Without a control leader, even a snapshot that has just arrived is stale.
+        let is_silent = cluster.quorum && self.stale_ms().is_some();
+        (!is_lost && !is_silent).then(|| health(cluster))
+    }
+
+    /// The health in words, once there is a snapshot.
+    #[must_use]
+    pub fn headline(&self) -> Option<&'static str> {
+        self.cluster().map(|cluster| if self.health().is_some() { headline(cluster) } else { "~ UNKNOWN" })
     }
 
     /// The age of the snapshot on screen in milliseconds, if it is too old. The time for which the node itself had kept
@@ -329,7 +341,7 @@ impl Model {
             Screen::Overview => {
                 let items = self.attention();
                 let item = items.get(self.attention_at.min(items.len().saturating_sub(1)));
-                item.map_or("status", |item| item.command).to_owned()
+                item.and_then(|item| item.command).unwrap_or("status").to_owned()
             }
         }
     }

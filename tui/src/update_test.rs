@@ -91,7 +91,7 @@ fn faults_only_hides_healthy_nodes() {
 #[test]
 fn the_operator_can_go_back_in_time() {
     let mut model = after(vec![fixture::healthy(), fixture::healthy(), fixture::degraded()]);
-    let health = |model: &Model| model.health().map(phoenixmldb_status::facts::Health::word);
+    let health = |model: &Model| model.headline();
     assert_eq!(health(&model), Some("! DEGRADED"));
     keys(&mut model, "<");
     assert_eq!(health(&model), Some("healthy"));
@@ -117,7 +117,8 @@ fn a_lost_cluster_stays_on_screen_with_its_age() {
     update(&mut model, Event::Tick { at_ms: 12_000 });
     assert_eq!(model.cluster().map(|cluster| cluster.nodes.len()), Some(3));
     assert_eq!(model.stale_ms(), Some(12_000));
-    assert_eq!(model.attention()[0].text, "cluster unreachable for 12s: connection refused");
+    assert_eq!(model.attention()[0].text, "no update for 12s: connection refused");
+    assert_eq!(model.headline(), Some("~ UNKNOWN"));
     update(&mut model, seen(13_000, fixture::healthy()));
     assert_eq!((model.stale_ms(), model.feed), (None, Feed::Live));
 }
@@ -133,7 +134,7 @@ fn y_copies_the_command_for_the_cursor() {
     let mut model = after(vec![fixture::degraded()]);
     model.program = "phoenixmldb-cluster --endpoint a:1".into();
     let copied = keys(&mut model, "y");
-    assert_eq!(copied, Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 status --wait healthy".into())));
+    assert_eq!(copied, Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 status".into())));
     keys(&mut model, "2");
     update(&mut model, Event::Key(Key::Right));
     assert_eq!(keys(&mut model, "y"), Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 shards 1".into())));

@@ -25,7 +25,7 @@ use crate::model::{Feed, Model, Screen};
 use crate::theme::{Ink, style};
 use layout::{Class, put};
 use panel::Panel;
-use phoenixmldb_status::facts::Health;
+use phoenixmldb_status::Health;
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -103,7 +103,7 @@ fn ink(health: Health) -> Ink {
     match health {
         Health::Healthy => Ink::Good,
         Health::Degraded | Health::Forming => Ink::Warn,
-        Health::Unavailable => Ink::Bad,
+        Health::Unavailable | Health::Inconsistent => Ink::Bad,
     }
 }
 
@@ -137,14 +137,15 @@ fn header(model: &Model, area: Rect, buffer: &mut Buffer) {
     }
     let (clock, clock_ink) = clock(model);
     let mut right = Vec::new();
-    if let Some(health) = model.health() {
-        right.push(Span::styled(health.word(), paint(ink(health)).add_modifier(Modifier::BOLD)));
+    if let Some(headline) = model.headline() {
+        let ink = model.health().map_or(Ink::Warn, ink);
+        right.push(Span::styled(headline, paint(ink).add_modifier(Modifier::BOLD)));
         right.push(Span::raw("  "));
     }
     let security = model.cluster().and_then(|cluster| cluster.security.split(';').next()).unwrap_or_default();
     match security {
-        _ if class != Class::Wide || security.is_empty() => {}
         "open" => right.push(Span::styled("UNSECURED  ", paint(Ink::Warn))),
+        _ if class != Class::Wide || security.is_empty() => {}
         closed => right.push(Span::styled(format!("secured: {closed}  "), paint(Ink::Dim))),
     }
     if class == Class::Wide && model.interactive {

@@ -1,7 +1,9 @@
-//! The first screen: problems and the commands to type; then load, control plane, nodes and events.
+//! The first screen: problems and the commands to type; then load, control plane, nodes and events. A large
+//! terminal also shows the shard map.
 
 use super::layout::{Class, halves, put};
 use super::panel::{Panel, first_row, inner_columns, part};
+use super::shards;
 use crate::attention::{Item, Severity};
 use crate::format::{self, UNKNOWN, bytes, cell, latency, percent, plural, rate, short, span, spark, time, width};
 use crate::model::{self, Model};
@@ -18,6 +20,8 @@ use ratatui::text::{Line, Span};
 const WORK_LINES: u16 = 6;
 /// Smallest height of a list, with borders.
 const LIST_LINES_MIN: u16 = 4;
+/// Smallest height of the events below a shard map, with borders.
+const EVENT_LINES_MIN: u16 = 10;
 /// Largest number of problems on screen.
 const ATTENTION_LINES_MAX: u16 = 6;
 /// Largest number of operations on screen.
@@ -56,6 +60,17 @@ pub fn draw(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut B
     let left = left - if with_work { WORK_LINES } else { 0 };
     let events_lines = if left >= nodes_wanted + LIST_LINES_MIN { left - nodes_wanted } else { 0 };
     nodes(model, cluster, take(left - events_lines), buffer);
+    let mut map_lines = 0;
+    if class == Class::Wide && !cluster.shards.is_empty() && events_lines > EVENT_LINES_MIN {
+        // The cursor stays in this screen's own panels.
+        let map = Model { screen: model::Screen::Shards, interactive: false, node_at: 0, ..model.clone() };
+        let wanted = shards::lines_wanted(&map, cluster, area.width);
+        if wanted <= events_lines - EVENT_LINES_MIN {
+            map_lines = wanted;
+            shards::draw(&map, cluster, take(map_lines), buffer);
+        }
+    }
+    let events_lines = events_lines - map_lines;
     events(model, take(events_lines), buffer);
 }
 
@@ -114,7 +129,7 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
         None => {
             let copies = facts::copies_wanted(cluster);
             let nodes = plural(cluster.nodes.len(), "node");
-            let text = format!(" All good. {} shards x{copies}, {nodes}.", cluster.shards.len());
+            let text = format!(" All good. {} x{copies}, {nodes}.", plural(cluster.shards.len(), "shard"));
             Line::styled(text, paint(model, Ink::Good))
         }
     };
@@ -124,7 +139,7 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
 fn attention(model: &Model, items: &[Item], area: Rect, buffer: &mut Buffer) {
     let focused = model.panel == model::Panel::Attention && model.interactive;
     let columns = inner_columns(area);
-    let command = |item: &Item| format!("phoenixmldb-cluster {}", item.command);
+    let command = |item: &Item| item.command.map(|words| format!("phoenixmldb-cluster {words}")).unwrap_or_default();
     let widest = items.iter().map(|item| width(&command(item))).max().unwrap_or(0);
     // A wide screen has a column for the commands. Otherwise the title of the panel shows the command under the cursor.
     let text_columns = columns.saturating_sub(2 + widest + 2);
@@ -200,24 +215,19 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
         if figures.is_empty() { UNKNOWN.to_owned() } else { print(figures.iter().sum::<f64>() as u64) }
     };
     let backup = cluster.last_backup.map(|backup| span(cluster.taken_ms.saturating_sub(backup.at_ms)));
-    let backup =
-        backup.map(|age| vec![Span::styled("  backup ", paint(model, Ink::Dim)), Span::raw(format!("{age} ago"))]);
+    let backup = backup.map(|age| format!("backup {age} ago")).unwrap_or_default();
     let lines = vec![
         row("reads/s", |load| load.reads_per_s, Some(|load| load.read_p50_ms), Some(|load| load.read_p99_ms)),
         row("writes/s", |load| load.writes_per_s, Some(|load| load.write_p50_ms), Some(|load| load.write_p99_ms)),
         row("queries/s", |load| load.queries_per_s, None, None),
-        Line::from_iter(
-            [
-                Span::raw(format!("{:<10}", "documents")),
-                Span::styled(format!("{:>7}", held(facts::Heat::Documents, short)), paint(model, Ink::Title)),
-                Span::styled(" in ", paint(model, Ink::Dim)),
-                Span::raw(held(facts::Heat::Size, bytes)),
-            ]
-            .into_iter()
-            .chain(backup.into_iter().flatten()),
-        ),
+        Line::from(vec![
+            Span::raw(format!("{:<10}", "documents")),
+            Span::styled(format!("{:>7}", held(facts::Heat::Documents, short)), paint(model, Ink::Title)),
+            Span::styled(" in ", paint(model, Ink::Dim)),
+            Span::raw(held(facts::Heat::Size, bytes)),
+        ]),
     ];
-    Panel::new("Workload").lines(lines).draw(model, area, buffer);
+    Panel::new("Workload").right(&backup).lines(lines).draw(model, area, buffer);
 }
 
 fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {
@@ -244,13 +254,11 @@ fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
     };
     let clock = if cluster.clock_nodes.is_empty() { UNKNOWN.to_owned() } else { cluster.clock_nodes.join(" ") };
     let copies = facts::copies_wanted(cluster);
+    let shards = plural(cluster.shards.len(), "shard");
     let from = if cluster.view_from.is_empty() { UNKNOWN } else { &cluster.view_from };
     let lines = vec![
         row("leader", vec![leader, Span::raw(format!(" (term {}, {up}/{all} voters)", cluster.control_term))]),
-        row(
-            "map",
-            vec![Span::raw(format!("{} shards x{copies}{moves}, epoch {}", cluster.shards.len(), cluster.epoch))],
-        ),
+        row("map", vec![Span::raw(format!("{shards} x{copies}{moves}, epoch {}", cluster.epoch))]),
         row("oracle", vec![Span::raw(clock)]),
         row("seen", vec![Span::raw(format!("{} UTC by {from}", time(cluster.taken_ms)))]),
     ];
@@ -408,7 +416,7 @@ fn value(model: &Model, node: &NodeView, column: Column) -> (String, Ink) {
         }
         Column::P99 => or_unknown(facts::p99_ms(node).map(latency)),
         // How far a node is behind while it is down is not known.
-        Column::Lag => or_unknown((!down && node.data).then(|| short(node.lag_entries))),
+        Column::Lag => or_unknown(facts::lag_entries(node).filter(|_| !down && node.data).map(short)),
         Column::Disk => {
             let used = facts::disk(node);
             let ink = if used.is_some_and(|used| used >= 0.8) { Ink::Warn } else { Ink::Plain };

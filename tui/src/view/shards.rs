@@ -85,15 +85,18 @@ impl Layout {
     fn of(model: &Model, columns: u16) -> Self {
         let room = usize::from(columns).saturating_sub(4);
         let names = model.nodes().iter().map(|node| width(&node.name)).max().unwrap_or(6).clamp(6, 14) + 2;
-        let figures = Class::of(columns) > Class::Narrow && !model.dense;
-        let free = room.saturating_sub(names + if figures { FIGURES_COLUMNS } else { 0 });
         let shown = model.shards();
         let shards = shown.len();
+        let digits = shown.last().map_or(2, |shard| shard.id.to_string().len().max(2));
+        // The figures give way if the map then fits without paging.
+        let needed = names + shards * (digits + 2);
+        let is_crowded = needed <= room && needed + FIGURES_COLUMNS > room;
+        let figures = Class::of(columns) > Class::Narrow && !model.dense && !is_crowded;
+        let free = room.saturating_sub(names + if figures { FIGURES_COLUMNS } else { 0 });
         if model.dense {
             let in_line = free.max(1);
             return Self { names, cell: 1, in_line, lines_per_node: shards.div_ceil(in_line).max(1), shards, figures };
         }
-        let digits = shown.last().map_or(2, |shard| shard.id.to_string().len().max(2));
         let roomy = (digits + 2).max(5);
         let cell = if shards * roomy <= free { roomy } else { (digits + 2).max(4) };
         Self { names, cell, in_line: (free / cell).max(1), lines_per_node: 1, shards, figures }
@@ -311,7 +314,7 @@ fn documents_line(cluster: &ClusterSnapshot, layout: &Layout, page: &[&ShardView
 }
 
 fn balance(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {
-    let nodes: Vec<&NodeView> = facts::data_nodes(cluster).filter(|node| node.state != "down").collect();
+    let nodes: Vec<&NodeView> = facts::nodes_in_service(cluster).collect();
     let columns = inner_columns(area);
     let threshold = cluster.settings.as_ref().map_or(0.0, |settings| settings.rebalance_threshold);
     let row = |name: &str, values: Vec<Option<f64>>, print: fn(f64) -> String, whole: bool| {
@@ -325,7 +328,7 @@ fn balance(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Bu
         let spread = known.iter().copied().fold(0.0, f64::max) - known.iter().copied().fold(f64::MAX, f64::min);
         // Leaders and copies are whole numbers: a difference of one cannot be avoided.
         let uneven = if whole { spread > 1.0 } else { skew > threshold && threshold > 0.0 };
-        let (mark, ink) = if uneven { (" !", Ink::Warn) } else { ("", Ink::Plain) };
+        let (mark, ink) = if uneven && facts::can_rebalance(cluster) { (" !", Ink::Warn) } else { ("", Ink::Plain) };
         let end = format!("  skew {}{mark}", percent(skew * 100.0));
         let room = columns.saturating_sub(9 + 13);
         Line::from(vec![
@@ -389,7 +392,7 @@ fn shard(model: &Model, area: Rect, buffer: &mut Buffer) {
         };
         let known = copy.state != "unknown" && copy.state != "down";
         let applied = if known { count(copy.applied_index) } else { UNKNOWN.to_owned() };
-        let lag = if known { short(copy.lag_entries) } else { UNKNOWN.to_owned() };
+        let lag = if known && !copy.lag_unknown { short(copy.lag_entries) } else { UNKNOWN.to_owned() };
         lines.push(Line::from(vec![
             Span::raw(format!("{}  ", cell(&copy.node, names, false))),
             Span::styled(format!("{word:<8}"), paint(model, ink)),

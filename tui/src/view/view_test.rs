@@ -7,7 +7,7 @@ use super::*;
 use crate::event::{Event, Key};
 use crate::format::is_obeyed;
 use crate::update::update;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeCertificate, RefusedCall, SecurityView};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, LastBackup, NodeCertificate, RefusedCall, SecurityView};
 use phoenixmldb_status::fixture;
 use proptest::prelude::*;
 use ratatui::Terminal;
@@ -147,10 +147,38 @@ fn a_lost_cluster_is_shown_as_stale() {
     update(&mut model, Event::Tick { at_ms: 27_000 });
     let buffer = drawn(&model, 120, 24);
     let text = plain::text(&buffer);
-    assert!(text.contains("STALE 12s") && text.contains("cluster unreachable for 12s"), "{text}");
+    assert!(text.contains("STALE 12s") && text.contains("no update for 12s"), "{text}");
+    assert!(text.lines().next().unwrap().contains("~ UNKNOWN"), "{text}");
     // Everything below the first line is dim, so that nobody takes it for current.
     let dim = |y: u16| buffer.cell((10, y)).unwrap().modifier.contains(Modifier::DIM);
     assert!(!dim(0) && (1..23).all(dim));
+}
+
+#[test]
+fn eighty_columns_show_all_shards_the_backup_and_the_warning() {
+    let healthy = fixture::healthy();
+    let last_backup = Some(LastBackup { at_ms: healthy.taken_ms - 3_600_000, ..LastBackup::default() });
+    let cluster = ClusterSnapshot { security: "open".into(), last_backup, ..healthy };
+    let text = plain::text(&drawn(&model(Screen::Overview, &cluster), 80, 24));
+    assert!(text.contains("UNSECURED") && text.contains("backup 1h00m ago"), "{text}");
+    let text = plain::text(&drawn(&model(Screen::Shards, &cluster), 80, 24));
+    assert!(text.contains("14  15") && !text.contains("of 16"), "{text}");
+}
+
+#[test]
+fn a_large_overview_includes_the_shard_map() {
+    let text = plain::text(&drawn(&model(Screen::Overview, &fixture::healthy()), 160, 48));
+    assert!(text.contains("Shard map") && text.contains("Events ("), "{text}");
+}
+
+#[test]
+fn no_screen_warns_of_skew_while_a_node_is_missing() {
+    for state in ["suspect", "down"] {
+        let mut cluster = fixture::degraded();
+        cluster.nodes[2].state = state.into();
+        let text = plain::text(&drawn(&model(Screen::Overview, &cluster), 160, 48));
+        assert!(text.contains("skew 12%") && !text.contains("12% !") && !text.contains("unbalanced"), "{text}");
+    }
 }
 
 #[test]
