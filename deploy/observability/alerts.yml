@@ -166,12 +166,12 @@ groups:
 
       # 26 hours allows for a nightly backup of varying duration.
       - alert: PhoenixmlDbBackupOld
-        expr: min by (cluster) (phoenixmldb_last_backup_age_seconds) > 93600
+        expr: min by (cluster) (phoenixmldb_time_without_backup_seconds) > 93600
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'the last backup is {{ $value | humanizeDuration }} old'
+          summary: 'no backup has been taken for {{ $value | humanizeDuration }}'
           description: 'The nightly backup is missing. Check the log of the backup job, and see `phoenixmldb-cluster backup --help`.'
 
       # 20 days matches the warning in the server log; 0 means that there is no certificate. 15 minutes allows a joining

@@ -42,7 +42,21 @@ pub fn families(snapshot: &ClusterSnapshot) -> Vec<Family> {
         backup.add(&[], snapshot.taken_ms.saturating_sub(last.at_ms) as f64 / 1e3);
     }
     families.push(backup);
+    families.push(time_without_backup(snapshot));
     families
+}
+
+/// Unlike the age of the last backup, this has a value for a cluster that has never been backed up.
+fn time_without_backup(snapshot: &ClusterSnapshot) -> Family {
+    let mut family = Family::gauge(
+        "phoenixmldb_time_without_backup_seconds",
+        "Age of the last backup of all containers or, if there is none, of the oldest member.",
+    );
+    let created_ms = Some(snapshot.oldest_member_since_ms).filter(|ms| *ms > 0 && !snapshot.containers.is_empty());
+    if let Some(since_ms) = snapshot.last_backup.map(|last| last.at_ms).or(created_ms) {
+        family.add(&[], snapshot.taken_ms.saturating_sub(since_ms) as f64 / 1e3);
+    }
+    family
 }
 
 fn nodes(snapshot: &ClusterSnapshot) -> Vec<Family> {
@@ -170,8 +184,23 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_proto::admin::{Problem, ReplicaView, ShardView};
+    use phoenixmldb_proto::admin::{ContainerView, LastBackup, Problem, ReplicaView, ShardView};
     use phoenixmldb_types::exposition::text;
+
+    #[test]
+    fn time_without_a_backup_counts_before_the_first_backup() {
+        let value = |snapshot: &ClusterSnapshot| {
+            let text = text(&families(snapshot));
+            text.lines().find_map(|line| line.strip_prefix("phoenixmldb_time_without_backup_seconds ")?.parse().ok())
+        };
+        let mut snapshot =
+            ClusterSnapshot { oldest_member_since_ms: 1_000, taken_ms: 100_000, ..ClusterSnapshot::default() };
+        assert_eq!(value(&snapshot), None::<u64>, "there is nothing to back up");
+        snapshot.containers.push(ContainerView::default());
+        assert_eq!(value(&snapshot), Some(99));
+        snapshot.last_backup = Some(LastBackup { at_ms: 90_000, ..LastBackup::default() });
+        assert_eq!(value(&snapshot), Some(10));
+    }
 
     #[test]
     fn the_cluster_is_shown_in_the_text_format() {
