@@ -87,7 +87,8 @@ fn compared(shard: ShardId, applied_index: u64, replicas: Vec<ReplicaCheck>) -> 
     let difference = if contents.len() > 1 {
         let groups = contents.iter().map(|((hash, keys), nodes)| {
             let nodes: Vec<&str> = nodes.iter().copied().collect();
-            format!("{hash} ({keys} keys) on {}", nodes.join(", "))
+            let noun = if *keys == 1 { "key" } else { "keys" };
+            format!("{hash} ({keys} {noun}) on {}", nodes.join(", "))
         });
         format!("{} at position {applied_index}", groups.collect::<Vec<_>>().join("; "))
     } else {

@@ -104,7 +104,7 @@ impl Command for Demo {
         let expected = (0..self.documents).filter(|number| orders::order(*number).1 > 100_000).count();
         let (items, shards) = (result.items.len(), result.summary.shards_queried);
         say("query", QUERY);
-        say("", &format!("{} from {shards} shards in {query_ms} ms", plural(items, "item")));
+        say("", &format!("{} from {} in {query_ms} ms", plural(items, "item"), plural(shards as usize, "shard")));
 
         let loss = kill_under_load(&client, &mut cluster, formed.shards.len() as u32).await?;
         let last = wait_for(&client, "recovery", |cluster| healthy(cluster) && balanced(cluster)).await?;
