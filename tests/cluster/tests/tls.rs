@@ -143,7 +143,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         ["it is not responding", "no heartbeat has been received from it"].iter().any(|why| shown.contains(why))
     };
     until("the others miss it", || async { misses(&ok(&run(&["secure"]))) }).await;
-    let (code, error) = refused(&run(&["secure", "--new-authority", "--timeout", "2s"]));
+    let (code, error) = refused(&run(&["secure", "--new-authority"]));
     assert!(code == 8 && error.contains("node3") && error.contains("the CA was not changed"), "{code} {error}");
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
     until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("it ") }).await;

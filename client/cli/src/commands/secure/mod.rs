@@ -137,7 +137,7 @@ impl Command for Secure {
         match self.level {
             Some(level) if self.undo => format!("revert security level {level}"),
             Some(level) => format!("enable security level {level}"),
-            None if self.new_authority => "rotate the certificate authority".to_owned(),
+            None if self.new_authority => "complete the rotation of the certificate authority".to_owned(),
             None if self.all => "secure the cluster".to_owned(),
             None if self.chain.is_some() || self.no_chain => "change the certificate chain".to_owned(),
             None => "show the security level".to_owned(),
