@@ -2,20 +2,29 @@
 
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::clock::{Clock, SystemClock};
+use phoenixmldb_types::units::{self, TimeUnit};
 use phoenixmldb_xdm::atomic::Moment;
 use std::time::Duration;
 
+/// Longer durations are shortened to a century, because the gRPC timeout header cannot express every value.
+const DURATION_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| "expected a number and a unit, such as 30s or 500ms".to_owned())?;
-    let ms = match unit {
-        "ms" => number,
-        "s" => number.saturating_mul(1_000),
-        "m" => number.saturating_mul(60_000),
-        _ => return Err("the unit must be ms, s or m".to_owned()),
-    };
-    if ms == 0 { Err("the duration must be greater than 0".to_owned()) } else { Ok(Duration::from_millis(ms)) }
+    positive(units::duration(text)?)
+}
+
+/// A duration in which a plain number means hours.
+pub(crate) fn hours(text: &str) -> Result<Duration, String> {
+    positive(units::duration_in(text, TimeUnit::Hour)?)
+}
+
+/// A duration in which a plain number means days.
+pub(crate) fn days(text: &str) -> Result<Duration, String> {
+    positive(units::duration_in(text, TimeUnit::Day)?)
+}
+
+fn positive(time: Duration) -> Result<Duration, String> {
+    if time.is_zero() { Err("the duration must be greater than 0".to_owned()) } else { Ok(time.min(DURATION_MAX)) }
 }
 
 /// The version of a document, also in quotes, as `--json` prints it.

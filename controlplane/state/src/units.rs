@@ -1,19 +1,10 @@
 //! Durations, rates and shares as people write them: `50ms`, `150-300ms`, `5min`, `50MB/s`, `10%`.
 
-use bytesize::ByteSize;
+use phoenixmldb_types::units;
 
-/// Reads a duration: `50ms`, `2s`, `5min`, or a number of milliseconds.
-pub fn duration_ms(text: &str) -> Result<u64, String> {
-    let text = text.trim();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| format!("{text:?} is not a duration such as 50ms"))?;
-    match unit.trim() {
-        "" | "ms" => Ok(number),
-        "s" => Ok(number.saturating_mul(1000)),
-        "min" => Ok(number.saturating_mul(60_000)),
-        _ => Err(format!("{text:?} is not a duration such as 50ms, 2s or 5min")),
-    }
+/// Reads the duration of a setting, in which a plain number means milliseconds.
+pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
+    units::duration_ms(text).map_err(|rule| format!("{text:?}: {rule}"))
 }
 
 /// Reads a range of durations: `150-300ms` or `150ms-300ms`. A single duration stands for the range up to its double.
@@ -23,7 +14,8 @@ pub(crate) fn duration_range_ms(text: &str) -> Result<(u64, u64), String> {
         return Ok((low, low.saturating_mul(2)));
     };
     let high_ms = duration_ms(high)?;
-    let unit: String = high.chars().filter(|c| c.is_ascii_alphabetic()).collect();
+    let unit: String =
+        high.chars().skip_while(|c| !c.is_ascii_alphabetic()).take_while(char::is_ascii_alphabetic).collect();
     let low_ms = if low.trim().ends_with(|c: char| c.is_ascii_digit()) {
         duration_ms(&format!("{low}{unit}"))?
     } else {
@@ -50,8 +42,7 @@ pub(crate) fn byte_rate(text: &str) -> Result<u64, String> {
     if text.eq_ignore_ascii_case("unlimited") {
         return Ok(0);
     }
-    let size: ByteSize = text.strip_suffix("/s").unwrap_or(text).parse().map_err(|_| wrong())?;
-    if size.as_u64() == 0 { Err(wrong()) } else { Ok(size.as_u64()) }
+    units::size_bytes(text.strip_suffix("/s").unwrap_or(text)).ok().filter(|bytes| *bytes > 0).ok_or_else(wrong)
 }
 
 /// Writes a rate in the largest unit that it is a multiple of.
@@ -94,7 +85,8 @@ mod tests {
         assert_eq!(duration_range_ms("150ms-300ms"), Ok((150, 300)));
         assert_eq!(duration_range_ms("1-2s"), Ok((1000, 2000)));
         assert_eq!(duration_range_ms("150ms"), Ok((150, 300)));
-        assert_eq!(duration_ms("5min"), Ok(300_000));
+        assert_eq!(duration_range_ms("1-1m30s"), Ok((60_000, 90_000)));
+        assert_eq!(["5min", "5m", "1h", "50"].map(duration_ms), [300_000, 300_000, 3_600_000, 50].map(Ok));
         assert_eq!(share("10%"), Ok(0.1));
         assert_eq!(share("0.1"), Ok(0.1));
         assert!(duration_ms("fast").is_err());

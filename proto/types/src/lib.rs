@@ -38,6 +38,7 @@ pub mod planted;
 pub mod security;
 pub mod shard_map;
 pub mod timestamp;
+pub mod units;
 pub mod user_reset;
 pub mod xquery_module;
 

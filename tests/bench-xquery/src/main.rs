@@ -20,6 +20,7 @@ mod report;
 mod server;
 
 use clap::Parser;
+use phoenixmldb_types::units::duration_ms;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -46,10 +47,10 @@ struct Arguments {
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "alone")]
     server: Option<String>,
     /// Time per query and engine, in milliseconds, half of it to warm up.
-    #[arg(long, default_value_t = 2000)]
+    #[arg(long, default_value_t = 2000, value_parser = duration_ms)]
     budget_ms: u64,
     /// Time after which one run of a peer's query is given up, in milliseconds.
-    #[arg(long, default_value_t = 40_000)]
+    #[arg(long, default_value_t = 40_000, value_parser = duration_ms)]
     cap_ms: u64,
     /// Writes the document to a file and measures nothing.
     #[arg(long)]

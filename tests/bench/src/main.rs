@@ -44,6 +44,7 @@ mod transactions;
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use load::{Operation, System};
+use phoenixmldb_types::units::{self, TimeUnit};
 use report::{Report, Run, Settings};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -68,8 +69,8 @@ struct Args {
     /// Numbers of clients to measure with
     #[arg(long, value_delimiter = ',', default_values_t = CLIENTS)]
     clients: Vec<usize>,
-    /// Length of one measurement, in seconds
-    #[arg(long, default_value_t = 5.0)]
+    /// Length of one measurement, in seconds or with a unit
+    #[arg(long, default_value = "5", value_parser = seconds)]
     seconds: f64,
     /// Measurements of each kind; the median counts
     #[arg(long, default_value_t = 3)]
@@ -91,7 +92,7 @@ struct Args {
     #[arg(long, value_name = "PROCESSES", conflicts_with = "transactions")]
     busy: Option<usize>,
     /// Store so many megabytes, let the cluster grow and shrink, and back it up
-    #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy"])]
+    #[arg(long, value_name = "MEGABYTES", value_parser = megabytes, conflicts_with_all = ["transactions", "busy"])]
     grow: Option<u32>,
     /// Store so many orders on one node, and query them, beside BaseX and PostgreSQL
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow"])]
@@ -100,7 +101,8 @@ struct Args {
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow", "collection"])]
     indexes: Option<u32>,
     /// Put, get and update one document of so many megabytes on one node, beside BaseX
-    #[arg(long, value_name = "MEGABYTES", conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
+    #[arg(long, value_name = "MEGABYTES", value_parser = megabytes)]
+    #[arg(conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
     large: Option<u32>,
     /// Measure write unavailability over this many node kills and as many graceful shutdowns
     #[arg(long, value_name = "ROUNDS")]
@@ -118,6 +120,18 @@ struct Args {
     /// Print JSON instead of the table
     #[arg(long)]
     json: bool,
+}
+
+fn seconds(text: &str) -> Result<f64, String> {
+    units::duration_in(text, TimeUnit::Second).map(|time| time.as_secs_f64())
+}
+
+/// A plain number of megabytes, or a size with a unit, which is rounded up to whole megabytes.
+fn megabytes(text: &str) -> Result<u32, String> {
+    if let Ok(megabytes) = text.parse() {
+        return Ok(megabytes);
+    }
+    u32::try_from(units::size_bytes(text)?.div_ceil(1_000_000)).map_err(|_| "the size is too large".to_owned())
 }
 
 /// Default numbers of clients.

@@ -27,6 +27,7 @@ use clap::Parser;
 use parking_lot::Mutex;
 use phoenixmldb_client::v1::{ContainerOptions, Isolation};
 use phoenixmldb_client::{Client, ClusterClientOptions};
+use phoenixmldb_types::units::{self, TimeUnit};
 use serde::Serialize;
 use std::io::Write;
 use std::sync::Arc;
@@ -45,12 +46,12 @@ struct Args {
     /// Some nodes of the cluster
     #[arg(long, value_delimiter = ',', required = true)]
     nodes: Vec<String>,
-    /// How long, in seconds
-    #[arg(long, default_value_t = 60)]
-    seconds: u64,
-    /// Length of a segment, in seconds
-    #[arg(long, default_value_t = 60)]
-    segment_seconds: u64,
+    /// How long, in seconds or with a unit
+    #[arg(long, default_value = "60", value_parser = seconds)]
+    seconds: Duration,
+    /// Length of a segment, in seconds or with a unit
+    #[arg(long, default_value = "60", value_parser = seconds)]
+    segment_seconds: Duration,
     /// Clients of each kind; auditors, and those of registers, are a quarter as many
     #[arg(long, default_value_t = 4)]
     clients: u64,
@@ -106,10 +107,17 @@ struct Report {
     anomalies: Vec<String>,
 }
 
+fn seconds(text: &str) -> Result<Duration, String> {
+    units::duration_in(text, TimeUnit::Second)
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    ensure!(args.clients > 0 && args.segment_seconds > 0, "--clients and --segment-seconds begin at 1");
+    ensure!(
+        args.clients > 0 && !args.segment_seconds.is_zero(),
+        "--clients and --segment-seconds must be greater than 0"
+    );
     let client = Client::new(ClusterClientOptions { nodes: args.nodes.clone(), ..ClusterClientOptions::default() })?;
     for container in [accounts::BANK, registers::REGISTERS] {
         let made = client.create_container(container, ContainerOptions::default(), true).await;
@@ -119,10 +127,10 @@ async fn main() -> Result<()> {
     let drill = Arc::new(Drill { client, counts, anomalies, stop });
     accounts::open(&drill).await?;
     let begun = Instant::now();
-    let end = begun + Duration::from_secs(args.seconds);
+    let end = begun + args.seconds;
     let (mut segments, mut longest_gap) = (0, Duration::ZERO);
     while Instant::now() < end && drill.anomalies.lock().is_empty() {
-        let until = end.min(Instant::now() + Duration::from_secs(args.segment_seconds));
+        let until = end.min(Instant::now() + args.segment_seconds);
         longest_gap = longest_gap.max(segment(&drill, segments, args.clients, until).await?);
         segments += 1;
     }

@@ -26,9 +26,9 @@ Examples:
         /// User that the key authenticates
         #[arg(value_name = "USER")]
         owner: String,
-        /// Validity period [default: until revoked]
-        #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
-        days: Option<u32>,
+        /// Validity period, in days or with a unit such as 12h [default: until revoked]
+        #[arg(long, value_name = "DAYS", value_parser = crate::values::days)]
+        days: Option<Duration>,
     },
     /// Create a client certificate for a user, as an alternative to an API key
     #[command(after_help = "\
@@ -77,8 +77,7 @@ impl Command for Key {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         let missing = match self {
-            Self::Create { owner, days } => {
-                let valid = days.map(|days| Duration::from_secs(u64::from(days) * 86_400));
+            Self::Create { owner, days: valid } => {
                 let made = client.create_key(&owner, valid).await?;
                 if out.json() {
                     out.value("Key", &serde_json::json!({ "id": made.id, "key": made.key }))?;

@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::files::read_text;
 use crate::output::Output;
 use crate::values::moment;
+use phoenixmldb_types::units::size_bytes;
 use std::path::{Path, PathBuf};
 
 /// Run an XQuery query or update
@@ -98,17 +99,17 @@ pub(crate) struct LocalFlags {
     #[arg(long, value_name = "DIR")]
     pub(super) module_path: Vec<PathBuf>,
     /// Memory limit for values, such as 256MB or 1GiB [default: 1GiB]
-    #[arg(long, value_name = "BYTES")]
-    pub(super) limit_memory: Option<bytesize::ByteSize>,
+    #[arg(long, value_name = "BYTES", value_parser = size_bytes)]
+    pub(super) limit_memory: Option<u64>,
     /// Stack limit for nested function calls [default: 256MiB]
-    #[arg(long, value_name = "BYTES")]
-    pub(super) limit_stack: Option<bytesize::ByteSize>,
+    #[arg(long, value_name = "BYTES", value_parser = size_bytes)]
+    pub(super) limit_stack: Option<u64>,
     /// Maximum number of evaluation steps [default: unlimited]
     #[arg(long, value_name = "STEPS")]
     pub(super) limit_steps: Option<u64>,
     /// Maximum size of the serialized result [default: unlimited]
-    #[arg(long, value_name = "BYTES")]
-    pub(super) limit_output: Option<bytesize::ByteSize>,
+    #[arg(long, value_name = "BYTES", value_parser = size_bytes)]
+    pub(super) limit_output: Option<u64>,
 }
 
 impl LocalFlags {

@@ -81,10 +81,9 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
     let files = Files::new(&flags.local.allow_files, &flags.local.module_path).map_err(|error| CliError::io(&error))?;
     let deadline = Instant::now() + timeout;
     let probe: Box<dyn Fn() -> bool + Send + Sync> = Box::new(move || Instant::now() >= deadline);
-    let bytes = |given: Option<bytesize::ByteSize>, default: u64| given.map_or(default, |size| size.as_u64());
     let budget = QueryBudget::new(flags.local.limit_steps.unwrap_or(u64::MAX), Some(probe))
-        .with_memory(bytes(flags.local.limit_memory, limits::QUERY_MEMORY_BYTES_DEFAULT))
-        .with_stack(bytes(flags.local.limit_stack, limits::QUERY_STACK_BYTES_DEFAULT));
+        .with_memory(flags.local.limit_memory.unwrap_or(limits::QUERY_MEMORY_BYTES_DEFAULT))
+        .with_stack(flags.local.limit_stack.unwrap_or(limits::QUERY_STACK_BYTES_DEFAULT));
     let budget = Arc::new(budget);
     let timing = flags.timing;
     let job = Job { flags, output, query, input, files: Arc::new(files), budget: budget.clone() };
@@ -240,7 +239,8 @@ impl Job {
                 text_of(item, &as_item, &self.budget).map_err(|error| self.problem(&self.of_the_whole(error)))?;
             let bytes = printer.item(&text);
             written += bytes.len() as u64;
-            if let Some(bytes_max) = bytes_max.filter(|max| written > max.as_u64()) {
+            if let Some(bytes_max) = bytes_max.filter(|max| written > *max) {
+                let bytes_max = bytesize::ByteSize(bytes_max);
                 let error = Limit::ResultBytes.exceeded(format!("the serialized result exceeds {bytes_max}"));
                 return Err(self.problem_with(&self.of_the_whole(error), "raise --limit-output"));
             }
