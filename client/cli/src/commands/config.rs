@@ -44,6 +44,18 @@ fn key_and_value(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
+/// When the changed settings take effect, if that is not immediately.
+fn when_effective(settings: &[ClusterSetting]) -> Option<&'static str> {
+    let changed = || settings.iter().filter(|setting| !setting.before.is_empty());
+    if changed().any(|setting| setting.on_restart) {
+        // An older release has answered.
+        return Some("changes to the raft section take effect at startup; restart the nodes one at a time");
+    }
+    changed()
+        .any(|setting| setting.key.starts_with("raft."))
+        .then_some("changes to the raft section take effect after about five seconds; no restart is needed")
+}
+
 impl Command for Config {
     fn aim(&self) -> String {
         match self {
@@ -74,10 +86,26 @@ impl Command for Config {
         } else {
             out.text(&table(&rows))?;
         }
-        if settings.iter().any(|one| one.on_restart && !one.before.is_empty()) {
-            // An older release has answered.
-            out.note("changes to the raft section take effect at startup; restart the nodes one at a time");
+        if let Some(note) = when_effective(&settings) {
+            out.note(note);
         }
         Ok(Exit::Ok)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_is_requested_only_if_the_controller_asks_for_one() {
+        let note = |key: &str, before: &str, on_restart| {
+            let setting = ClusterSetting { key: key.into(), value: "80ms".into(), before: before.into(), on_restart };
+            when_effective(&[setting])
+        };
+        assert!(note("raft.heartbeatInterval", "50ms", false).unwrap().ends_with("no restart is needed"));
+        assert!(note("raft.heartbeatInterval", "50ms", true).unwrap().contains("restart the nodes"));
+        assert_eq!(note("raft.heartbeatInterval", "", true), None);
+        assert_eq!(note("sharding.repairAfter", "5min", false), None);
     }
 }
