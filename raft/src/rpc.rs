@@ -20,6 +20,7 @@ use crate::machine::blocking;
 use crate::meter::PeerTraffic;
 use crate::peer::Peer;
 use crate::peer_connection::connect;
+use crate::round_trips::RoundTrips;
 use crate::snapshot::{SnapshotReader, SpoolError};
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use async_trait::async_trait;
@@ -40,6 +41,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
@@ -58,6 +60,7 @@ pub struct GrpcTransport {
     runtime: tokio::runtime::Handle,
     lanes: Mutex<BTreeMap<(u64, Lane), Queue>>,
     sent: Mutex<BTreeMap<(u64, Lane), Arc<Sent>>>,
+    round_trips: Mutex<RoundTrips>,
 }
 
 /// What was sent over one lane, by all of its connections.
@@ -74,7 +77,15 @@ impl GrpcTransport {
     /// Its tasks run on `runtime`, which should be the Raft runtime.
     #[must_use]
     pub fn new(cluster_id: String, own_id: u64, addresses: Addresses, runtime: tokio::runtime::Handle) -> Arc<Self> {
-        Arc::new(Self { cluster_id, own_id, addresses, runtime, lanes: Mutex::default(), sent: Mutex::default() })
+        Arc::new(Self {
+            cluster_id,
+            own_id,
+            addresses,
+            runtime,
+            lanes: Mutex::default(),
+            sent: Mutex::default(),
+            round_trips: Mutex::default(),
+        })
     }
 
     fn sent(&self, peer: &Peer, lane: Lane) -> Arc<Sent> {
@@ -263,8 +274,17 @@ impl Transport for GrpcTransport {
         let frame = Frame { id: 0, group: group.0, kind: kind as u32, body };
         let unreachable =
             |reason: &str| TransportError::Unreachable { peer: peer.to_string(), reason: reason.to_owned() };
+        let sent = Instant::now();
         self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("the send queue is full"))?;
-        answer.await.map_err(|_| unreachable("the connection was dropped"))?
+        let answer = answer.await.map_err(|_| unreachable("the connection was dropped"))?;
+        if kind == Kind::Heartbeat && answer.is_ok() {
+            self.round_trips.lock().record(&peer.name, sent, Instant::now());
+        }
+        answer
+    }
+
+    fn round_trips(&self) -> BTreeMap<String, Duration> {
+        self.round_trips.lock().medians(Instant::now())
     }
 
     fn traffic(&self) -> Vec<PeerTraffic> {

@@ -88,6 +88,12 @@ async fn exported_metrics_match_the_documentation() {
     assert!(loads.iter().all(|load| load.disk_total_bytes > load.disk_used_bytes), "{loads:?}");
     assert_eq!(loads.iter().map(|load| load.documents).sum::<u64>(), 60);
 
+    until("every node reports the round-trip time to both of its peers", || async {
+        let seen = client.get_cluster().await.unwrap();
+        seen.nodes.iter().all(|node| node.round_trips.iter().filter(|trip| trip.time_ms > 0.0).count() == 2)
+    })
+    .await;
+
     // An unknown page lists the known ones.
     let page = get(&nodes[0], "/cluster/metric").await;
     assert_eq!(page.status, 404);

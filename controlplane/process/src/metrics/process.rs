@@ -3,6 +3,8 @@
 use phoenixmldb_raft::{GroupMetrics, GroupStatus, LATENCY_BOUNDS_US, Latencies, LogMetrics, PeerTraffic, Role};
 use phoenixmldb_types::GroupId;
 use phoenixmldb_types::exposition::{Buckets, Family, Labels};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The values behind the metrics of a process.
 pub struct ProcessView<'a> {
@@ -20,6 +22,8 @@ pub struct ProcessView<'a> {
     pub lateness: Latencies,
     /// What was sent to each other node.
     pub traffic: Vec<PeerTraffic>,
+    /// The round-trip time to each peer, by name.
+    pub round_trips: BTreeMap<String, Duration>,
 }
 
 fn seconds(family: &mut Family, labels: Labels<'_>, read: &Latencies) {
@@ -69,7 +73,14 @@ pub fn families(view: &ProcessView<'_>) -> Vec<Family> {
             snapshots.add(&labels[..1], sent.snapshot_bytes_total);
         }
     }
-    families.extend([messages, frames, bytes, snapshots]);
+    let mut round_trips = Family::gauge(
+        "phoenixmldb_raft_peer_round_trip_seconds",
+        "Median round-trip time of recent heartbeats to another node.",
+    );
+    for (peer, time) in &view.round_trips {
+        round_trips.add(&[("peer", peer.as_str())], time.as_secs_f64());
+    }
+    families.extend([messages, frames, bytes, snapshots, round_trips]);
     families
 }
 
@@ -234,6 +245,7 @@ mod tests {
             log: LogMetrics::default(),
             lateness: Latencies::default(),
             traffic: Vec::new(),
+            round_trips: [("node2".to_owned(), Duration::from_millis(250))].into(),
         };
         let text = text(&families(&view));
         for line in [
@@ -242,6 +254,7 @@ mod tests {
             "phoenixmldb_raft_heartbeats_sent_total{group=\"control\",follower=\"node2\"} 9",
             "phoenixmldb_raft_append_seconds_bucket{le=\"0.0001\"} 2",
             "phoenixmldb_raft_append_seconds_count 2",
+            "phoenixmldb_raft_peer_round_trip_seconds{peer=\"node2\"} 0.25",
         ] {
             assert!(text.lines().any(|l| l == line), "{line} is missing in\n{text}");
         }
