@@ -6,7 +6,9 @@
 //! A node that was ready stays so until it has lost the quorum of all its groups. It answers even then, with stale
 //! reads.
 
-use crate::limits::{CUT_OFF_POLL_MS, CUT_OFF_STEADY_MS, LOGGED_AGAIN_AFTER_MS, LOGGED_APART_MS};
+use crate::limits::{
+    CUT_OFF_POLL_MS, CUT_OFF_STEADY_MS, LOGGED_AGAIN_AFTER_MS, LOGGED_APART_MS, MEMBERSHIP_WAIT_MS_MAX,
+};
 use parking_lot::Mutex;
 use phoenixmldb_raft::Groups;
 use phoenixmldb_types::boxed;
@@ -27,6 +29,8 @@ const CUT_OFF: &str = "cut off: no quorum of any group within reach; reads are s
 pub struct Readiness {
     state: Arc<Mutex<State>>,
     ready: Arc<watch::Sender<bool>>,
+    /// Whether the wait for the control plane to accept or refuse this node is over.
+    membership_checked: Arc<watch::Sender<bool>>,
     /// The address of another process with the same identity, because of which this one has to end.
     replaced_at: Arc<watch::Sender<Option<String>>>,
     clock: Arc<dyn Clock>,
@@ -72,7 +76,13 @@ impl Readiness {
     #[must_use]
     pub fn new(reason: &str, clock: Arc<dyn Clock>) -> Self {
         let state = State { waiting: Some(reason.to_owned()), since: clock.monotonic(), ..State::default() };
-        Self { state: Arc::new(Mutex::new(state)), ready: Arc::default(), replaced_at: Arc::default(), clock }
+        Self {
+            state: Arc::new(Mutex::new(state)),
+            ready: Arc::default(),
+            membership_checked: Arc::default(),
+            replaced_at: Arc::default(),
+            clock,
+        }
     }
 
     /// The time of the wall clock, in milliseconds since 1970.
@@ -121,6 +131,7 @@ impl Readiness {
             }
             state.refused = Some(reason);
         });
+        self.membership_checked.send_replace(true);
     }
 
     /// Another process at this address has the identity of this one.
@@ -138,6 +149,7 @@ impl Readiness {
     /// The control plane accepts the node.
     pub fn clear_refused(&self) {
         self.change(|state| state.refused = None);
+        self.membership_checked.send_replace(true);
     }
 
     /// The node is ready, unless the control plane refuses it.
@@ -153,7 +165,7 @@ impl Readiness {
             let groups = groups.all();
             !groups.is_empty() && groups.iter().all(phoenixmldb_raft::RaftGroup::is_cut_off)
         };
-        self.set_ready();
+        self.become_ready().await;
         tracing::info!("ready");
         steadily(cut_off).await;
         steadily(|| {
@@ -161,6 +173,18 @@ impl Readiness {
             !cut_off()
         })
         .await;
+    }
+
+    /// Returns once the node is ready. A restarted node has a stored map, but it may have been removed since, so the
+    /// control plane gets a chance to refuse it first.
+    async fn become_ready(&self) {
+        let mut checked = self.membership_checked.subscribe();
+        let limit = Duration::from_millis(MEMBERSHIP_WAIT_MS_MAX);
+        drop(tokio::time::timeout(limit, checked.wait_for(|is_checked| *is_checked)).await);
+        self.membership_checked.send_replace(true);
+        self.set_ready();
+        let mut ready = self.follow();
+        drop(ready.wait_for(|is_ready| *is_ready).await);
     }
 
     pub fn set_cluster_id(&self, cluster_id: Option<String>) {
@@ -222,6 +246,32 @@ mod tests {
         // An interruption shortly before the time is up.
         steadily(|| begun.elapsed() < steady * 3 / 4 || begun.elapsed() > steady).await;
         assert!(begun.elapsed() >= steady * 2, "{:?}", begun.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removed_node_never_becomes_ready() {
+        let readiness = Readiness::new("starting", Arc::new(SystemClock));
+        let ready = readiness.follow();
+        let limit = Duration::from_millis(MEMBERSHIP_WAIT_MS_MAX);
+        let mut starting = std::pin::pin!(readiness.become_ready());
+        assert!(tokio::time::timeout(limit / 2, &mut starting).await.is_err());
+        readiness.set_refused("node4 was removed");
+        assert!(tokio::time::timeout(limit * 2, &mut starting).await.is_err());
+        assert!(!ready.has_changed().unwrap());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn readiness_is_delayed_only_while_the_control_plane_is_silent() {
+        for (is_accepted, delay_ms) in [(true, 0), (false, MEMBERSHIP_WAIT_MS_MAX)] {
+            let readiness = Readiness::new("starting", Arc::new(SystemClock));
+            if is_accepted {
+                readiness.clear_refused();
+            }
+            let begun = Instant::now();
+            readiness.become_ready().await;
+            assert_eq!(readiness.reason(), None);
+            assert_eq!(begun.elapsed().as_secs(), delay_ms / 1_000);
+        }
     }
 
     #[test]
