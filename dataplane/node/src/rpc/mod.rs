@@ -9,6 +9,7 @@
 //! | `containers` | `ContainerService` | client |
 //! | `indexes` | `IndexService` | client |
 //! | `query` | `QueryService` | client |
+//! | `query_limits` | the configured timeout and result limit | |
 //! | `transactions` | `TransactionService` | client |
 //! | `transaction_id` | its ids, and whom a transaction belongs to | |
 //! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
@@ -19,6 +20,7 @@ mod documents;
 mod indexes;
 mod page_token;
 mod query;
+mod query_limits;
 mod shard;
 mod transaction_id;
 mod transactions;
@@ -28,5 +30,6 @@ pub use containers::ContainerRpc;
 pub use documents::DocumentRpc;
 pub use indexes::IndexRpc;
 pub use query::QueryRpc;
+pub use query_limits::QueryLimits;
 pub use shard::ShardRpc;
 pub use transactions::TransactionRpc;

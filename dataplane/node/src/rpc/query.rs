@@ -1,6 +1,7 @@
 //! `QueryService`. Results arrive as a stream, with the summary in the last message. Operators list and end the running
 //! queries of all nodes.
 
+use super::query_limits::QueryLimits;
 use super::wire::{consistency_from_wire, for_caller, note_query, peer_address, read_info};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
@@ -28,6 +29,7 @@ use tonic::{Request, Response, Status};
 
 pub struct QueryRpc {
     coordinator: Coordinator,
+    limits: QueryLimits,
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
 }
@@ -35,20 +37,27 @@ pub struct QueryRpc {
 impl QueryRpc {
     /// `clock` is used for `fn:current-dateTime()`, and tells how old a stale result is.
     #[must_use]
-    pub fn new(coordinator: Coordinator, clock: Arc<dyn Clock>, counters: Arc<NodeCounters>) -> Self {
-        Self { coordinator, clock, counters }
+    pub fn new(
+        coordinator: Coordinator,
+        limits: QueryLimits,
+        clock: Arc<dyn Clock>,
+        counters: Arc<NodeCounters>,
+    ) -> Self {
+        Self { coordinator, limits, clock, counters }
     }
 
     /// Starts a query. The stream counts it when it sends the summary or an error.
     async fn start(&self, request: Request<ExecuteRequest>) -> Result<<Self as QueryService>::ExecuteStream, Status> {
         let begun = tokio::time::Instant::now();
-        let (limit, peer_address) = (limit(&request), peer_address(&request));
+        let limits = self.limits;
+        let limit = limits.time_for(&request);
+        let peer_address = peer_address(&request);
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let ExecuteRequest { query, variables, options, accepts_packed: is_packed } = request.into_inner();
         let query = self.request(query, variables, options)?;
-        let query = QueryRequest { peer_address, ..query };
-        let parts = coordinator.query(query, limit).await.map_err(status)?;
+        let query = limits.apply(QueryRequest { peer_address, ..query });
+        let parts = coordinator.query(query, limit).await.map_err(|error| limits.status(error))?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
@@ -59,7 +68,7 @@ impl QueryRpc {
                 Ok(result_to_wire(part, is_packed, clock.wall_ms()))
             }
             Err(error) => {
-                let status = status(error);
+                let status = limits.status(error);
                 counters.record_refused(Method::Query, &status);
                 Err(status)
             }

@@ -4,6 +4,7 @@
 //! refuses the request and tells the client which node to ask.
 
 use super::query::{query_from_wire, result_to_wire};
+use super::query_limits::QueryLimits;
 use super::transaction_id::{TransactionId, id_for};
 use super::wire::{
     document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, note_document,
@@ -44,6 +45,7 @@ const TIMEOUT_DEFAULT: Duration =
 
 pub struct TransactionRpc {
     coordinator: Coordinator,
+    limits: QueryLimits,
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
 }
@@ -55,8 +57,13 @@ fn ms(time: Duration) -> u64 {
 impl TransactionRpc {
     /// `clock` is used for `fn:current-dateTime()`, and tells how old a stale result is.
     #[must_use]
-    pub fn new(coordinator: Coordinator, clock: Arc<dyn Clock>, counters: Arc<NodeCounters>) -> Self {
-        Self { coordinator, clock, counters }
+    pub fn new(
+        coordinator: Coordinator,
+        limits: QueryLimits,
+        clock: Arc<dyn Clock>,
+        counters: Arc<NodeCounters>,
+    ) -> Self {
+        Self { coordinator, limits, clock, counters }
     }
 
     /// Parses the id of a transaction that this node keeps. Error: another node keeps it; the error names that node.
@@ -212,22 +219,24 @@ impl TransactionRpc {
         &self,
         request: Request<TransactionExecuteRequest>,
     ) -> Result<<Self as TransactionService>::TransactionExecuteStream, Status> {
-        let (limit, peer_address) = (limit(&request), peer_address(&request));
+        let limits = self.limits;
+        let limit = limits.time_for(&request);
+        let peer_address = peer_address(&request);
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
         let stamp = session_stamp(request.write_id)?;
         let query = query_from_wire(request.query, request.variables, request.options, self.clock.wall_ms())?;
-        let query = QueryRequest { peer_address, ..query };
-        let parts = coordinator.query_in(txn, query, stamp, limit).await.map_err(status)?;
+        let query = limits.apply(QueryRequest { peer_address, ..query });
+        let parts = coordinator.query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
                 let ExecuteResponse { items, summary, .. } = result_to_wire(part, false, clock.wall_ms());
                 Ok(TransactionExecuteResponse { items, summary })
             }
-            Err(error) => Err(status(error)),
+            Err(error) => Err(limits.status(error)),
         });
         Ok(Box::pin(messages))
     }

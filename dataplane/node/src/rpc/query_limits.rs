@@ -1,0 +1,67 @@
+//! The query timeout and result limit that an operator has configured for a node.
+
+use crate::error::{public_error, status};
+use phoenixmldb_coordinator::{CoordinatorError, QueryRequest};
+use phoenixmldb_proto::deadline::limit;
+use std::time::Duration;
+use tonic::{Request, Status};
+
+/// Limits for the queries that a node coordinates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct QueryLimits {
+    /// The longest time that a query can run. It also shortens a caller's deadline, because the client library sends one
+    /// with every call and a mere default would never apply.
+    pub timeout: Option<Duration>,
+    /// The maximum number of result items for a query that does not set its own.
+    pub max_results: Option<u64>,
+}
+
+impl QueryLimits {
+    /// How long the query of this request can run.
+    pub(super) fn time_for<T>(self, request: &Request<T>) -> Duration {
+        match self.timeout {
+            Some(timeout) if request.metadata().contains_key("grpc-timeout") => timeout.min(limit(request)),
+            Some(timeout) => timeout,
+            None => limit(request),
+        }
+    }
+
+    pub(super) fn apply(self, mut query: QueryRequest) -> QueryRequest {
+        if query.max_results == 0 {
+            query.max_results = self.max_results.unwrap_or(0);
+        }
+        query
+    }
+
+    /// The status of a failed query. If the node's timeout ended it, a longer deadline would not help.
+    pub(super) fn status(self, error: CoordinatorError) -> Status {
+        if matches!(&error, CoordinatorError::Deadline { limit } if Some(*limit) == self.timeout) {
+            return public_error(&error).help("raise query.defaultTimeout in the node's configuration file").into();
+        }
+        status(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shorter_of_timeout_and_deadline_applies() {
+        let limits = QueryLimits { timeout: Some(Duration::from_secs(60)), max_results: None };
+        let mut request = Request::new(());
+        assert_eq!(limits.time_for(&request), Duration::from_secs(60));
+        for (deadline_s, expected_s) in [(5, 5), (90, 60)] {
+            request.set_timeout(Duration::from_secs(deadline_s));
+            assert_eq!(limits.time_for(&request), Duration::from_secs(expected_s));
+            assert_eq!(QueryLimits::default().time_for(&request), Duration::from_secs(deadline_s));
+        }
+    }
+
+    #[test]
+    fn a_query_can_override_the_result_limit() {
+        let limits = QueryLimits { timeout: None, max_results: Some(10) };
+        let applied = |max_results| limits.apply(QueryRequest { max_results, ..QueryRequest::default() }).max_results;
+        assert_eq!([0, 5, 20].map(applied), [10, 5, 20]);
+    }
+}
