@@ -115,8 +115,19 @@ pub const HAND_OVER_MS_MAX: u64 = 3_000;
 /// the leader finds out by missing heartbeats.
 pub const LAST_HEARTBEAT_MS_MAX: u64 = 300;
 
-/// Longest time that a stopping node gives its open calls, in milliseconds: together with the times above it stays below
-/// 10 s, after which container runtimes kill a process.
+/// Default of `--shutdown-timeout`, in milliseconds: the default grace period of Kubernetes.
+pub const SHUTDOWN_TIMEOUT_MS_DEFAULT: u64 = 30_000;
+
+/// Part of the shutdown timeout that is reserved for the last heartbeat, the calls of other nodes and the final flush, in
+/// milliseconds. A short timeout reserves a quarter instead.
+pub const SHUTDOWN_RESERVE_MS_MAX: u64 = 2_000;
+
+/// Longest time that a starting node delays readiness until the control plane confirms its membership, in milliseconds:
+/// one search for the control leader. After that it serves from its stored map.
+pub const MEMBERSHIP_WAIT_MS_MAX: u64 = phoenixmldb_controller::limits::LEADER_SEARCH_MS;
+
+/// Longest time that a stopping node gives its open calls, in milliseconds: without open transactions, a shutdown then
+/// takes less than the 10 s after which Docker kills a process.
 pub const FINISH_MS_MAX: u64 = 5_000;
 
 /// Least part of that time for the calls of other nodes, after those of clients have ended, in milliseconds: they take

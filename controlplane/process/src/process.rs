@@ -17,7 +17,7 @@ use crate::forming::greeting::Hello;
 use crate::forming::greeting_state::GreetingState;
 use crate::gate::{self, Gate};
 use crate::hand_over::hand_over_in_maintenance;
-use crate::limits::{FINISH_MS_MAX, FINISH_PEERS_MS_MIN, HAND_OVER_MS_MAX};
+use crate::limits::{FINISH_MS_MAX, FINISH_PEERS_MS_MIN, HAND_OVER_MS_MAX, SHUTDOWN_RESERVE_MS_MAX};
 use crate::metrics;
 use crate::ports::advertise::{advertised, is_loopback};
 use crate::ports::health;
@@ -50,7 +50,7 @@ use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{ClusterMap, Settings, boxed};
 use rustix::fs::Mode;
 use rustix::process::umask;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::service::RoutesBuilder;
@@ -72,6 +72,7 @@ pub struct Process {
     pub(crate) readiness: Readiness,
     pub(crate) addresses: Addresses,
     descriptors: Descriptors,
+    shutdown_deadline: OnceLock<Instant>,
     security: Arc<NodeSecurity>,
     /// The node knows which cluster to join or to form, from its configuration or from `init` or `join`.
     pub(crate) prepared: bool,
@@ -183,6 +184,7 @@ impl Process {
             readiness,
             addresses,
             descriptors,
+            shutdown_deadline: OnceLock::new(),
             security,
             prepared,
         })
@@ -370,6 +372,7 @@ impl Process {
                 log: scraped.log_metrics(),
                 lateness: scraped.lateness(),
                 traffic: scraped.traffic(),
+                round_trips: scraped.round_trips(),
             });
             families.extend(counted.families(control.silent_ms()));
             families.extend(security.families());
@@ -399,13 +402,23 @@ impl Process {
         Ok(view)
     }
 
+    /// The time at which a stopping node no longer waits for leadership transfers, transactions or calls. The first call
+    /// starts the shutdown timeout.
+    #[must_use]
+    pub fn shutdown_deadline(&self) -> Instant {
+        let timeout = self.config.shutdown_timeout;
+        let reserve = (timeout / 4).min(Duration::from_millis(SHUTDOWN_RESERVE_MS_MAX));
+        *self.shutdown_deadline.get_or_init(|| Instant::now() + timeout.saturating_sub(reserve))
+    }
+
     /// Transfers the leaderships of this node to others. Until then it serves as before, and afterwards it sends
     /// callers to the new leaders.
     #[boxed]
     pub async fn resign(&self, groups: &Groups) {
         self.readiness.set_waiting(STOPPING);
         tracing::info!("shutting down: transferring leadership; send a second signal to exit immediately");
-        let kept = groups.resign(Duration::from_millis(HAND_OVER_MS_MAX)).await;
+        let left = self.shutdown_deadline().saturating_duration_since(Instant::now());
+        let kept = groups.resign(left.min(Duration::from_millis(HAND_OVER_MS_MAX))).await;
         if !kept.is_empty() {
             let kept: Vec<String> = kept.iter().map(ToString::to_string).collect();
             tracing::info!("no other node can lead {}", kept.join(", "));
@@ -416,7 +429,7 @@ impl Process {
     /// of this node.
     pub async fn stop(self, groups: Option<&Groups>) {
         self.readiness.set_waiting(STOPPING);
-        let deadline = Instant::now() + Duration::from_millis(FINISH_MS_MAX);
+        let deadline = self.shutdown_deadline().min(Instant::now() + Duration::from_millis(FINISH_MS_MAX));
         self.client_port.stop(deadline).await;
         self.peer_port.stop(deadline.max(Instant::now() + Duration::from_millis(FINISH_PEERS_MS_MIN))).await;
         if let Some(groups) = groups {

@@ -96,6 +96,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::TransactionTooLarge { .. }
         | CoordinatorError::TransactionReadOnly { .. }
         | CoordinatorError::Overloaded { .. }
+        | CoordinatorError::ShuttingDown
         | CoordinatorError::Control { .. }
         | CoordinatorError::ReadOnly { .. }
         | CoordinatorError::Internal { .. } => public,

@@ -28,7 +28,6 @@ const RAFT_THREADS_MAX: usize = 4;
 fn main() -> ExitCode {
     let matches = phoenixmldb_usage::parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    start_log(&program.flags.log_filter());
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
         return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
@@ -47,15 +46,16 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     let (Ok(runtime), Ok(raft)) = (runtime, raft) else {
-        tracing::error!("cannot start the runtime threads");
+        print_error(PROGRAM, "cannot start the runtime threads", "raise the limits on threads and open files");
         return ExitCode::FAILURE;
     };
     let Ok(signals) = runtime.block_on(async { Signals::listen() }) else {
-        tracing::error!("cannot install signal handlers");
+        print_error(PROGRAM, "cannot install signal handlers", "raise the limit on open files");
         return ExitCode::FAILURE;
     };
     let config = match program.flags.configure(&matches, raft.handle()) {
         Ok(config) => {
+            start_log(&config.log);
             config.notes.iter().for_each(|note| tracing::warn!("{note}"));
             config
         }
@@ -73,6 +73,14 @@ fn main() -> ExitCode {
 fn refused(error: &config::ConfigError) -> ExitCode {
     print_error(PROGRAM, &error.to_string(), "");
     ExitCode::from(2)
+}
+
+/// Waits for the open transactions of a stopping node, for as long as the shutdown timeout allows.
+async fn drain_transactions(node: &DataNode, process: &Process) {
+    tracing::info!("waiting up to {:?} for open transactions to finish", process.config().shutdown_timeout);
+    if tokio::time::timeout_at(process.shutdown_deadline(), node.transactions_finished()).await.is_err() {
+        tracing::warn!("rolling back the transactions that are still open; to wait longer, raise --shutdown-timeout");
+    }
 }
 
 async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError> {
@@ -101,6 +109,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         transaction_bytes_max: config.txn_max_bytes,
         slow_query: config.slow_query,
         auto_index: config.auto_index,
+        query_limits: config.query_limits,
         on_fatal,
     })
     .map_err(|fault| StartError::Fault(fault.to_string()))?;
@@ -126,8 +135,17 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     };
     let until_resigned = async {
         tokio::select! { () = serving => {}, () = signals.came() => {} }
-        node.stop_background_tasks();
+        // Open transactions depend on the background tasks, which for example release the locks of failed commits.
+        let has_transactions = node.refuse_new_transactions();
+        if !has_transactions {
+            node.stop_background_tasks();
+        }
+        // Leadership moves first, because a supervisor may kill the process before the transactions finish.
         process.resign(&groups).await;
+        if has_transactions {
+            drain_transactions(&node, &process).await;
+            node.stop_background_tasks();
+        }
     };
     tokio::select! {
         () = link.clone().run(groups.clone(), Arc::new(move || load.load()), process.readiness().clone()) => {}

@@ -10,7 +10,7 @@ use crate::shards::transport::{ContentWanted, Read, ReadRequest};
 use crate::transactions::active::{ActiveTransaction, Committed, TransactionGuard, TransactionState};
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::two_phase::{CommitDriver, Findings};
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Change, Outcome, SessionStamp, Written};
@@ -82,7 +82,9 @@ impl Coordinator {
             // Fails if the client has gone. The client can commit again, or ask for the outcome.
             drop(sender.send(result));
         };
-        tokio::spawn(driver.run(answer));
+        // The driver releases the locks after it has answered, and a stopping node waits for that.
+        let unfinished = self.transactions().delay_shutdown();
+        tokio::spawn(driver.run(answer).map(move |()| drop(unfinished)));
         receiver.await.unwrap_or_else(|_| {
             Err(CoordinatorError::Internal { what: "committing", reason: "the commit ended without a response".into() })
         })

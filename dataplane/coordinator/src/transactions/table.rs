@@ -15,6 +15,7 @@ use phoenixmldb_types::{NodeName, TxnHandle};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 #[derive(Debug)]
@@ -22,11 +23,17 @@ pub(crate) struct TransactionTable {
     entries: Mutex<Entries>,
     /// Memory for the buffered changes of all transactions.
     memory: Arc<MemoryPool>,
+    /// Has one receiver for each open transaction and for each commit in progress.
+    unfinished: watch::Sender<()>,
 }
 
 impl Default for TransactionTable {
     fn default() -> Self {
-        Self { entries: Mutex::default(), memory: MemoryPool::new("open transactions", BUFFERED_BYTES_MAX) }
+        Self {
+            entries: Mutex::default(),
+            memory: MemoryPool::new("open transactions", BUFFERED_BYTES_MAX),
+            unfinished: watch::Sender::new(()),
+        }
     }
 }
 
@@ -36,6 +43,8 @@ struct Entries {
     ended: HashMap<TxnHandle, Arc<ActiveTransaction>>,
     /// When each transaction of `ended` ended, oldest first.
     ends: VecDeque<(Instant, TxnHandle)>,
+    /// The node is shutting down and accepts no new transactions.
+    is_closed: bool,
 }
 
 impl Entries {
@@ -60,7 +69,8 @@ impl Entries {
 }
 
 impl TransactionTable {
-    /// Adds an open transaction, and ends it when its timeout passes. Error: too many transactions are open.
+    /// Adds an open transaction, and ends it when its timeout passes. Error: too many transactions are open, or the
+    /// table is closed.
     pub(crate) fn insert(
         self: &Arc<Self>,
         handle: TxnHandle,
@@ -70,11 +80,15 @@ impl TransactionTable {
     ) -> Result<Arc<ActiveTransaction>, CoordinatorError> {
         let transaction = ActiveTransaction::new(handle, request, owner, containers, &self.memory);
         let mut entries = self.entries.lock();
+        if entries.is_closed {
+            return Err(CoordinatorError::ShuttingDown);
+        }
         if entries.open.len() >= OPEN_TRANSACTIONS_MAX {
             let what = format!("{OPEN_TRANSACTIONS_MAX} transactions are already open on this node");
             return Err(CoordinatorError::Overloaded { what });
         }
         entries.open.insert(handle, transaction.clone());
+        let unfinished = self.delay_shutdown();
         drop(entries);
         let (table, watched) = (Arc::downgrade(self), transaction.clone());
         tokio::spawn(async move {
@@ -84,8 +98,25 @@ impl TransactionTable {
             if let Some(table) = table.upgrade() {
                 table.entries.lock().end(watched.handle);
             }
+            drop(unfinished);
         });
         Ok(transaction)
+    }
+
+    /// Rejects new transactions from now on. Returns whether any are unfinished.
+    pub(crate) fn close(&self) -> bool {
+        self.entries.lock().is_closed = true;
+        !self.unfinished.is_closed()
+    }
+
+    /// Keeps [`Self::finished`] pending until the returned value is dropped.
+    pub(crate) fn delay_shutdown(&self) -> watch::Receiver<()> {
+        self.unfinished.subscribe()
+    }
+
+    /// Waits until no transaction is open and no commit is in progress.
+    pub(crate) async fn finished(&self) {
+        self.unfinished.closed().await;
     }
 
     /// A transaction that is open, or has ended lately.
@@ -117,6 +148,24 @@ mod tests {
     fn begin(table: &Arc<TransactionTable>, start_ts: u64, timeout: Duration) -> Arc<ActiveTransaction> {
         let request = BeginRequest { isolation: Isolation::Snapshot, timeout, read_only: false };
         table.insert(TxnHandle(Timestamp(start_ts)), request, None, Containers::default()).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_closed_table_rejects_new_transactions_and_drains_open_ones() {
+        assert!(!TransactionTable::default().close(), "an idle node has nothing to wait for");
+        let table = Arc::new(TransactionTable::default());
+        let open = begin(&table, 5, Duration::from_secs(60));
+        assert!(table.close());
+        let rejected = table.insert(TxnHandle(Timestamp(6)), open.request, None, Containers::default());
+        assert!(matches!(rejected, Err(CoordinatorError::ShuttingDown)));
+        let finishes = || tokio::time::timeout(Duration::from_secs(1), table.finished());
+        assert!(finishes().await.is_err());
+        let second_phase = table.delay_shutdown();
+        let committed = Committed { commit_ts: Timestamp(7), documents: 0, shards: Vec::new() };
+        open.lock_open().await.unwrap().end(Ok(committed));
+        assert!(finishes().await.is_err(), "the commit still has locks to release");
+        drop(second_phase);
+        assert!(finishes().await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

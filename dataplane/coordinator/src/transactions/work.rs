@@ -51,6 +51,19 @@ impl Coordinator {
         Ok(transaction.describe(self.router().own()))
     }
 
+    /// Makes [`Coordinator::begin`] fail from now on, so that clients use other nodes. Returns whether this node has
+    /// unfinished transactions.
+    #[must_use]
+    pub fn refuse_new_transactions(&self) -> bool {
+        self.transactions().close()
+    }
+
+    /// Waits until this node has no open transaction and no commit in progress.
+    #[boxed]
+    pub async fn transactions_finished(&self) {
+        self.transactions().finished().await;
+    }
+
     /// The container with this name, for a request that may be part of a transaction. Error:
     /// [`CoordinatorError::ContainerDropped`] if the name stood for another container earlier in the transaction.
     pub(crate) async fn find_container_in(

@@ -31,8 +31,8 @@ pub(super) const PASSWORD: &str = "admin.password";
 /// In the default folder: the path of the folder that was given to the last demo.
 const ELSEWHERE: &str = "elsewhere";
 
-/// Longest wait for processes that were asked to stop: a node hands its shards over first.
-const STOP_LIMIT: Duration = Duration::from_secs(30);
+/// Longest wait for processes that were asked to stop: longer than their default shutdown timeout.
+const STOP_LIMIT: Duration = Duration::from_secs(45);
 
 pub(super) struct Home(PathBuf);
 
