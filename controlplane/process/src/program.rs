@@ -1,16 +1,45 @@
 //! What the `main` functions of both server programs share: the log, errors on the terminal, and the exit code.
 
+use crate::config::LogConfig;
 use crate::error::StartError;
 use crate::signals::end;
+use std::fs::{File, OpenOptions};
 use std::io::{IsTerminal, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 use std::sync::Arc;
+use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt};
 
-/// Begins to log to stderr.
-pub fn start_log(filter: &str) {
-    let filter = tracing_subscriber::EnvFilter::new(filter);
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+/// Starts logging to standard error, and to the configured file. A file that cannot be opened does not keep the node
+/// from serving.
+pub fn start_log(config: &LogConfig) {
+    let (file, failure) = match config.file.as_deref().map(|path| (path, open_log_file(path))) {
+        Some((_, Ok(file))) => (Some(file), None),
+        Some((path, Err(error))) => (None, Some(format!("cannot open logging.file {}: {error}", path.display()))),
+        None => (None, None),
+    };
+    let has_colors = file.is_none() && std::io::stderr().is_terminal();
+    let writer = match file {
+        Some(file) => BoxMakeWriter::new(std::io::stderr.and(file)),
+        None => BoxMakeWriter::new(std::io::stderr),
+    };
+    // The Raft library logs much at every level that does not concern operators.
+    let filter = tracing_subscriber::EnvFilter::new(format!("openraft=error,{}", config.level));
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     // Reporting a failed write would panic once the terminal is closed, which a server outlives.
-    log.with_ansi(std::io::stderr().is_terminal()).log_internal_errors(false).init();
+    log.with_ansi(has_colors).log_internal_errors(false).init();
+    if let Some(failure) = failure {
+        tracing::error!("{failure}; logging to standard error only until the path is corrected");
+    }
+}
+
+/// Opens the file for appending, so that it can be rotated by truncation. The log can contain query text, so a new file
+/// is readable by its owner only.
+fn open_log_file(path: &Path) -> std::io::Result<File> {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
+    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
 /// Prints on stderr why a program does not start: what has failed, why, and what to type next.

@@ -3,9 +3,10 @@
 use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args, Parser, Subcommand};
 use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
+use phoenixmldb_node::rpc::QueryLimits;
 use phoenixmldb_process::config::{
-    ConfigError, ConfigVerb, FileConfig, NodeFlags, NodeRole, ProcessConfig, Row, Sources, TlsConfig, add_recorded,
-    peers, slow_query_ms, txn_max_bytes,
+    ConfigError, ConfigVerb, FileConfig, LogConfig, NodeFlags, NodeRole, ProcessConfig, Row, Sources, TlsConfig,
+    add_recorded, peers, slow_query_ms, txn_max_bytes,
 };
 use phoenixmldb_types::clock::SystemClock;
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
@@ -73,7 +74,7 @@ pub(crate) struct Flags {
     /// Roles of this node in the cluster [default: controller,data; with --controllers: data]
     #[arg(long, value_delimiter = ',', env = "PHOENIXMLDB_ROLES", hide_env_values = true, value_enum)]
     roles: Vec<NodeRole>,
-    /// Maximum size of the changes that one transaction can make through this node [default and maximum: 67108864]
+    /// Maximum size of the changes that one transaction can make through this node [default and maximum: 64MiB]
     #[arg(long, env = "PHOENIXMLDB_TXN_MAX_BYTES", hide_env_values = true, value_name = "BYTES", value_parser = txn_max_bytes)]
     txn_max_bytes: Option<u64>,
     /// Log queries that take at least this long, such as 500ms; off disables the slow query log [default: 1s]
@@ -97,6 +98,8 @@ pub(crate) struct Configured {
     pub(crate) txn_max_bytes: u64,
     pub(crate) slow_query: Option<Duration>,
     pub(crate) auto_index: bool,
+    pub(crate) query_limits: QueryLimits,
+    pub(crate) log: LogConfig,
     /// Warnings for the log.
     pub(crate) notes: Vec<String>,
 }
@@ -143,6 +146,9 @@ impl Flags {
         if single && self.node.raft_port.is_some() {
             return Err(fail("--raft-port", "requires --cluster or --controllers"));
         }
+        if single && self.node.raft_bind.is_some() {
+            return Err(fail("--raft-bind", "requires --cluster or --controllers"));
+        }
         let node_id = match self.node.node_id.clone().or_else(|| file.node_id.clone()) {
             Some(name) => name,
             None if single => NodeName::parse("local").expect("a checked name"),
@@ -168,7 +174,7 @@ impl Flags {
         if single && !self.node.peers.is_empty() {
             return Err(fail("--peers", "requires --cluster"));
         }
-        let data = self.node.folder(&file, (!single).then_some(&node_id));
+        let data = self.node.folder(&file, (!single).then_some(&node_id), &mut notes);
         let txn_max_bytes = self.txn_max_bytes.or(file.txn_max_bytes).unwrap_or(TRANSACTION_BYTES_MAX);
         let slow_query_ms = self.slow_query.or(file.slow_query_ms).unwrap_or(SLOW_QUERY_MS_DEFAULT);
         let slow_query = (slow_query_ms > 0).then(|| Duration::from_millis(slow_query_ms));
@@ -192,10 +198,6 @@ impl Flags {
         })
     }
 
-    pub(crate) fn log_filter(&self) -> String {
-        self.node.log_filter()
-    }
-
     /// The configuration of the node. `matches` is the command line that these flags were read from. Errors name the
     /// flag, or the path in the file.
     pub(crate) fn configure(
@@ -208,10 +210,14 @@ impl Flags {
         let single = resolved.single();
         let file = resolved.file;
         let bind = self.node.listens_on(&file);
+        let raft_bind = self.node.raft_listens_on(&file).unwrap_or_else(|| bind.clone());
+        let shutdown_timeout = self.node.shutdown_timeout(&file);
+        let log = self.node.log(&file);
+        let query_limits = QueryLimits { timeout: file.query_timeout, max_results: file.query_max_results };
         let process = ProcessConfig {
             node_id: resolved.node_id,
             data: resolved.data,
-            raft_bind: if single { "127.0.0.1".to_owned() } else { bind.clone() },
+            raft_bind: if single { "127.0.0.1".to_owned() } else { raft_bind },
             bind,
             port: resolved.ports.0,
             raft_port: resolved.ports.1,
@@ -230,6 +236,7 @@ impl Flags {
             alone: single,
             settings: resolved.settings,
             given,
+            shutdown_timeout,
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
         };
@@ -238,6 +245,8 @@ impl Flags {
             txn_max_bytes: resolved.txn_max_bytes,
             slow_query: resolved.slow_query,
             auto_index: resolved.auto_index,
+            query_limits,
+            log,
             notes: resolved.notes,
         })
     }
@@ -282,9 +291,15 @@ impl Flags {
             ),
             ("server.autoIndex", "no_auto_index", resolved.auto_index.to_string()),
             ("txn.maxBytes", "txn_max_bytes", resolved.txn_max_bytes.to_string()),
+            (
+                "query.defaultTimeout",
+                "",
+                file.query_timeout.map(|time| format!("{}ms", time.as_millis())).unwrap_or_default(),
+            ),
+            ("query.maxResults", "", file.query_max_results.map(|items| items.to_string()).unwrap_or_default()),
         ];
-        let mut rows =
-            sources.rows(values.into_iter().chain(node.callers.over(&file.callers).shown()), &resolved.settings);
+        let values = values.into_iter().chain(node.callers.over(&file.callers).shown()).chain(node.shown(file));
+        let mut rows = sources.rows(values, &resolved.settings);
         let mut notes = resolved.notes;
         add_recorded(&mut rows, &mut notes, &resolved.data);
         Ok((rows, notes))
@@ -340,9 +355,24 @@ mod tests {
     }
 
     #[test]
+    fn the_raft_port_can_listen_on_its_own_address() {
+        let node = configure("ps --cluster --node-id node1 --bind 127.0.0.1").unwrap();
+        assert_eq!(node.raft_bind, "127.0.0.1");
+        let node = configure("ps --cluster --node-id node1 --bind 127.0.0.1 --raft-bind [::1]").unwrap();
+        assert_eq!((node.bind.as_str(), node.raft_bind.as_str()), ("127.0.0.1", "::1"));
+    }
+
+    #[test]
+    fn the_shutdown_timeout_defaults_to_thirty_seconds() {
+        assert_eq!(configure("ps").unwrap().shutdown_timeout, Duration::from_secs(30));
+        assert_eq!(configure("ps --shutdown-timeout 2m").unwrap().shutdown_timeout, Duration::from_secs(120));
+    }
+
+    #[test]
     fn contradicting_flags_are_refused_by_name() {
         for (line, what, rule) in [
             ("ps --raft-port 5433", "--raft-port", "--cluster"),
+            ("ps --raft-bind ::1", "--raft-bind", "--cluster"),
             ("ps --peers node2:5433", "--peers", "--cluster"),
             ("ps --cluster", "--node-id", "required"),
             ("ps --roles data", "--roles", "--cluster"),

@@ -1,7 +1,10 @@
 //! How a server process handles signals, file descriptors and the permissions of its folder.
 
-use phoenixmldb_cluster_tests::{client, healthy, signal, turn, until, within};
+use phoenixmldb_client::TransactionOptions;
+use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_cluster_tests::{client, client_without_retries, healthy, signal, stored, turn, until, within};
 use phoenixmldb_local::{free_ports, sibling};
+use phoenixmldb_types::Code;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -58,6 +61,62 @@ async fn a_second_signal_ends_a_busy_server_at_once() {
     signal("TERM", &[server.id()]);
     assert_eq!(wait_for_end(&mut server, "the end after a second signal").await.code(), Some(130), "{}", log());
     assert!(busy.await.unwrap().is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_transactions_can_finish_within_the_shutdown_timeout() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_ports(1).unwrap()[0];
+    let nodes = vec![format!("127.0.0.1:{port}")];
+    let log = || std::fs::read_to_string(folder.path().join("log")).unwrap();
+    let mut server = start(folder.path(), port, "export PHOENIXMLDB_SHUTDOWN_TIMEOUT=1h;");
+    let before = client(nodes.clone());
+    healthy(&before).await;
+    before.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    let open = before.begin(TransactionOptions::default()).await.unwrap();
+    signal("TERM", &[server.id()]);
+    until("it waits for the transaction", || std::future::ready(log().contains("for open transactions"))).await;
+    let rejected = client_without_retries(nodes.clone()).begin(TransactionOptions::default()).await;
+    assert_eq!(rejected.err().and_then(|error| error.code()), Some(Code::ShuttingDown));
+    open.put("orders", "1.xml", "<order/>").await.unwrap();
+    open.commit().await.unwrap();
+    assert_eq!(wait_for_end(&mut server, "the end after the commit").await.code(), Some(0), "{}", log());
+
+    let mut server = start(folder.path(), port, "export PHOENIXMLDB_SHUTDOWN_TIMEOUT=500ms;");
+    let after = client(nodes);
+    healthy(&after).await;
+    assert!(stored(&after, "orders", "1.xml").await.is_some());
+    after.begin(TransactionOptions::default()).await.unwrap().keep();
+    signal("TERM", &[server.id()]);
+    assert_eq!(wait_for_end(&mut server, "the end after the timeout").await.code(), Some(0), "{}", log());
+    assert!(log().contains("rolling back the transactions that are still open"), "{}", log());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_logging_and_query_sections_of_the_file_take_effect() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_ports(1).unwrap()[0];
+    let config = folder.path().join("config.json");
+    let log_file = folder.path().join("logs/server.log");
+    let sections = serde_json::json!({
+        "storage": {"mapSize": "1GB"},
+        "logging": {"level": "Warning", "file": log_file},
+        "query": {"defaultTimeout": "3s", "maxResults": 10},
+    });
+    std::fs::write(&config, sections.to_string()).unwrap();
+    let mut server = start(folder.path(), port, &format!("export PHOENIXMLDB_CONFIG={};", config.display()));
+    let client = client(vec![format!("127.0.0.1:{port}")]);
+    healthy(&client).await;
+    let too_many = client.query("1 to 20").await.err().and_then(|error| error.code());
+    let too_slow = client.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await.err();
+    signal("TERM", &[server.id()]);
+    wait_for_end(&mut server, "its end").await;
+    assert_eq!(too_many, Some(Code::TooManyResults));
+    assert_eq!(too_slow.and_then(|error| error.code()), Some(Code::DeadlineExceeded));
+    let log = std::fs::read_to_string(log_file).unwrap();
+    assert!(log.contains("storage.mapSize has no effect") && !log.contains(" INFO "), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

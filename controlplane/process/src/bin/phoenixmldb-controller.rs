@@ -82,22 +82,23 @@ impl Flags {
         let node_id = node_id.ok_or_else(missing)?;
         let ports = node.ports(&file)?;
         let peers = node.peers(&file, &node_id, ports.1, &mut notes)?;
-        let (bind, data) = (node.listens_on(&file), node.folder(&file, Some(&node_id)));
+        let (bind, data) = (node.listens_on(&file), node.folder(&file, Some(&node_id), &mut notes));
         let tls = node.tls(&file)?;
         Ok(Resolved { file, settings, notes, node_id, data, bind, ports, peers, tls })
     }
 
-    /// The configuration of the process. `matches` is the command line that these flags were read from. Errors name the
-    /// flag, or the path in the file.
+    /// Starts the log and returns the configuration of the process. `matches` is the command line that these flags were
+    /// read from. Errors name the flag, or the path in the file.
     fn configure(&self, matches: &ArgMatches, raft: &tokio::runtime::Handle) -> Result<ProcessConfig, ConfigError> {
         let resolved = self.resolve()?;
         let (node, file) = (&self.node, &resolved.file);
+        start_log(&node.log(file));
         resolved.notes.iter().for_each(|note| tracing::warn!("{note}"));
         Ok(ProcessConfig {
             given: Sources::new(matches, file, node).given(&resolved.settings),
             node_id: resolved.node_id,
             data: resolved.data,
-            raft_bind: resolved.bind.clone(),
+            raft_bind: node.raft_listens_on(file).unwrap_or_else(|| resolved.bind.clone()),
             bind: resolved.bind,
             port: resolved.ports.0,
             raft_port: resolved.ports.1,
@@ -115,6 +116,7 @@ impl Flags {
             peer_ids: file.peer_ids.clone(),
             bootstrap: Vec::new(),
             settings: resolved.settings,
+            shutdown_timeout: node.shutdown_timeout(file),
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
         })
@@ -147,8 +149,8 @@ impl Flags {
             ("server.tls.key", "tls_key", path(&resolved.tls.key)),
             ("server.tls.required", "require_tls", resolved.tls.is_required.to_string()),
         ];
-        let mut rows =
-            sources.rows(values.into_iter().chain(node.callers.over(&file.callers).shown()), &resolved.settings);
+        let values = values.into_iter().chain(node.callers.over(&file.callers).shown()).chain(node.shown(file));
+        let mut rows = sources.rows(values, &resolved.settings);
         let mut notes = resolved.notes;
         add_recorded(&mut rows, &mut notes, &resolved.data);
         Ok((rows, notes))
@@ -163,7 +165,6 @@ fn refused(error: &ConfigError) -> ExitCode {
 fn main() -> ExitCode {
     let matches = phoenixmldb_usage::parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    start_log(&program.flags.node.log_filter());
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
         return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
@@ -179,11 +180,11 @@ fn main() -> ExitCode {
         .build();
     let runtimes = (tokio::runtime::Runtime::new(), raft);
     let (Ok(runtime), Ok(raft)) = runtimes else {
-        tracing::error!("cannot start the runtime threads");
+        print_error(PROGRAM, "cannot start the runtime threads", "raise the limits on threads and open files");
         return ExitCode::FAILURE;
     };
     let Ok(signals) = runtime.block_on(async { Signals::listen() }) else {
-        tracing::error!("cannot install signal handlers");
+        print_error(PROGRAM, "cannot install signal handlers", "raise the limit on open files");
         return ExitCode::FAILURE;
     };
     let config = match program.flags.configure(&matches, raft.handle()) {

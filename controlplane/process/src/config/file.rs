@@ -1,7 +1,7 @@
 //! The JSON file of a node's configuration.
 //!
 //! `raft` and `sharding` may also stand inside `cluster`, and peers may be plain addresses. An unknown key is an error,
-//! so that a typing error never passes for a default. Keys that only the original product has give a warning.
+//! so that a typing error never passes for a default. The sections of the original product are in `dotnet.rs`.
 
 use super::addresses::{address, read_peers};
 use super::callers::{CallerRules, switch};
@@ -14,10 +14,11 @@ use super::{comments, unique_keys};
 use clap::ValueEnum;
 use phoenixmldb_state::settings::{Read, in_section};
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
-use phoenixmldb_types::{ClusterId, NodeName, Settings};
+use phoenixmldb_types::{ClusterId, NodeName, Settings, units};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The content of the file. `None`: the file does not have the key.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -30,10 +31,13 @@ pub struct FileConfig {
     pub peer_ids: BTreeMap<String, NodeName>,
     pub controllers: Vec<String>,
     pub data: Option<PathBuf>,
+    /// `storage.path`, which applies if `data` is not set.
+    pub storage_path: Option<PathBuf>,
     pub port: Option<u16>,
     pub raft_port: Option<u16>,
     pub roles: Vec<NodeRole>,
     pub bind: Option<String>,
+    pub raft_bind: Option<String>,
     pub advertise: Option<String>,
     pub advertise_raft: Option<String>,
     pub zone: Option<String>,
@@ -45,6 +49,11 @@ pub struct FileConfig {
     /// 0: no query is logged as slow.
     pub slow_query_ms: Option<u64>,
     pub auto_index: Option<bool>,
+    pub shutdown_timeout: Option<Duration>,
+    pub log_level: Option<String>,
+    pub log_file: Option<PathBuf>,
+    pub query_timeout: Option<Duration>,
+    pub query_max_results: Option<u64>,
     /// The `raft` and `sharding` sections over the defaults.
     pub settings: Settings,
     /// What is allowed and may surprise.
@@ -128,6 +137,8 @@ impl FileConfig {
                 config.bind = Some(host);
                 config.given.insert("server.bind".to_owned());
             }
+            config.raft_bind = section.text("raftBind", |text| Ok(text.to_owned()))?;
+            config.shutdown_timeout = section.text("shutdownTimeout", units::duration)?;
             config.advertise = section.text("advertise", address)?;
             config.advertise_raft = section.text("advertiseRaft", address)?;
             config.zone = section.text("zone", |text| Ok(text.to_owned()))?;
@@ -151,7 +162,7 @@ impl FileConfig {
             config.callers.read_audit(&mut section)?;
             config.finish(section)?;
         }
-        config.ignore(&mut root, &["storage", "logging", "query", "indexing"]);
+        config.read_dotnet_sections(&mut root);
         config.read_tls(&mut root)?;
         authentication = config.asked(&mut root, "authentication").or(authentication);
         let is_open = root.object.get("authentication").is_some_and(is_off);
@@ -278,13 +289,13 @@ impl FileConfig {
 
 /// Reads how many bytes one transaction may change.
 pub fn txn_max_bytes(text: &str) -> Result<u64, String> {
-    let bytes = text.trim().parse().ok().filter(|bytes| (1..=TRANSACTION_BYTES_MAX).contains(bytes));
+    let bytes = units::size_bytes(text).ok().filter(|bytes| (1..=TRANSACTION_BYTES_MAX).contains(bytes));
     bytes.ok_or_else(|| format!("{text:?} is not a size between 1 and {TRANSACTION_BYTES_MAX} bytes"))
 }
 
 /// Reads the time from which a query is logged as slow, in milliseconds; `off` is 0.
 pub fn slow_query_ms(text: &str) -> Result<u64, String> {
-    if text.trim().eq_ignore_ascii_case("off") { Ok(0) } else { phoenixmldb_state::units::duration_ms(text) }
+    if text.trim().eq_ignore_ascii_case("off") { Ok(0) } else { units::duration_ms(text) }
 }
 
 /// Reads roles: a list, or a text with commas.
@@ -400,7 +411,7 @@ mod tests {
         let config = FileConfig::parse(file, "f").unwrap();
         assert_eq!((config.bind.as_deref(), config.port), (Some("0.0.0.0"), Some(6000)));
         assert_eq!(config.callers.max_connections, Some(9));
-        let left_alone = ["server.tls", "storage", "logging", "query"];
+        let left_alone = ["server.tls", "storage.mapSize"];
         assert_eq!(config.warnings, left_alone.map(|key| format!("{key} has no effect")));
     }
 

@@ -4,13 +4,17 @@
 
 use super::addresses::{address, peers};
 use super::callers::CallerRules;
+use super::dotnet;
 use super::error::{ConfigError, wrong};
 use super::file::FileConfig;
+use super::log::{LogConfig, log_filter, log_level};
 use super::settings::{SettingFlags, check_settings, notes};
 use super::tls::{OpenTo, TlsConfig};
+use crate::limits::SHUTDOWN_TIMEOUT_MS_DEFAULT;
 use phoenixmldb_types::intent::{CLIENT_PORT_DEFAULT, PEER_PORT_DEFAULT};
-use phoenixmldb_types::{ClusterId, NodeName, Settings};
+use phoenixmldb_types::{ClusterId, NodeName, Settings, units};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Flags of a node, whatever its role. Flags win over the environment, that over the file, that over defaults.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -39,6 +43,9 @@ pub struct NodeFlags {
     /// Listen address for both ports [default: ::, all IPv6 and IPv4 interfaces]
     #[arg(long, alias = "host", env = "PHOENIXMLDB_BIND", hide_env_values = true)]
     pub bind: Option<String>,
+    /// Listen address for the Raft port only, such as an address on a dedicated network [default: --bind]
+    #[arg(long, env = "PHOENIXMLDB_RAFT_BIND", hide_env_values = true)]
+    pub raft_bind: Option<String>,
     /// Environment variable that PhoenixmlDb for .NET uses for --bind
     #[arg(long = "host-variable", hide = true, env = "PHOENIXMLDB_HOST", hide_env_values = true)]
     pub host: Option<String>,
@@ -68,6 +75,9 @@ pub struct NodeFlags {
     /// Failure domain of this node, such as a rack or availability zone; replicas are spread across zones
     #[arg(long, env = "PHOENIXMLDB_ZONE", hide_env_values = true)]
     pub zone: Option<String>,
+    /// Maximum time to shut down after SIGTERM, during which open transactions can finish [default: 30s]
+    #[arg(long, env = "PHOENIXMLDB_SHUTDOWN_TIMEOUT", hide_env_values = true, value_name = "TIME", value_parser = units::duration)]
+    pub shutdown_timeout: Option<Duration>,
     #[command(flatten)]
     pub settings: SettingFlags,
     /// Log level (error, warn, info, debug, trace), optionally per module: info,phoenixmldb_raft=debug [default: info]
@@ -89,30 +99,8 @@ fn port_number(text: &str) -> Result<u16, String> {
     u16::try_from(number).map_err(|_| format!("{number} is not between 0 and 65535"))
 }
 
-/// Reads a level by its name in the original product, or else a filter as that of `--log`.
-fn log_level(text: &str) -> Result<String, String> {
-    match text.to_lowercase().as_str() {
-        "information" => Ok("info".to_owned()),
-        "warning" => Ok("warn".to_owned()),
-        "critical" => Ok("error".to_owned()),
-        "none" => Ok("off".to_owned()),
-        _ => log_filter(text),
-    }
-}
-
-/// Checks a filter of the log. A mistyped level would count as the name of a part of the program, and hide everything
-/// else.
-fn log_filter(text: &str) -> Result<String, String> {
-    let levels = ["error", "warn", "info", "debug", "trace", "off"];
-    let is_level = |word: &str| levels.contains(&word.to_lowercase().as_str());
-    let wrong = text.split(',').map(str::trim).find(|part| !is_level(part.rsplit('=').next().unwrap_or_default()));
-    match wrong {
-        Some(part) => Err(format!(
-            "{part:?} is not a level ({}) or a module=level pair such as phoenixmldb_raft=debug",
-            levels.join(", ")
-        )),
-        None => Ok(text.to_owned()),
-    }
+fn without_brackets(host: &str) -> String {
+    host.trim_start_matches('[').trim_end_matches(']').to_owned()
 }
 
 impl NodeFlags {
@@ -126,7 +114,7 @@ impl NodeFlags {
         let mut settings = file.settings.clone();
         self.settings.apply(&mut settings)?;
         check_settings(&settings)?;
-        warnings.extend(file.warnings.iter().cloned().chain(notes(&settings)));
+        warnings.extend(file.warnings.iter().cloned().chain(dotnet::variable_warnings()).chain(notes(&settings)));
         Ok(settings)
     }
 
@@ -151,17 +139,44 @@ impl NodeFlags {
     /// The folder of this node: that of the flag, else of the file, else the one that `init` and `join` use. Without a
     /// cluster that is `/data` itself.
     #[must_use]
-    pub fn folder(&self, file: &FileConfig, cluster_node: Option<&NodeName>) -> PathBuf {
-        let found =
-            || cluster_node.map_or_else(|| PathBuf::from("/data"), |node| Path::new("/data").join(node.as_str()));
-        self.data.clone().or_else(|| file.data.clone()).unwrap_or_else(found)
+    pub fn folder(&self, file: &FileConfig, cluster_node: Option<&NodeName>, warnings: &mut Vec<String>) -> PathBuf {
+        let default =
+            cluster_node.map_or_else(|| PathBuf::from("/data"), |node| Path::new("/data").join(node.as_str()));
+        match (self.data.as_ref().or(file.data.as_ref()), &file.storage_path) {
+            (Some(given), _) => given.clone(),
+            (None, Some(storage_path)) => dotnet::data_directory(storage_path, default, warnings),
+            (None, None) => default,
+        }
     }
 
-    /// The address that both ports listen on.
+    /// The address that the client port listens on.
     #[must_use]
     pub fn listens_on(&self, file: &FileConfig) -> String {
-        let given = self.bind.as_ref().or(self.host.as_ref()).or(file.bind.as_ref()).map_or("::", String::as_str);
-        given.trim_start_matches('[').trim_end_matches(']').to_owned()
+        without_brackets(self.bind.as_ref().or(self.host.as_ref()).or(file.bind.as_ref()).map_or("::", String::as_str))
+    }
+
+    /// The address that the Raft port listens on, if it is configured separately.
+    #[must_use]
+    pub fn raft_listens_on(&self, file: &FileConfig) -> Option<String> {
+        self.raft_bind.as_deref().or(file.raft_bind.as_deref()).map(without_brackets)
+    }
+
+    #[must_use]
+    pub fn shutdown_timeout(&self, file: &FileConfig) -> Duration {
+        self.shutdown_timeout.or(file.shutdown_timeout).unwrap_or(Duration::from_millis(SHUTDOWN_TIMEOUT_MS_DEFAULT))
+    }
+
+    /// The key, flag and value of each setting that both programs show in the same way.
+    #[must_use]
+    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 4] {
+        let log = self.log(file);
+        let level_flag = if self.log.is_some() { "log" } else { "log_level" };
+        [
+            ("server.raftBind", "raft_bind", self.raft_listens_on(file).unwrap_or_default()),
+            ("server.shutdownTimeout", "shutdown_timeout", format!("{}ms", self.shutdown_timeout(file).as_millis())),
+            ("logging.level", level_flag, log.level),
+            ("logging.file", "", log.file.map(|path| path.display().to_string()).unwrap_or_default()),
+        ]
     }
 
     /// The certificate of the client port. Errors: one of the two files is missing, or TLS is required without them.
@@ -184,9 +199,9 @@ impl NodeFlags {
     }
 
     #[must_use]
-    pub fn log_filter(&self) -> String {
-        // The Raft library logs much at every level that does not concern operators.
-        format!("openraft=error,{}", self.log.as_ref().or(self.log_level.as_ref()).map_or("info", String::as_str))
+    pub fn log(&self, file: &FileConfig) -> LogConfig {
+        let level = self.log.as_ref().or(self.log_level.as_ref()).or(file.log_level.as_ref());
+        LogConfig { level: level.map_or("info", String::as_str).to_owned(), file: file.log_file.clone() }
     }
 
     #[must_use]
@@ -202,23 +217,5 @@ impl NodeFlags {
             return Err(wrong("--port", format!("{port} is also the Raft port")));
         }
         Ok((port, raft_port))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_filter_with_a_mistyped_level_is_refused() {
-        for good in ["info", "DEBUG", "warn,phoenixmldb_raft=trace", "phoenixmldb_raft::rpc=off"] {
-            assert_eq!(log_filter(good).as_deref(), Ok(good));
-        }
-        for bad in ["", "inof", "phoenixmldb_raft", "info,", "a=b"] {
-            assert!(log_filter(bad).unwrap_err().contains("is not a level"), "{bad:?}");
-        }
-        let levels = ["Debug", "Information", "Warning", "Critical", "None"].map(|level| log_level(level).unwrap());
-        assert_eq!(levels, ["Debug", "info", "warn", "error", "off"]);
-        assert!(log_level("Informative").is_err());
     }
 }

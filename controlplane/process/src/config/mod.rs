@@ -6,6 +6,8 @@
 //! | `flags`, `settings` | the flags of a node, and those of the cluster's settings |
 //! | `file`, `section`, `addresses` | the JSON file: its keys, one object of it, and lists of other nodes |
 //! | `comments`, `unique_keys` | JSON as people write it, and without keys that stand twice |
+//! | `dotnet` | the sections and variables of PhoenixmlDb for .NET |
+//! | `log` | the level and destination of the log |
 //! | `sources` | where each value comes from |
 //! | `users` | users and roles in that file |
 //! | `callers` | what a node asks of its callers beyond what the cluster asks |
@@ -15,9 +17,11 @@
 mod addresses;
 mod callers;
 mod comments;
+mod dotnet;
 mod error;
 mod file;
 mod flags;
+mod log;
 mod node;
 mod section;
 mod settings;
@@ -32,6 +36,7 @@ pub use callers::CallerRules;
 pub use error::ConfigError;
 pub use file::{FileConfig, NodeRole, slow_query_ms, txn_max_bytes};
 pub use flags::NodeFlags;
+pub use log::LogConfig;
 pub use node::ProcessConfig;
 pub use settings::check_settings;
 pub use show::{ConfigVerb, add_recorded, run};

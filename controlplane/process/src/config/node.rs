@@ -9,6 +9,7 @@ use phoenixmldb_types::{ClusterId, NodeName, Settings};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What a node is started with. All values are checked.
 #[derive(Clone)]
@@ -51,6 +52,8 @@ pub struct ProcessConfig {
     pub settings: Settings,
     /// The settings that were given explicitly.
     pub given: Vec<Given>,
+    /// The maximum time from the first signal to the exit.
+    pub shutdown_timeout: Duration,
     pub clock: Arc<dyn Clock>,
     /// The runtime of Raft and of the peer port.
     pub raft_runtime: tokio::runtime::Handle,

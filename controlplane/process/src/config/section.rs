@@ -23,6 +23,10 @@ impl<'a> Section<'a> {
         (path, self.object.get(key))
     }
 
+    pub(super) fn knows(&self, key: &str) -> bool {
+        self.known.contains(&key)
+    }
+
     pub(super) fn get<T>(
         &mut self,
         key: &'static str,

@@ -103,10 +103,19 @@ impl<'a> Sources<'a> {
         match preset {
             // The flag of a preset wins over the file.
             Some(preset) if self.source(preset.flag).is_some() => self.of(preset.flag, preset.key),
-            _ if self.file.given.contains(key) => Origin::File(self.file_name.clone()),
+            _ if self.is_in_file(key) => Origin::File(self.file_name.clone()),
             Some(preset) => self.of(preset.flag, preset.key),
             None => Origin::Default,
         }
+    }
+
+    fn is_in_file(&self, key: &str) -> bool {
+        let dotnet_key = match key {
+            "server.data" => "storage.path",
+            "server.autoIndex" => "indexing.autoIndex",
+            _ => key,
+        };
+        self.file.given.contains(key) || self.file.given.contains(dotnet_key)
     }
 
     /// The settings of the cluster that were given explicitly.

@@ -34,9 +34,11 @@ pub(crate) fn advertised(config: &ProcessConfig, client: u16, peer: u16) -> Resu
         Some(given) => checked(given, client)?,
         None => host_port(&host(&config.bind), client),
     };
+    // A Raft port that listens everywhere is also reachable at the advertised host.
+    let has_own_host = config.raft_bind != config.bind && !(is_any(&config.raft_bind) && config.advertise.is_some());
     let peer = match &config.advertise_raft {
         Some(given) => checked(given, peer)?,
-        None if config.raft_bind != config.bind => host_port(&host(&config.raft_bind), peer),
+        None if has_own_host => host_port(&host(&config.raft_bind), peer),
         // Both ports have the same host unless they are configured separately.
         None => host_port(client.rsplit_once(':').map_or(client.as_str(), |(host, _)| host), peer),
     };
