@@ -117,7 +117,7 @@ pub(crate) fn documents_client(channel: Channel) -> DocumentServiceClient<Channe
 }
 
 fn containers(channel: Channel) -> ContainerServiceClient<Channel> {
-    ContainerServiceClient::new(channel)
+    ContainerServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 /// A random id, the same in all attempts of a call on a container, so that the call is applied once.
@@ -214,7 +214,7 @@ impl Client {
     }
 
     /// Stores an XML or JSON document, subject to a precondition, and returns its new version. Documents larger than 64
-    /// MiB are streamed as in [`Client::put_document_from`].
+    /// MiB, as text or in their stored form, are streamed as in [`Client::put_document_from`].
     ///
     /// The write is applied at most once, regardless of retries. After an error, [`ClientError::leaves_open`] reports
     /// whether it may have been applied.
@@ -229,13 +229,28 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         let content = within_bound(content, STREAMED_DOCUMENT_BYTES_MAX)?;
-        if content.len() > DOCUMENT_BYTES_MAX {
-            let open = || Ok(std::io::Cursor::new(content.clone()));
-            return Box::pin(self.put_document_from(container, name, open, options)).await;
+        self.put_content(options.request(container, name), content).await
+    }
+
+    /// Sends the content in one message if the node accepts that, and otherwise as a stream.
+    pub(crate) async fn put_content(
+        &self,
+        put: PutDocumentRequest,
+        content: Bytes,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        if content.len() <= DOCUMENT_BYTES_MAX {
+            match self.put_message(PutDocumentRequest { content: content.clone(), ..put.clone() }).await {
+                // Only the node knows the size of the stored form, which can be many times that of the text.
+                Err(error) if error.code() == Some(Code::TooLarge) => {}
+                answer => return answer,
+            }
         }
+        Box::pin(self.put_stream(put, || Ok(std::io::Cursor::new(content.clone())))).await
+    }
+
+    async fn put_message(&self, message: PutDocumentRequest) -> Result<PutDocumentResponse, ClientError> {
         let ticket = self.inner.session.begin();
-        let message = PutDocumentRequest { content, ..options.request(container, name) };
-        let leader = self.leader_of(container, name);
+        let leader = self.leader_of(&message.container, &message.name);
         self.run_write(leader.as_deref(), |channel| {
             let write_id = Some(ticket.write_id());
             let request = self.request(PutDocumentRequest { write_id, ..message.clone() });

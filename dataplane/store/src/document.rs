@@ -73,6 +73,31 @@ impl EncodedDocument {
         Ok(Self::new(encoder.finish(), text.len() as u64))
     }
 
+    /// As [`Self::from_text`], but holds at most `bytes_max` of blocks in memory. The inner error is the encoded size of
+    /// a document that exceeds it.
+    pub fn from_text_within(
+        text: &[u8],
+        options: &ParseOptions,
+        bytes_max: usize,
+    ) -> Result<Result<Self, usize>, ParseError> {
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
+        let mut take = |block: Vec<u8>| {
+            bytes += block.len();
+            if bytes <= bytes_max {
+                blocks.push(block);
+            }
+        };
+        let mut encoder = Encoder::new(is_json(text)).with_receiver(&mut take);
+        if is_json(text) {
+            parse_json_into(text, &mut encoder)?;
+        } else {
+            parse_into(text, options, &mut encoder)?;
+        }
+        let document = Self::new(encoder.finish(), text.len() as u64);
+        Ok(if bytes <= bytes_max { Ok(Self { blocks, ..document }) } else { Err(bytes) })
+    }
+
     /// As [`Self::from_text`], for text that comes in pieces. `take` gets each block as soon as it is complete, and the result has
     /// none.
     pub fn from_pieces(parser: PieceParser<'_>, take: &mut dyn FnMut(Vec<u8>)) -> Result<Self, ParseError> {

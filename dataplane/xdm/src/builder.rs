@@ -114,7 +114,8 @@ impl TreeBuilder {
                 max: u32::MAX as usize,
             });
         };
-        if self.open.len() > limits::XML_DEPTH_MAX {
+        // The deepest element may still have attributes and text.
+        if self.open.len() > limits::XML_DEPTH_MAX && kind == NodeKind::Element {
             return Err(SinkError::TooLarge { what: "the element nesting depth", max: limits::XML_DEPTH_MAX });
         }
         columns.kind.push(kind);
@@ -159,7 +160,11 @@ impl TreeBuilder {
         }
         let (top, level) = (source.level[from], self.open.len());
         let deepest = source.level[from..to].iter().map(|found| usize::from(found - top) + level).max().unwrap_or(0);
-        if deepest > limits::XML_DEPTH_MAX {
+        let is_too_deep = |row: usize| {
+            source.kind[row] == NodeKind::Element
+                && usize::from(source.level[row] - top) + level > limits::XML_DEPTH_MAX
+        };
+        if deepest > limits::XML_DEPTH_MAX && (from..to).any(is_too_deep) {
             return Err(SinkError::TooLarge { what: "the element nesting depth", max: limits::XML_DEPTH_MAX });
         }
         let narrow = |value: usize| u32::try_from(value).expect("checked above");

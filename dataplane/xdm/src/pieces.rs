@@ -3,7 +3,7 @@
 
 use crate::cursor::ParseError;
 use crate::events::EventSink;
-use crate::limits::{FIRST_WINDOW_BYTES, WINDOW_BYTES, WINDOW_BYTES_MAX};
+use crate::limits::{FIRST_WINDOW_BYTES, RESTORED_WINDOW_BYTES_MAX, WINDOW_BYTES, WINDOW_BYTES_MAX};
 use crate::parse::ParseOptions;
 use crate::window::{Sizes, Window};
 
@@ -16,8 +16,10 @@ pub struct PieceParser<'a> {
 impl<'a> PieceParser<'a> {
     /// `pieces` gives the next bytes, and `None` after the last. Errors: those of the document's encoding.
     pub fn open(pieces: &'a mut dyn FnMut() -> Option<Vec<u8>>, options: &'a ParseOptions) -> Result<Self, ParseError> {
-        let (first, step, window_max) = (FIRST_WINDOW_BYTES, WINDOW_BYTES, WINDOW_BYTES_MAX);
-        let window = Window::open(pieces, Sizes { first, step, window_max, document_max: options.bytes_max })?;
+        let window_max = if options.is_restored { RESTORED_WINDOW_BYTES_MAX } else { WINDOW_BYTES_MAX };
+        let sizes =
+            Sizes { first: FIRST_WINDOW_BYTES, step: WINDOW_BYTES, window_max, document_max: options.bytes_max };
+        let window = Window::open(pieces, sizes)?;
         Ok(Self { window, options })
     }
 
@@ -143,6 +145,54 @@ mod tests {
                 assert_eq!((found.is_ok(), &found), (is_valid, &whole(&bytes, &options)));
             }
         }
+    }
+
+    #[test]
+    fn a_text_is_limited_by_its_length_without_escapes() {
+        let options = ParseOptions::default();
+        for unit in ["&lt;&#x85;", "]]&gt;\r\n", "&#x1D11E;", "é&amp;"] {
+            for before in ["<a b='>'>", "<a><![CDATA[<]]>", "<a><!--<-->", "<a><?p <?>"] {
+                let text = format!("<r>{}{before}{}</a></r>", "<a/>".repeat(99), unit.repeat(120));
+                let expected = whole(text.as_bytes(), &options).unwrap();
+                for step in 1..12 {
+                    assert_eq!(in_pieces(text.as_bytes(), step, 500, &options).as_ref(), Ok(&expected));
+                    assert_eq!(in_pieces(expected.as_bytes(), step, 500, &options).as_ref(), Ok(&expected));
+                }
+            }
+        }
+        for length in 300..400 {
+            let text = format!("<r>{}]]>{}</r>", "x".repeat(length), "x".repeat(99));
+            assert!(in_pieces(text.as_bytes(), 1, 1 << 20, &options).is_err(), "{length}");
+        }
+        let sections = format!("<r>{}</r>", "<![CDATA[0123456789]]>".repeat(51));
+        let error = in_pieces(sections.as_bytes(), 10, 500, &options).unwrap_err();
+        assert!(error.message.contains("exceeds the limit of 500 bytes"), "{error}");
+    }
+
+    #[test]
+    fn the_first_start_tag_may_end_beyond_the_first_window() {
+        let options = ParseOptions::default();
+        let text = format!("<!--{0}--><r a='{0}'><b/></r>", "x".repeat(FIRST));
+        assert_eq!(in_pieces(text.as_bytes(), 10, 1 << 20, &options), Ok(whole(text.as_bytes(), &options).unwrap()));
+    }
+
+    #[test]
+    fn the_parser_rejects_exactly_the_nesting_that_a_tree_cannot_have() {
+        let options = ParseOptions::default();
+        let max = crate::limits::XML_DEPTH_MAX;
+        let xml = |depth: usize| format!("{}x<!--c-->{}", "<a b='1'>".repeat(depth), "</a>".repeat(depth));
+        let json = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
+        let number = |depth: usize| "[".repeat(depth - 1) + "1" + &"]".repeat(depth - 1);
+        for depth in [max, max + 1] {
+            for text in [xml(depth), json(depth), number(depth)] {
+                let bytes = text.as_bytes();
+                assert_eq!(crate::json::parse_document(bytes, &options).is_ok(), depth == max);
+                assert_eq!(whole(bytes, &options).is_ok(), depth == max);
+                assert_eq!(in_pieces(bytes, 4_096, 1 << 20, &options).is_ok(), depth == max);
+            }
+        }
+        let restored = ParseOptions { is_restored: true, ..options };
+        assert!(in_pieces(xml(max + 1).as_bytes(), 4_096, 1 << 20, &restored).is_ok());
     }
 
     #[test]

@@ -24,6 +24,13 @@ pub(crate) struct Sizes {
     pub(crate) document_max: usize,
 }
 
+/// The message for a value that a parser would have to hold in memory as a whole.
+pub(crate) fn too_long(bytes_max: usize) -> String {
+    format!(
+        "a single text node, comment or tag exceeds the limit of {bytes_max} bytes: split it across several elements"
+    )
+}
+
 pub(crate) struct Window<'a> {
     pieces: &'a mut dyn FnMut() -> Option<Vec<u8>>,
     sizes: Sizes,
@@ -72,12 +79,20 @@ impl<'a> Window<'a> {
         self.at = 0;
         let (left, max) = (self.text.len(), self.sizes.window_max);
         if left > max {
-            let next = "split it across several elements";
-            return Err(self
-                .error_at(0, format!("a single text node, comment or tag exceeds the limit of {max} bytes: {next}")));
+            return Err(self.error_at(0, too_long(max)));
         }
         // The parser begins anew with what is left. Doubling it keeps the time linear.
         self.read(left.min(max - left).max(self.sizes.step))
+    }
+
+    /// Most text that a parser may need at once, in bytes.
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.sizes.window_max
+    }
+
+    /// Whether so much text is waiting that the parser should take what it can instead of waiting for the next tag.
+    pub(crate) fn has_long_rest(&self) -> bool {
+        self.text.len() - self.at > self.sizes.first / 4
     }
 
     /// Reads a little further and drops nothing, so that an error can tell the word at which it is. A later error does not count.

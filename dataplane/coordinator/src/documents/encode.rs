@@ -1,13 +1,16 @@
 //! Turns the text of a document into what shards store: parsed, bounded, indexed, and placed by its shard key.
 
 use crate::blocking::run_blocking;
+use crate::coordinator::Coordinator;
 use crate::documents::index_values::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::Metadata;
-use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, METADATA_BYTES_MAX};
+use phoenixmldb_types::limits::{
+    DOCUMENT_BYTES_MAX, METADATA_BYTES_MAX, RESTORED_DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX,
+};
+use phoenixmldb_types::{MapContainer, Metadata};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::is_json;
 
@@ -20,6 +23,34 @@ pub(crate) fn bounded_metadata(metadata: Metadata) -> Result<Metadata, Coordinat
     Ok(metadata)
 }
 
+fn parse_options(container: &MapContainer, is_verbatim: bool) -> ParseOptions {
+    // Updates keep whitespace in any container, so a stored document may have some.
+    let strip_whitespace = container.strip_whitespace && !is_verbatim;
+    ParseOptions { strip_whitespace, is_restored: is_verbatim, ..ParseOptions::default() }
+}
+
+impl Coordinator {
+    /// How a document that comes in one message is parsed.
+    pub(crate) fn parse_options(&self, container: &MapContainer) -> ParseOptions {
+        parse_options(container, self.is_verbatim())
+    }
+
+    /// How a streamed document is parsed. What a get returns of it has to fit into a stream, too.
+    pub(crate) fn stream_options(&self, container: &MapContainer) -> ParseOptions {
+        let options = self.parse_options(container);
+        if self.is_verbatim() {
+            return ParseOptions { bytes_max: RESTORED_DOCUMENT_BYTES_MAX, ..options };
+        }
+        let bytes_max = STREAMED_DOCUMENT_BYTES_MAX;
+        ParseOptions { bytes_max, serialized_bytes_max: Some(bytes_max), ..options }
+    }
+
+    /// How much of a streamed document may precede its shard key, in bytes. An update may have moved the key anywhere.
+    pub(crate) fn bytes_before_key_max(&self) -> usize {
+        if self.is_verbatim() { STREAMED_DOCUMENT_BYTES_MAX } else { DOCUMENT_BYTES_MAX }
+    }
+}
+
 /// Parses and encodes the text of a put. Errors: [`CoordinatorError::TooLarge`], [`CoordinatorError::Malformed`],
 /// [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`].
 pub(crate) fn encode_document(
@@ -27,21 +58,28 @@ pub(crate) fn encode_document(
     text: &[u8],
     metadata: Option<&Metadata>,
 ) -> Result<EncodedDocument, CoordinatorError> {
+    encode_document_with(document, text, metadata, &parse_options(document.container, false))
+}
+
+/// As [`encode_document`], with options from [`Coordinator::parse_options`].
+pub(crate) fn encode_document_with(
+    document: DocumentRef<'_>,
+    text: &[u8],
+    metadata: Option<&Metadata>,
+    options: &ParseOptions,
+) -> Result<EncodedDocument, CoordinatorError> {
     if text.len() > DOCUMENT_BYTES_MAX {
         return Err(CoordinatorError::TooLarge { what: "the document", bytes: text.len(), max: DOCUMENT_BYTES_MAX });
     }
-    let options = ParseOptions { strip_whitespace: document.container.strip_whitespace, ..ParseOptions::default() };
-    let parsed = run_blocking(text.len(), || EncodedDocument::from_text(text, &options));
+    let parsed = run_blocking(text.len(), || EncodedDocument::from_text_within(text, options, DOCUMENT_BYTES_MAX));
     let encoded = parsed.map_err(|error| {
         let (container, document) = document.names();
         CoordinatorError::Malformed { container, document, json: is_json(text), error }
     })?;
     // The log carries the encoded form, which can be longer than the text: UTF-16 becomes UTF-8, and numbers of JSON
     // get a type.
-    if encoded.encoded_bytes() > DOCUMENT_BYTES_MAX {
-        let (what, bytes) = ("the encoded document", encoded.encoded_bytes());
-        return Err(CoordinatorError::TooLarge { what, bytes, max: DOCUMENT_BYTES_MAX });
-    }
+    let too_large = |bytes| CoordinatorError::TooLarge { what: "the encoded document", bytes, max: DOCUMENT_BYTES_MAX };
+    let encoded = encoded.map_err(too_large)?;
     let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
     let encoded = EncodedDocument { metadata, ..encoded };
     run_blocking(text.len(), || with_placement(document, with_postings(document.container, encoded)?))
@@ -50,7 +88,7 @@ pub(crate) fn encode_document(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer};
+    use phoenixmldb_types::{ContainerId, ContainerName, DocumentName};
 
     #[test]
     fn the_encoded_form_is_bounded_as_well() {

@@ -40,7 +40,7 @@ pub use request::{DocumentInfo, GetRequest, PutRequest, ReadAnswer};
 pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::encode_document;
+use crate::documents::encode::encode_document_with;
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
@@ -75,7 +75,8 @@ impl Coordinator {
         request: &PutRequest<'_>,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
-        let encoded = encode_document(document, request.content, request.metadata.as_ref())?;
+        let options = self.parse_options(document.container);
+        let encoded = encode_document_with(document, request.content, request.metadata.as_ref(), &options)?;
         self.put_encoded(document, encoded, request, deadline).await
     }
 

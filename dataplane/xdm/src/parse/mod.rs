@@ -7,6 +7,8 @@
 //! the document; callers that want external entities pass a [`Loader`]. Iterative. Nesting, names, attributes and
 //! expansion are bounded by [`limits`].
 
+mod long_values;
+mod read_back;
 mod start_tag;
 
 #[cfg(test)]
@@ -35,11 +37,23 @@ pub struct ParseOptions {
     pub strip_whitespace: bool,
     /// Largest document accepted, in bytes.
     pub bytes_max: usize,
+    /// Largest size of an XML document when it is serialized again, in bytes. Escapes, entities and attribute defaults
+    /// can make that several times its text. `None`: it is not measured.
+    pub serialized_bytes_max: Option<usize>,
+    /// The text is that of a stored document, which is restored. It may exceed the limits on nesting, attributes and
+    /// single values, which updates or earlier releases did not enforce.
+    pub is_restored: bool,
 }
 
 impl Default for ParseOptions {
     fn default() -> Self {
-        Self { document_uri: None, strip_whitespace: false, bytes_max: limits::XML_DOCUMENT_BYTES_MAX }
+        Self {
+            document_uri: None,
+            strip_whitespace: false,
+            bytes_max: limits::XML_DOCUMENT_BYTES_MAX,
+            serialized_bytes_max: None,
+            is_restored: false,
+        }
     }
 }
 
@@ -99,7 +113,9 @@ pub(crate) fn parse_window(
         window.at = cursor.at;
         Ok(())
     }
+    long_values::read_first_tag(window, options)?;
     let mut parser = Parser::new(options, sink, &no_entities);
+    parser.text_bytes_max = window.bytes_max();
     parser.allow_entities_for(window.read_bytes);
     let end = window.text.len();
     part(window, end, |cursor| parser.begin(cursor))?;
@@ -108,6 +124,10 @@ pub(crate) fn parse_window(
         // Tags, references and texts have no `<` in them. So those before the last one are complete.
         let end = if window.is_last { window.text.len() } else { window.text.rfind('<').unwrap_or(0) };
         part(window, end, |cursor| parser.content(cursor))?;
+        // A long text is unescaped as it arrives, so that its limit does not depend on how it is written.
+        let more = if window.has_long_rest() { long_values::complete_bytes(&window.text[window.at..]) } else { 0 };
+        let end = window.at + more;
+        part(window, end, |cursor| parser.content(cursor).and_then(|()| parser.check_text(cursor)))?;
         if parser.open.is_empty() {
             break;
         }
@@ -124,10 +144,12 @@ pub(crate) fn parse_window(
     part(window, end, |cursor| parser.end(cursor))
 }
 
+/// How markup that may contain a `<` begins and ends.
+const DELIMITERS: [(&str, &str); 3] = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>")];
+
 /// Whether a text begins with markup that may have a `<` in it, and lacks the end of that.
 fn is_cut_short(text: &str) -> bool {
-    let ends = [("<!--", "-->"), ("<![CDATA[", "]]>"), ("<?", "?>")];
-    ends.iter().any(|(begin, end)| text.strip_prefix(begin).is_some_and(|rest| !rest.contains(end)))
+    DELIMITERS.iter().any(|(begin, end)| text.strip_prefix(begin).is_some_and(|rest| !rest.contains(end)))
 }
 
 /// An element whose end tag has not been read yet.
@@ -161,6 +183,9 @@ struct Parser<'a> {
     last_scope: u64,
     /// Character data that has not been sent yet.
     text: String,
+    text_bytes_max: usize,
+    /// Size of the document so far when it is serialized, if the options limit it.
+    serialized_bytes: usize,
     /// Bytes that entity references have added, and how many they may add.
     expanded_bytes: usize,
     expanded_bytes_max: usize,
@@ -205,6 +230,8 @@ impl<'a> Parser<'a> {
             scope: 1,
             last_scope: 1,
             text: String::new(),
+            text_bytes_max: usize::MAX,
+            serialized_bytes: 0,
             expanded_bytes: 0,
             expanded_bytes_max: 0,
             defaults_bytes: 0,
@@ -267,10 +294,12 @@ impl<'a> Parser<'a> {
                 let text = Str::from(&*line_ends(&cursor.text[begin..cursor.at]));
                 let doctype = Doctype { text, nodes_before: nodes, stands_alone: self.dtd.stands_alone };
                 send!(self, cursor, doctype(&doctype));
+                self.count_serialized(cursor, doctype.text.len())?;
                 continue;
             } else {
                 return Ok(());
             }
+            self.count_serialized(cursor, cursor.at - begin)?;
             nodes += 1;
         }
     }
@@ -381,6 +410,7 @@ impl<'a> Parser<'a> {
 
     fn markup(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         self.flush_text(cursor)?;
+        let begin = cursor.at;
         if cursor.eat("</") {
             let name = cursor.name()?;
             let element = self.open.pop().expect("content is read while an element is open");
@@ -391,27 +421,27 @@ impl<'a> Parser<'a> {
             cursor.require(">")?;
             self.unbind(&element);
             send!(self, cursor, end_element());
-            Ok(())
         } else if cursor.eat("<!--") {
             let text = cursor.comment()?;
             send!(self, cursor, comment(&line_ends(text)));
-            Ok(())
         } else if cursor.eat("<?") {
             let (target, data) = cursor.processing_instruction()?;
             send!(self, cursor, processing_instruction(target, &line_ends(data)));
-            Ok(())
         } else {
-            self.element_start(cursor)
+            return self.element_start(cursor);
         }
+        self.count_serialized(cursor, cursor.at - begin)
     }
 
     fn flush_text(&mut self, cursor: &Cursor<'_>) -> Result<(), ParseError> {
         if self.text.is_empty() {
             return Ok(());
         }
+        self.check_text(cursor)?;
         let blank = || self.text.bytes().all(|b| matches!(b, b' ' | b'\t' | b'\n' | b'\r'));
         let preserve = self.open.last().is_some_and(|open| open.preserve_space);
         if !self.options.strip_whitespace || preserve || !blank() {
+            self.count_text(cursor)?;
             send!(self, cursor, text(&self.text));
         }
         self.text.clear();

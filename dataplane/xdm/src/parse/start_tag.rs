@@ -27,7 +27,7 @@ fn is_repeated<'n, T: Clone + Eq + Hash + 'n>(
 }
 
 /// An attribute as written: name, value, declared type.
-type Written<'t> = (Str, Cow<'t, str>, AttributeType);
+pub(super) type Written<'t> = (Str, Cow<'t, str>, AttributeType);
 
 impl Parser<'_> {
     pub(super) fn element_start(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
@@ -54,7 +54,7 @@ impl Parser<'_> {
             if is_repeated(attributes.iter().map(|(name, ..)| name), &mut many, &attribute) {
                 return Err(cursor.error(format!("duplicate attribute {attribute} in <{name}>")));
             }
-            if attributes.len() >= limits::XML_ATTRIBUTES_MAX {
+            if attributes.len() >= limits::XML_ATTRIBUTES_MAX && !self.options.is_restored {
                 let max = limits::XML_ATTRIBUTES_MAX;
                 return Err(cursor.error(format!("<{name}> has more than {max} attributes")));
             }
@@ -63,6 +63,7 @@ impl Parser<'_> {
             attributes.push((attribute, value, kind));
         };
         self.add_defaults(cursor, &name, &mut attributes, &mut many)?;
+        self.check_start_tag(cursor, &name, &attributes, empty)?;
         self.emit_start(cursor, &name, &attributes)?;
         if empty {
             let element = self.open.pop().expect("just begun");

@@ -144,6 +144,21 @@ pub(super) fn escape(out: &mut String, text: &str, in_attribute: bool) {
     out.push_str(&text[from..]);
 }
 
+/// Length of a text after [`escape`], in bytes.
+pub(crate) fn escaped_bytes(text: &str, in_attribute: bool) -> usize {
+    let plain = plain_bytes(text.as_bytes());
+    let bytes = |c: char| match c {
+        '<' | '>' => "&lt;".len(),
+        '&' | '\r' => "&amp;".len(),
+        '"' if in_attribute => "&quot;".len(),
+        '\n' | '\t' if in_attribute => "&#xA;".len(),
+        '\u{2028}' => "&#x2028;".len(),
+        '\u{7F}'..='\u{9F}' => "&#x7F;".len(),
+        _ => c.len_utf8(),
+    };
+    plain + text[plain..].chars().map(bytes).sum::<usize>()
+}
+
 /// Writes a node as XML, without a document type declaration.
 #[must_use]
 pub fn to_xml(node: &Node) -> String {
