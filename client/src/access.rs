@@ -1,6 +1,7 @@
 //! Authentication and authorization: users, roles and API keys.
 
 use crate::encryption::refuse;
+use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
@@ -14,7 +15,7 @@ use phoenixmldb_tls::{fingerprint, new_key};
 use std::time::Duration;
 
 fn access(channel: Channel) -> AccessServiceClient<Channel> {
-    AccessServiceClient::new(channel)
+    AccessServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 /// Nodes that did not receive a change in time and still apply the previous state. Usually empty.

@@ -1,6 +1,7 @@
 //! Index management.
 
 use crate::documents::call_id;
+use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
@@ -10,7 +11,7 @@ use phoenixmldb_proto::v1::{
 };
 
 fn indexes(channel: Channel) -> IndexServiceClient<Channel> {
-    IndexServiceClient::new(channel)
+    IndexServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 impl Client {

@@ -67,7 +67,8 @@ async fn connect(address: &str) -> Result<ControlServiceClient<Channel>, PeerErr
         Endpoint::from_shared(format!("http://{address}")).map_err(|error| unreachable(error.to_string()))?;
     let channel = tokio::time::timeout(CONNECT_LIMIT * 2, endpoint.connect_timeout(CONNECT_LIMIT).connect()).await;
     let channel = channel.map_err(|_| unreachable(format!("no connection within {} ms", CONNECT_LIMIT.as_millis())))?;
-    Ok(ControlServiceClient::new(channel.map_err(|error| unreachable(deepest(&error)))?))
+    let channel = channel.map_err(|error| unreachable(deepest(&error)))?;
+    Ok(ControlServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
 
 /// The text of the innermost cause. That of the error itself is only "transport error".
@@ -153,10 +154,7 @@ pub async fn announce(address: &str, cluster_id: &str, node: &NodeName) -> Resul
 /// Returns the control leader's view of the cluster, through the Raft port of any member.
 pub async fn look(address: &str, cluster_id: &str) -> Result<ClusterSnapshot, PeerError> {
     let request = || GetSnapshotRequest { cluster_id: cluster_id.to_owned(), ..GetSnapshotRequest::default() };
-    let answer = ask_leader(address, |client| async move {
-        client.max_decoding_message_size(MESSAGE_BYTES_MAX).get_snapshot(request()).await
-    })
-    .await?;
+    let answer = ask_leader(address, |mut client| async move { client.get_snapshot(request()).await }).await?;
     ClusterSnapshot::decode(answer.snapshot)
         .map_err(|error| PeerError::Stranger { address: address.to_owned(), reason: error.to_string() })
 }

@@ -19,6 +19,7 @@
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
 //! | `kept_queries.rs`, `kept_trees.rs` | compiled queries, and what the node offers for keeping decoded documents |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
+//! | `item_size.rs` | the limit on one item of a result |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
 //!
 //! Two exceptions: `coordinator.rs` holds the table of open transactions, `transactions/table.rs`, and compiled queries,
@@ -38,6 +39,7 @@ mod coordinator;
 pub mod crash_point;
 pub mod documents;
 mod error;
+pub mod item_size;
 mod kept_queries;
 mod kept_trees;
 pub mod limits;

@@ -5,4 +5,5 @@ mod connections;
 pub mod encryption;
 pub mod health;
 pub mod http;
+pub(crate) mod oversized;
 pub mod port;

@@ -10,6 +10,7 @@
 //! result in memory.
 
 use crate::error::CoordinatorError;
+use crate::item_size;
 use crate::limits::FETCHED_BYTES_MAX;
 use crate::memory_pool::MemoryReservation;
 use crate::query::batch::ItemBatch;
@@ -60,6 +61,9 @@ impl ResultSender {
             batch.truncate(usize::try_from(room).unwrap_or(usize::MAX));
         }
         let (count, bytes) = (batch.lengths.len() as u64, batch.text.len() as u64);
+        if let Some(message) = batch.lengths.iter().copied().find_map(item_size::refusal) {
+            return Err(CoordinatorError::Query { code: item_size::ERROR_CODE.to_owned(), message, place: None });
+        }
         batch.form = self.form.take_if(|_| count > 0);
         self.summary.items += count;
         self.summary.truncated |= full;

@@ -401,6 +401,10 @@ impl<'a> PartWriter<'a> {
         } else if let Some(joined) = item.as_node().and_then(|node| node.tree.facts()) {
             written.document = format!("{}/{}", joined.container, joined.name);
         }
+        if let Some(message) = phoenixmldb_coordinator::item_size::refusal(written.text.len()) {
+            let code = phoenixmldb_coordinator::item_size::ERROR_CODE.to_owned();
+            return Err(TransportError::Query { code, message, offset: None });
+        }
         self.bytes += written.text.len();
         self.part.items.push(written);
         let full = self.part.items.len() == QUERY_ITEMS_PER_MESSAGE || self.bytes >= FRAGMENT_PART_BYTES;
