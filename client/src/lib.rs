@@ -37,6 +37,7 @@
 //! | `pool` | the connection pool and load balancing |
 //! | `leader_cache` | the cache of shard leaders |
 //! | `session` | sequence numbers for idempotent writes |
+//! | [`restore`] | storing the documents of a backup |
 //! | `sign_in` | authentication |
 //! | `confirmed` | the majority's view of the cluster during a partition |
 //! | [`peer`] | requests to the Raft port before a node joins |
@@ -61,6 +62,7 @@ mod packed_items;
 pub mod peer;
 mod pool;
 pub mod query;
+pub mod restore;
 pub mod retry;
 mod session;
 mod sign_in;

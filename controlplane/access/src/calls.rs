@@ -102,7 +102,9 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("CheckShards", cluster(Operate)),
             ("TransferLeadership", cluster(Operate)),
             ("SetMaintenance", cluster(Operate)),
-            ("RecordBackup", cluster(Operate)),
+            // Needs `operate`, or what a backup of all containers needs: `monitor`, and `get` on each of them.
+            ("RecordBackup", Need::Login),
+            ("MarkRestore", container(&[Container])),
             ("RemoveNode", cluster(Operate)),
             ("RebuildNode", cluster(Operate)),
             ("AcceptDataLoss", cluster(Operate)),

@@ -11,7 +11,8 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::{
-    access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, settings,
+    access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, restores,
+    settings,
 };
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
@@ -99,6 +100,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                     Err(Refusal::ContainerNotFound(name.to_string()))
                 };
             };
+            state.restores.remove(name);
             state.version += 1;
             state.record(*now_ms, Level::Info, "control", &format!("container {name} deleted"), "operator");
             Ok(Outcome::ContainerDeleted(Some(deleted.id)))
@@ -148,6 +150,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::TrustAuthorities { node, user, now_ms } => Ok(certificates::trust(state, node, user, *now_ms)),
         Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, *now_ms),
         Command::ChangeAccess { change, by, now_ms } => access::change(state, change, by, *now_ms),
+        Command::BeginRestore { containers, restore, now_ms } => restores::begin(state, containers, restore, *now_ms),
+        Command::EndRestore { containers, restore, now_ms } => Ok(restores::end(state, containers, restore, *now_ms)),
         Command::RecordBackup { backup, now_ms } => {
             // A backup with --at, or one that took long, may show an earlier moment than the last one.
             if state.last_backup.is_none_or(|last| last.at_ms < backup.at_ms) {

@@ -10,7 +10,7 @@ use crate::refusal::Refusal;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     Access, CallId, ClusterId, ClusterMap, ContainerName, GroupId, MapContainer, MapNode, NodeName, RaftId, Security,
-    Settings, ShardId, ShardMap,
+    Settings, ShardId, ShardMap, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -131,6 +131,9 @@ pub struct ClusterState {
     /// The newest backup of all containers that the cluster was told of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup: Option<Backup>,
+    /// Containers whose restore is running or was interrupted. A name is marked just before its container is created.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub restores: BTreeMap<ContainerName, UnfinishedRestore>,
     /// How closed the cluster is, and whose certificates count.
     #[serde(default, skip_serializing_if = "Security::is_default")]
     pub security: Security,
@@ -164,6 +167,7 @@ impl ClusterState {
             nodes: self.nodes.values().map(|record| record.node.clone()).collect(),
             containers: self.containers.values().cloned().collect(),
             next_container: self.next_container,
+            restores: self.restores.clone(),
             removed: self.removed.keys().copied().collect(),
             settings: self.settings.clone(),
             security: self.security.clone(),

@@ -7,7 +7,7 @@ use crate::node_state::{Level, NodeState};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     CallId, ClusterId, ContainerId, ContainerName, GroupId, Index, IndexChange, MapNode, NodeName, SecurityLevel,
-    Settings, ShardId, ShardKeyPath,
+    Settings, ShardId, ShardKeyPath, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -205,6 +205,10 @@ pub enum Command {
         by: String,
         now_ms: u64,
     },
+    /// Marks the containers that a restore is about to create or resume. Refused if one of them exists without this mark.
+    BeginRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
+    /// Removes this mark from the containers that have it.
+    EndRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
 }
 
 /// A backup of all containers.
@@ -300,6 +304,7 @@ impl Command {
             Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => 8,
             Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => 10,
             Self::ChangeAccess { .. } => 9,
+            Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
         }
     }
 
@@ -330,6 +335,8 @@ impl Command {
             | Self::ReplaceDisk { .. }
             | Self::SetMaintenance { .. }
             | Self::RecordBackup { .. }
+            | Self::BeginRestore { .. }
+            | Self::EndRestore { .. }
             | Self::AcceptDataLoss { .. }
             | Self::CompleteIndexes { .. }
             | Self::TrustAuthorities { .. }

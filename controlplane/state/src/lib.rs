@@ -24,6 +24,7 @@
 //! | `balancing` | commands about evening out the nodes |
 //! | `certificates` | commands about how closed the cluster is, and whose certificates count |
 //! | `maintenance` | commands about nodes that others do without for a while |
+//! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
 //! | `balancing_mode` | whether that happens |
 //! | [`cluster`], [`node_state`] | the state itself, and the rules that always hold |
@@ -55,6 +56,7 @@ mod nodes;
 pub mod outcome;
 mod placing;
 pub mod refusal;
+mod restores;
 pub mod settings;
 pub mod units;
 

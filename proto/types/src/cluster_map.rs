@@ -16,7 +16,7 @@ use crate::name::ContainerName;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Settings that hold for the whole cluster.
@@ -171,6 +171,15 @@ impl MapContainer {
     }
 }
 
+/// Marks a container into which a backup has not been restored completely.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnfinishedRestore {
+    /// Identifies the backup: the SHA-256 checksum of its manifest.
+    pub backup: String,
+    /// The point in time that the backup reflects, in UTC.
+    pub backup_time: String,
+}
+
 /// The nodes, containers, settings and shards of a cluster, at one version.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct ClusterMap {
@@ -190,6 +199,9 @@ pub struct ClusterMap {
     /// was deleted. 0 in maps of the first releases, which did not have this field.
     #[serde(default)]
     pub next_container: u64,
+    /// Containers whose restore is running or was interrupted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub restores: BTreeMap<ContainerName, UnfinishedRestore>,
     /// Disks of removed nodes. A node that has the name of one of them and another disk may join.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub removed: BTreeSet<RaftId>,

@@ -44,7 +44,7 @@ fn one_of_each() -> Vec<Command> {
 }
 
 /// One command of each kind that was added after release 0.1.0, behind those above: a list for each generation.
-fn one_of_each_new() -> [Vec<Command>; 10] {
+fn one_of_each_new() -> [Vec<Command>; 11] {
     let reason = "three votes bear the loss of one".to_owned();
     let votes =
         Command::SetControllers { added: vec![name("node6")], removed: vec![name("node4")], reason, now_ms: 18 };
@@ -122,6 +122,7 @@ fn one_of_each_new() -> [Vec<Command>; 10] {
             Command::SetChain { chain: "company".into(), now_ms: 26 },
             change(AccessChange::Import { access: super::access::backup() }),
         ],
+        vec![super::restores::begin(&["archive", "prices"], "5e1f"), super::restores::end(&["prices"], "5e1f")],
     ]
 }
 
@@ -165,6 +166,7 @@ fn golden_commands_of_later_releases_never_change() {
         (include_str!("../../golden/commands-8.jsonl"), include_str!("../../golden/snapshot-8.json")),
         (include_str!("../../golden/commands-9.jsonl"), include_str!("../../golden/snapshot-9.json")),
         (include_str!("../../golden/commands-10.jsonl"), include_str!("../../golden/snapshot-10.json")),
+        (include_str!("../../golden/commands-11.jsonl"), include_str!("../../golden/snapshot-11.json")),
     ];
     let mut state = ClusterState::default();
     for command in one_of_each() {

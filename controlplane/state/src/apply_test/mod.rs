@@ -9,6 +9,7 @@ mod containers;
 mod formats;
 mod nodes;
 mod placing;
+mod restores;
 
 use crate::limits::{CALLS_MAX, CONTAINERS_MAX, EVENT_TEXT_BYTES_MAX, EVENTS_MAX, NODES_MAX};
 use crate::{

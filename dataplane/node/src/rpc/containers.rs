@@ -9,9 +9,10 @@ use phoenixmldb_proto::v1::container_service_server::ContainerService;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse, DeleteContainerRequest,
     DeleteContainerResponse, GetContainerRequest, GetContainerResponse, ListContainersRequest, ListContainersResponse,
+    UnfinishedRestore,
 };
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{CallId, Code, IndexChange, IndexDefinition, MapContainer, ShardKeyPath};
+use phoenixmldb_types::{CallId, ClusterMap, Code, IndexChange, IndexDefinition, MapContainer, ShardKeyPath};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -28,7 +29,12 @@ impl ContainerRpc {
     }
 }
 
-fn container_to_wire(container: &MapContainer, (documents, bytes): (u64, u64)) -> ContainerInfo {
+/// `map` is absent until the shards are placed.
+fn container_to_wire(
+    map: Option<&ClusterMap>,
+    container: &MapContainer,
+    (documents, bytes): (u64, u64),
+) -> ContainerInfo {
     let options = ContainerOptions {
         shard_key_path: container.shard_key_path.as_ref().map(ToString::to_string).unwrap_or_default(),
         preserve_whitespace: Some(!container.strip_whitespace),
@@ -41,6 +47,10 @@ fn container_to_wire(container: &MapContainer, (documents, bytes): (u64, u64)) -
         created_ms: container.created_ms,
         documents,
         bytes,
+        unfinished_restore: map.and_then(|map| map.restores.get(&container.name)).map(|restore| UnfinishedRestore {
+            backup: restore.backup.clone(),
+            backup_time: restore.backup_time.clone(),
+        }),
     }
 }
 
@@ -92,14 +102,18 @@ impl ContainerRpc {
                 }
             }
         }
-        Ok(Response::new(CreateContainerResponse { container: Some(container_to_wire(&container, (0, 0))), created }))
+        let map = coordinator.router().map().ok();
+        let container = Some(container_to_wire(map.as_deref(), &container, (0, 0)));
+        Ok(Response::new(CreateContainerResponse { container, created }))
     }
 
     async fn get(&self, request: Request<GetContainerRequest>) -> Result<Response<GetContainerResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let name = request.into_inner().name;
         let (container, counts) = coordinator.container(&name, limit).await.map_err(status)?;
-        Ok(Response::new(GetContainerResponse { container: Some(container_to_wire(&container, counts)) }))
+        let map = coordinator.router().map().ok();
+        let container = Some(container_to_wire(map.as_deref(), &container, counts));
+        Ok(Response::new(GetContainerResponse { container }))
     }
 
     async fn list(&self, request: Request<ListContainersRequest>) -> Result<Response<ListContainersResponse>, Status> {
@@ -110,7 +124,8 @@ impl ContainerRpc {
             false => map.containers.iter().map(|container| (container.clone(), (0, 0))).collect(),
         };
         containers.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
-        let containers = containers.iter().map(|(container, counts)| container_to_wire(container, *counts)).collect();
+        let containers =
+            containers.iter().map(|(container, counts)| container_to_wire(Some(&*map), container, *counts)).collect();
         Ok(Response::new(ListContainersResponse { containers }))
     }
 

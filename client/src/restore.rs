@@ -1,0 +1,52 @@
+//! Requests that restore a backup. They need the `container` permission on the containers that they name.
+
+use crate::documents::PutOptions;
+use crate::leader_cache::cluster;
+use crate::{Client, ClientError};
+use bytes::Bytes;
+use phoenixmldb_proto::admin::MarkRestoreRequest;
+use phoenixmldb_proto::v1::{PutDocumentRequest, PutDocumentResponse};
+use std::io;
+use tokio::io::AsyncRead;
+
+fn verbatim(container: &str, name: &str, options: PutOptions) -> PutDocumentRequest {
+    PutDocumentRequest { verbatim: true, ..options.request(container, name) }
+}
+
+impl Client {
+    /// Like [`Client::put_document_with`], for content that a read returned. It is stored as it is: whitespace is kept in
+    /// any container, and it may exceed limits that did not apply when it was first stored. Nodes of earlier releases
+    /// treat the request as an ordinary put.
+    pub async fn restore_document(
+        &self,
+        container: &str,
+        name: &str,
+        content: impl Into<Bytes>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        self.put_content(verbatim(container, name, options), content.into()).await
+    }
+
+    /// Like [`Client::restore_document`], but streams the content as in [`Client::put_document_from`].
+    pub async fn restore_document_from<R: AsyncRead + Unpin>(
+        &self,
+        container: &str,
+        name: &str,
+        open: impl Fn() -> io::Result<R>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        self.put_stream(verbatim(container, name, options), open).await
+    }
+
+    /// Marks the containers of a restore as unfinished before they are created, or removes the marks afterwards.
+    ///
+    /// Errors: `CONTAINER_EXISTS` if a container to be marked exists without this mark; `UNSUPPORTED` or `REFUSED` while
+    /// nodes run an earlier release.
+    pub async fn mark_restore(&self, mark: MarkRestoreRequest) -> Result<(), ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(mark.clone());
+            async move { cluster(channel).mark_restore(request).await.map(drop) }
+        })
+        .await
+    }
+}
