@@ -20,6 +20,7 @@
 
 use crate::documents::{PutOptions, ReadOptions, documents_client};
 use crate::error::is_transport;
+use crate::limits::MESSAGE_BYTES_MAX;
 use crate::{Client, ClientError};
 use bytes::{Bytes, BytesMut};
 use futures::SinkExt;
@@ -110,6 +111,17 @@ impl DocumentReader {
     }
 }
 
+fn get_request(container: &str, name: &str, options: ReadOptions) -> GetDocumentRequest {
+    GetDocumentRequest {
+        container: container.to_owned(),
+        name: name.to_owned(),
+        consistency: options.consistency.into(),
+        at_timestamp: options.at_timestamp,
+        shard_key: options.shard_key,
+        format: options.format.into(),
+    }
+}
+
 fn long_request<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(Client::stream_timeout());
@@ -147,8 +159,16 @@ impl Client {
         open: impl Fn() -> io::Result<R>,
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
-        let (ticket, put) = (self.inner.session.begin(), options.request(container, name));
-        let leader = self.leader_of(container, name);
+        self.put_stream(options.request(container, name), open).await
+    }
+
+    pub(crate) async fn put_stream<R: AsyncRead + Unpin>(
+        &self,
+        put: PutDocumentRequest,
+        open: impl Fn() -> io::Result<R>,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let ticket = self.inner.session.begin();
+        let leader = self.leader_of(&put.container, &put.name);
         self.run_upload(leader.as_deref(), |channel| {
             let (sender, pieces) = mpsc::channel(0);
             let sent = send_pieces(PutDocumentRequest { write_id: Some(ticket.write_id()), ..put.clone() }, open(), sender);
@@ -176,28 +196,47 @@ impl Client {
         name: &str,
         options: ReadOptions,
     ) -> Result<DocumentReader, ClientError> {
-        let message = GetDocumentRequest {
-            container: container.to_owned(),
-            name: name.to_owned(),
-            consistency: options.consistency.into(),
-            at_timestamp: options.at_timestamp,
-            shard_key: options.shard_key,
-            format: options.format.into(),
+        let Some(head) = self.get_document_within(container, name, options.clone(), MESSAGE_BYTES_MAX).await? else {
+            return self.stream_document(container, name, options).await;
         };
-        let (leader, timeout) = (self.reader_of(container, name), self.options().request_timeout);
-        let whole = self.run(leader.as_deref(), |channel| {
+        Ok(DocumentReader { head, rest: None, node: String::new(), timeout: self.options().request_timeout })
+    }
+
+    /// Like [`Client::get_document_with`], but returns `None` instead of receiving a response of more than `bytes_max`,
+    /// including metadata, or one that does not fit into a single message.
+    pub async fn get_document_within(
+        &self,
+        container: &str,
+        name: &str,
+        options: ReadOptions,
+        bytes_max: usize,
+    ) -> Result<Option<GetDocumentResponse>, ClientError> {
+        let message = get_request(container, name, options);
+        let leader = self.reader_of(container, name);
+        self.run(leader.as_deref(), |channel| {
             let request = self.request(message.clone());
             async move {
-                match documents_client(channel).get_document(request).await {
+                match documents_client(channel).max_decoding_message_size(bytes_max).get_document(request).await {
                     Ok(answer) => Ok(Some(answer.into_inner())),
                     Err(status) if is_too_large(&status) => Ok(None),
                     Err(status) => Err(status),
                 }
             }
-        });
-        if let Some(head) = whole.await? {
-            return Ok(DocumentReader { head, rest: None, node: String::new(), timeout });
-        }
+        })
+        .await
+    }
+
+    /// Like [`Client::read_document`], but no chunk exceeds 1 MiB, whatever the size of the document.
+    ///
+    /// Additional error: `TOO_LARGE` if the node runs a release without streaming.
+    pub async fn stream_document(
+        &self,
+        container: &str,
+        name: &str,
+        options: ReadOptions,
+    ) -> Result<DocumentReader, ClientError> {
+        let message = get_request(container, name, options);
+        let timeout = self.options().request_timeout;
         let begun = self.run_on(|channel| {
             let request = long_request(message.clone());
             async move {

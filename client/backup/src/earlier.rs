@@ -1,30 +1,84 @@
-//! What a backup has of a container already: from the archive on which it builds, and from its own earlier layers.
+//! Which document versions a backup has already: from the archive on which it builds, or from its own earlier layers.
+//!
+//! The latter are kept in a temporary journal, so that an archive is never read back and can be written to a pipe.
 
-use crate::layers::{Documents, Layers};
+use crate::error::BackupError;
+use crate::files::{Scratch, Shared};
+use crate::layers::Documents;
+use crate::limits::CHUNK_BYTES;
 use crate::read::Archive;
+use phoenixmldb_types::DocumentName;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io::{Read, Seek};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
+use std::path::Path;
 
-/// Earlier layers, from the archive that is being written and from its base.
+/// One version of a document.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Version {
+    pub name: DocumentName,
+    /// Its commit timestamp.
+    pub version: u64,
+}
+
+/// The versions of a container's documents, in the order of their names.
+pub type Versions<'a> = Box<dyn Iterator<Item = Result<Version, BackupError>> + 'a>;
+
 pub struct Earlier<R> {
-    files: Vec<R>,
-    /// Layers of the base, by the container's number.
-    base: BTreeMap<u64, Layers>,
+    base: Option<Archive<R>>,
+    journal: Shared<Scratch>,
+    /// Where the journal has the last complete listing of each container, by the container's number.
+    listings: BTreeMap<u64, Range<u64>>,
+    /// The listing that is being recorded: what the journal has of it, and what has not been written yet.
+    open: Range<u64>,
+    pending: Vec<u8>,
 }
 
 impl<R: Read + Seek> Earlier<R> {
-    /// `written` reads what [`crate::Writer`] has written.
-    pub fn new(written: R, base: Option<Archive<R>>) -> Self {
-        let Some(base) = base else { return Self { files: vec![written], base: BTreeMap::new() } };
-        let ids = base.manifest().containers.iter().map(|container| container.id);
-        let layers = ids.map(|id| (id, base.layers_of(id, 1))).collect();
-        Self { files: [written].into_iter().chain(base.into_files()).collect(), base: layers }
+    /// A long journal moves to an unnamed file in `scratch_folder`.
+    #[must_use]
+    pub fn new(base: Option<Archive<R>>, scratch_folder: &Path) -> Self {
+        let journal = Shared::new(Scratch::new(scratch_folder));
+        Self { base, journal, listings: BTreeMap::new(), open: 0..0, pending: Vec::new() }
     }
 
-    /// The documents of a container; `written` is what [`crate::Writer::begin`] has returned.
-    pub fn documents(&mut self, container: u64, written: Layers) -> Documents<'_, R> {
-        let mut layers = self.base.get(&container).cloned().unwrap_or_default();
-        layers.extend(written);
-        Documents::new(&mut self.files, layers, None)
+    /// Returns what the backup has of a container, and begins to record what it will have after the next layer.
+    pub fn begin<'a>(&mut self, container: u64) -> Versions<'a>
+    where
+        R: 'a,
+    {
+        self.open.start = self.open.end;
+        self.pending.clear();
+        if let Some(listing) = self.listings.get(&container) {
+            let journal = BufReader::new(self.journal.section(listing.clone()));
+            let versions = serde_json::Deserializer::from_reader(journal).into_iter::<Version>();
+            return Box::new(versions.map(|version| version.map_err(|error| BackupError::Io(error.into()))));
+        }
+        let layers = self.base.as_ref().map(|base| base.layers_of(container)).unwrap_or_default();
+        let entries = Documents::new(layers, None);
+        Box::new(entries.map(|entry| entry.map(|entry| Version { name: entry.name, version: entry.version })))
+    }
+
+    /// Records the next document of the container, whether or not it has changed.
+    pub fn record(&mut self, version: &Version) -> Result<(), BackupError> {
+        serde_json::to_writer(&mut self.pending, version).map_err(io::Error::from)?;
+        if self.pending.len() as u64 >= CHUNK_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    /// Makes what was recorded since [`Self::begin`] the listing of the container.
+    pub fn end(&mut self, container: u64) -> Result<(), BackupError> {
+        self.flush()?;
+        self.listings.insert(container, self.open.clone());
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), BackupError> {
+        let mut journal = self.journal.lock();
+        journal.seek(SeekFrom::Start(self.open.end))?;
+        journal.write_all(&self.pending)?;
+        self.open.end += self.pending.len() as u64;
+        self.pending.clear();
+        Ok(())
     }
 }

@@ -7,36 +7,46 @@
 //! manifest.json.sha256             the SHA-256 of the manifest
 //! ```
 //!
-//! An archive can be written to a pipe, and is read from a file. Its files never become files on a disk, so their names
+//! An archive can be written to a pipe, and is read from a file, in memory that does not depend on the size of its
+//! documents. Its files never become files on a disk, so their names
 //! cannot lead anywhere. `tar`, `zstd`, `sha256sum` and `jq` read it too.
 //!
 //! | file | what |
 //! |---|---|
 //! | [`manifest`] | what an archive holds |
 //! | [`document`] | a line of the documents |
+//! | [`content`] | a document that is read, with its content in memory or as a stream |
+//! | `long_line` | reads a line that is too long for memory |
+//! | `part` | reads one file of documents |
 //! | [`layers`] | reads the documents of a container |
 //! | [`mod@write`] | writes an archive |
 //! | [`earlier`] | what a backup has already, so that only changes are added |
 //! | `entries` | finds the files of an archive |
+//! | `files` | ranges of a shared file, and temporary files |
 //! | [`read`] | opens an archive |
 //! | [`secrets`] | users, roles and keys, encrypted |
 //! | [`error`] | why an archive is refused |
 
 #![allow(missing_docs)] // Only the command line imports this crate: a comment that repeats a name helps nobody.
 
+pub mod content;
 pub mod document;
 pub mod earlier;
 mod entries;
 pub mod error;
+mod files;
 pub mod layers;
 pub mod limits;
+mod long_line;
 pub mod manifest;
+mod part;
 pub mod read;
 pub mod secrets;
 pub mod write;
 
+pub use content::{Content, Entry};
 pub use document::Document;
-pub use earlier::Earlier;
+pub use earlier::{Earlier, Version};
 pub use error::BackupError;
 pub use manifest::{Container, Manifest, Since, Source};
 pub use read::Archive;
@@ -45,10 +55,26 @@ pub use write::Writer;
 
 use sha2::{Digest, Sha256};
 use std::fmt::Write;
+use std::io::{self, Read};
 
 /// The SHA-256 of these bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().fold(String::with_capacity(64), |mut text, byte| {
+    hexadecimal(&Sha256::digest(bytes))
+}
+
+/// As [`sha256`], for everything that a reader returns.
+pub(crate) fn sha256_of(mut reader: impl Read) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    let mut buffer = Vec::new();
+    while reader.by_ref().take(limits::CHUNK_BYTES).read_to_end(&mut buffer)? > 0 {
+        hash.update(&buffer);
+        buffer.clear();
+    }
+    Ok(hexadecimal(&hash.finalize()))
+}
+
+fn hexadecimal(digest: &[u8]) -> String {
+    digest.iter().fold(String::with_capacity(64), |mut text, byte| {
         write!(text, "{byte:02x}").expect("a String takes all text");
         text
     })

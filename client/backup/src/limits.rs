@@ -1,13 +1,26 @@
 //! Bounds of an archive, each with its unit and reason. What a cluster holds stays below them; an archive beyond them
 //! is no backup, or was made to exhaust its reader.
 
+use phoenixmldb_types::limits::RESTORED_DOCUMENT_BYTES_MAX;
+
 /// Size of the lines after which a file of documents ends, in bytes: large enough to compress well, and small enough to
-/// be checked in memory before any of it is used.
+/// be assembled in memory.
 pub const PART_BYTES: u64 = 32 << 20;
 
-/// Largest file of documents, compressed or not, in bytes: [`PART_BYTES`], and one more line of the largest size. That
-/// is a document of 1 GiB and a quarter for how it is written, in which JSON escapes every character, with its metadata.
-pub const PART_BYTES_MAX: u64 = PART_BYTES + (2_576 << 20);
+/// Longest line that is read into memory, in bytes. Everything but the content has to fit: 1 MiB of metadata, in which
+/// JSON may turn each byte into six.
+pub const LINE_BYTES_MAX: u64 = 8 << 20;
+
+/// How much of a longer line or of a file is processed at a time, in bytes: enough that the edges cost nothing.
+pub const CHUNK_BYTES: u64 = 256 << 10;
+
+/// Size up to which temporary data stays in memory, in bytes: a file of documents that ends with a line of
+/// [`LINE_BYTES_MAX`].
+pub const SCRATCH_BYTES_MAX: usize = (PART_BYTES + LINE_BYTES_MAX) as usize;
+
+/// Largest file of documents, compressed or not, in bytes: [`PART_BYTES`], and one more line with the largest document,
+/// in which JSON escapes every character.
+pub const PART_BYTES_MAX: u64 = PART_BYTES + LINE_BYTES_MAX + 2 * RESTORED_DOCUMENT_BYTES_MAX as u64;
 
 /// Largest manifest, in bytes: it has about 200 bytes for each [`PART_BYTES`], so this one belongs to 40 TiB.
 pub const MANIFEST_BYTES_MAX: u64 = 256 << 20;
@@ -15,7 +28,7 @@ pub const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 /// Most files in an archive, in files: as many as the largest manifest can list.
 pub const FILES_MAX: usize = 2_000_000;
 
-/// Most layers of a container, in layers of files: one of each may be in memory. A backup that needs as many does not
+/// Most layers of a container, in layers of files: one line of each is in memory. A backup that needs as many does not
 /// keep up with the cluster's writes.
 pub const LAYERS_MAX: usize = 16;
 

@@ -1,25 +1,25 @@
 //! Opens an archive: checks its manifest, and finds the files that the manifest lists.
 
+use crate::content::Entry;
 use crate::entries::{self, Place};
 use crate::error::BackupError;
-use crate::layers::{Documents, Layers, Stored, content};
+use crate::files::Shared;
+use crate::layers::{Documents, Layers, Stored};
 use crate::limits::MANIFEST_BYTES_MAX;
-use crate::manifest::{FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part};
+use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part};
 use crate::sha256;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::io::{Read, Seek};
+use std::io::{Read, Seek, SeekFrom};
 
 /// An archive whose manifest is right, and whose files have the names and sizes that the manifest lists.
 #[derive(Debug)]
 pub struct Archive<R> {
-    /// The archive itself, and the one on which it builds.
-    files: Vec<R>,
     manifest: Manifest,
     /// SHA-256 of the manifest.
     sha256: String,
     /// Of each container in the manifest.
-    layers: Vec<Layers>,
+    layers: Vec<Layers<R>>,
 }
 
 /// What every version of the manifest has.
@@ -28,6 +28,17 @@ struct Version {
     format: u32,
     #[serde(default)]
     release: String,
+}
+
+/// Reads a part of an archive that has to be there in full.
+fn content<R: Read + Seek>(file: &mut R, name: &str, at: u64, size: u64) -> Result<Vec<u8>, BackupError> {
+    file.seek(SeekFrom::Start(at))?;
+    let mut bytes = Vec::new();
+    file.take(size).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 == size {
+        return Ok(bytes);
+    }
+    Err(BackupError::CutShort(format!("{name} should have {size} bytes, but has {}", bytes.len())))
 }
 
 /// Reads the manifest. Returns its SHA-256, too.
@@ -66,8 +77,11 @@ impl<R: Read + Seek> Archive<R> {
         let mut places = entries::find(&mut file)?;
         let (manifest, sha256) = manifest(&mut file, &places)?;
         places.retain(|name, _| ![MANIFEST, MANIFEST_SUM].contains(&name.as_str()));
+        let file = Shared::new(file);
         let mut find = |part: &Part| match places.remove(&part.file) {
-            Some(place) if place.bytes == part.bytes => Ok(Stored { part: part.clone(), archive: 0, at: place.at }),
+            Some(place) if place.bytes == part.bytes => {
+                Ok(Stored { part: part.clone(), file: file.section(place.at..place.at + place.bytes) })
+            }
             Some(place) => {
                 let why = format!("it has {} bytes, expected {}", place.bytes, part.bytes);
                 Err(BackupError::damaged(&part.file, why))
@@ -77,14 +91,14 @@ impl<R: Read + Seek> Archive<R> {
         let mut layers = Vec::new();
         for container in &manifest.containers {
             let of_layer = |layer: &Vec<Part>| layer.iter().map(&mut find).collect::<Result<Vec<_>, _>>();
-            layers.push(container.layers.iter().map(of_layer).collect::<Result<Layers, _>>()?);
+            layers.push(container.layers.iter().map(of_layer).collect::<Result<Layers<R>, _>>()?);
         }
         for part in &manifest.unused {
             find(part)?;
         }
         match places.keys().next() {
             Some(name) => Err(BackupError::foreign(name, format!("{MANIFEST} does not list it"))),
-            None => Ok(Self { files: vec![file], manifest, sha256, layers }),
+            None => Ok(Self { manifest, sha256, layers }),
         }
     }
 
@@ -96,10 +110,8 @@ impl<R: Read + Seek> Archive<R> {
             return Err(BackupError::Base { time: since.time, why: "the specified base is a different backup" });
         }
         for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
-            let below = base.layers_of(container.id, self.files.len());
-            layers.splice(0..0, below);
+            layers.splice(0..0, base.layers_of(container.id));
         }
-        self.files.extend(base.files);
         Ok(self)
     }
 
@@ -113,12 +125,10 @@ impl<R: Read + Seek> Archive<R> {
         }
     }
 
-    /// The layers of the container with this number, in an archive that will be at place `archive` of the open ones.
-    pub(crate) fn layers_of(&self, id: u64, archive: usize) -> Layers {
+    /// The layers of the container with this number.
+    pub(crate) fn layers_of(&self, id: u64) -> Layers<R> {
         let place = self.manifest.containers.iter().position(|container| container.id == id);
-        let mut layers = place.map(|place| self.layers[place].clone()).unwrap_or_default();
-        layers.iter_mut().flatten().for_each(|file| file.archive += archive);
-        layers
+        place.map(|place| self.layers[place].clone()).unwrap_or_default()
     }
 
     #[must_use]
@@ -132,14 +142,18 @@ impl<R: Read + Seek> Archive<R> {
         &self.sha256
     }
 
-    pub(crate) fn into_files(self) -> Vec<R> {
-        self.files
-    }
-
     /// The documents of a container, in the order of their names; `container` is its place in the manifest. An archive
     /// that is not complete has only those that have changed.
-    pub fn documents(&mut self, container: usize) -> Documents<'_, R> {
+    #[must_use]
+    pub fn documents(&self, container: usize) -> Documents<R> {
         let expected = self.manifest.since.is_none().then_some(self.manifest.containers[container].documents);
-        Documents::new(&mut self.files, self.layers[container].clone(), expected)
+        Documents::new(self.layers[container].clone(), expected)
+    }
+
+    /// As [`Self::documents`], for all containers in the order of the manifest.
+    pub fn all_documents(&self) -> impl Iterator<Item = Result<(&Container, Entry<R>), BackupError>> {
+        self.manifest.containers.iter().enumerate().flat_map(move |(place, container)| {
+            self.documents(place).map(move |entry| entry.map(|entry| (container, entry)))
+        })
     }
 }

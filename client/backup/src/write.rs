@@ -1,31 +1,33 @@
-//! Writes an archive from its beginning to its end, also to a pipe. At most one file of documents is in memory.
+//! Writes an archive from its beginning to its end, also to a pipe.
+//!
+//! A tar header states the size of its file, so each file of documents is assembled first: in memory, or in a temporary
+//! file if it holds a large document.
 
 use crate::document::Document;
 use crate::error::BackupError;
-use crate::layers::{Layers, Stored};
+use crate::files::Scratch;
 use crate::limits::PART_BYTES;
+use crate::long_line::{CONTENT_BEGIN, CONTENT_END};
 use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source};
 use crate::secrets::Secrets;
-use crate::sha256;
+use crate::{sha256, sha256_of};
 use phoenixmldb_types::DocumentName;
-use std::io::Write;
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
 use zstd::stream::write::Encoder;
 
 /// How hard documents are compressed: the level at which `zstd` is still faster than a cluster can be read.
 const LEVEL: i32 = 3;
-
-/// A block of a tar archive, in bytes: the header of a file has one, and its content is filled up to whole ones.
-const BLOCK: u64 = 512;
 
 /// Writes layers of containers one after the other, each with its documents in the order of their names.
 pub struct Writer<W: Write> {
     tar: tar::Builder<W>,
     /// The time of the files, in seconds since 1970.
     time_s: u64,
-    position: u64,
+    scratch_folder: PathBuf,
     files: usize,
-    /// Without their counts and files.
-    containers: Vec<(Container, Layers)>,
+    /// The number and the layers of each container.
+    containers: Vec<(u64, Vec<Vec<Part>>)>,
     /// The layer that is being written: its container, and the last name in it.
     layer: Option<(usize, Option<DocumentName>)>,
     /// The file of documents that is being filled.
@@ -34,15 +36,70 @@ pub struct Writer<W: Write> {
 }
 
 struct OpenFile {
-    encoder: Encoder<'static, Vec<u8>>,
+    encoder: Encoder<'static, Scratch>,
     line_bytes: u64,
     documents: u64,
 }
 
+impl OpenFile {
+    fn new(scratch_folder: &Path) -> io::Result<Self> {
+        Ok(Self { encoder: Encoder::new(Scratch::new(scratch_folder), LEVEL)?, line_bytes: 0, documents: 0 })
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.line_bytes += bytes.len() as u64;
+        self.encoder.write_all(bytes)
+    }
+
+    fn end_line(&mut self) -> io::Result<()> {
+        self.documents += 1;
+        self.append(b"\n")
+    }
+}
+
+/// A document whose content arrives in chunks. If it is dropped before [`Self::finish`], the archive has nothing of it.
+pub struct StreamedDocument<'a, W: Write> {
+    writer: &'a mut Writer<W>,
+    name: DocumentName,
+    file: OpenFile,
+}
+
+impl<W: Write> StreamedDocument<'_, W> {
+    /// Appends to the content.
+    pub fn append(&mut self, text: &str) -> Result<(), BackupError> {
+        let quoted = serde_json::to_vec(text).map_err(io::Error::from)?;
+        Ok(self.file.append(&quoted[1..quoted.len() - 1])?)
+    }
+
+    /// Adds the document to the layer. Errors: as for [`Writer::add`].
+    pub fn finish(self) -> Result<(), BackupError> {
+        let Self { writer, name, mut file } = self;
+        writer.advance_to(&name)?;
+        file.append(CONTENT_END)?;
+        file.end_line()?;
+        writer.open = Some(file);
+        writer.end_file()
+    }
+}
+
 impl<W: Write> Writer<W> {
     pub fn new(out: W, time_s: u64) -> Self {
-        let (containers, tar) = (Vec::new(), tar::Builder::new(out));
-        Self { tar, time_s, position: 0, files: 0, containers, layer: None, open: None, secrets: None }
+        Self {
+            tar: tar::Builder::new(out),
+            time_s,
+            scratch_folder: std::env::temp_dir(),
+            files: 0,
+            containers: Vec::new(),
+            layer: None,
+            open: None,
+            secrets: None,
+        }
+    }
+
+    /// Puts temporary files into this directory instead of the system's.
+    #[must_use]
+    pub fn with_scratch_folder(self, folder: &Path) -> Self {
+        Self { scratch_folder: folder.to_owned(), ..self }
     }
 
     /// The archive is to have these users, roles and keys.
@@ -50,72 +107,87 @@ impl<W: Write> Writer<W> {
         self.secrets = Some(secrets);
     }
 
-    /// Begins a container, or its next layer. Returns the layers that it has.
-    pub fn begin(&mut self, container: Container) -> Result<Layers, BackupError> {
+    /// Begins a container, or its next layer.
+    pub fn begin(&mut self, container: Container) -> Result<(), BackupError> {
         self.end_file()?;
-        let place = self.containers.iter().position(|(known, _)| known.id == container.id);
+        let place = self.containers.iter().position(|(id, _)| *id == container.id);
         let place = place.unwrap_or_else(|| {
-            self.containers.push((container, Layers::new()));
+            self.containers.push((container.id, Vec::new()));
             self.containers.len() - 1
         });
-        let layers = &mut self.containers[place].1;
-        layers.retain(|files| !files.is_empty());
-        let earlier = layers.clone();
-        layers.push(Vec::new());
+        self.containers[place].1.push(Vec::new());
         self.layer = Some((place, None));
-        Ok(earlier)
+        Ok(())
     }
 
     /// Adds a document to the layer that was begun last. Error: its name does not come after that of the one before.
     pub fn add(&mut self, document: &Document) -> Result<(), BackupError> {
-        let (_, last) = self.layer.as_mut().expect("a layer was begun");
-        if let Some(last) = last.as_ref().filter(|last| **last >= document.name) {
-            return Err(BackupError::Order { name: document.name.to_string(), last: last.to_string() });
-        }
-        *last = Some(document.name.clone());
+        self.advance_to(&document.name)?;
         let file = match &mut self.open {
             Some(file) => file,
-            None => {
-                let encoder = Encoder::new(Vec::new(), LEVEL)?;
-                self.open.insert(OpenFile { encoder, line_bytes: 0, documents: 0 })
-            }
+            None => self.open.insert(OpenFile::new(&self.scratch_folder)?),
         };
-        let mut line = serde_json::to_vec(document).map_err(std::io::Error::from)?;
-        line.push(b'\n');
-        file.encoder.write_all(&line)?;
-        file.line_bytes += line.len() as u64;
-        file.documents += 1;
+        file.append(&serde_json::to_vec(document).map_err(io::Error::from)?)?;
+        file.end_line()?;
         if file.line_bytes >= PART_BYTES { self.end_file() } else { Ok(()) }
+    }
+
+    /// Whether adding this document is likely to write to the output, which may block for long if that is a pipe.
+    #[must_use]
+    pub fn is_about_to_write(&self, document: &Document) -> bool {
+        let line_bytes = self.open.as_ref().map_or(0, |open| open.line_bytes);
+        line_bytes + 2 * document.content.len() as u64 >= PART_BYTES - PART_BYTES / 64
+    }
+
+    /// As [`Self::add`], for a document whose content is not in memory. `head` has all other fields.
+    pub fn add_streamed(&mut self, head: Document) -> Result<StreamedDocument<'_, W>, BackupError> {
+        // In a file of its own, the document can be discarded if its stream fails.
+        self.end_file()?;
+        let head = Document { content: String::new(), ..head };
+        let mut fields = serde_json::to_vec(&head).map_err(io::Error::from)?;
+        fields.pop();
+        fields.extend_from_slice(CONTENT_BEGIN);
+        let mut file = OpenFile::new(&self.scratch_folder)?;
+        file.append(&fields)?;
+        Ok(StreamedDocument { writer: self, name: head.name, file })
+    }
+
+    fn advance_to(&mut self, name: &DocumentName) -> Result<(), BackupError> {
+        let (_, last) = self.layer.as_mut().expect("a layer was begun");
+        if let Some(last) = last.as_ref().filter(|last| *last >= name) {
+            return Err(BackupError::Order { name: name.to_string(), last: last.to_string() });
+        }
+        *last = Some(name.clone());
+        Ok(())
     }
 
     fn end_file(&mut self) -> Result<(), BackupError> {
         let Some(OpenFile { encoder, line_bytes, documents }) = self.open.take() else { return Ok(()) };
-        let (place, _) = self.layer.as_ref().expect("a layer was begun");
-        let (place, content) = (*place, encoder.finish()?);
+        let mut content = encoder.finish()?;
+        let bytes = content.stream_position()?;
+        content.rewind()?;
+        let sha256 = sha256_of(&mut content)?;
+        content.rewind()?;
         self.files += 1;
-        let (file, bytes) = (format!("{PART}{:08}.ndjson.zst", self.files), content.len() as u64);
-        let at = self.file(&file, &content)?;
-        let part = Part { file, bytes, sha256: sha256(&content), line_bytes, documents };
-        let layer = self.containers[place].1.last_mut().expect("a layer was begun");
-        layer.push(Stored { part, archive: 0, at });
+        let file = format!("{PART}{:08}.ndjson.zst", self.files);
+        self.file(&file, bytes, content)?;
+        let (place, _) = self.layer.as_ref().expect("a layer was begun");
+        let layer = self.containers[*place].1.last_mut().expect("a layer was begun");
+        layer.push(Part { file, bytes, sha256, line_bytes, documents });
         Ok(())
     }
 
-    /// Writes a file. Returns where its content begins.
-    fn file(&mut self, name: &str, content: &[u8]) -> Result<u64, BackupError> {
+    fn file(&mut self, name: &str, bytes: u64, content: impl Read) -> io::Result<()> {
         let mut header = tar::Header::new_ustar();
         header.set_path(name)?;
         header.set_entry_type(tar::EntryType::Regular);
-        header.set_size(content.len() as u64);
+        header.set_size(bytes);
         header.set_mode(0o600);
         header.set_uid(0);
         header.set_gid(0);
         header.set_mtime(self.time_s);
         header.set_cksum();
-        self.tar.append(&header, content)?;
-        let at = self.position + BLOCK;
-        self.position = at + (content.len() as u64).next_multiple_of(BLOCK);
-        Ok(at)
+        self.tar.append(&header, content)
     }
 
     /// Writes the manifest. Without it an archive is no backup. Of `containers` the archive shows the documents that
@@ -130,17 +202,17 @@ impl<W: Write> Writer<W> {
         self.end_file()?;
         let mut manifest =
             Manifest { format: FORMAT, source, since, containers, unused: Vec::new(), secrets: self.secrets.take() };
-        for (written, layers) in std::mem::take(&mut self.containers) {
-            let parts = |files: Vec<Stored>| files.into_iter().map(|file| file.part).collect::<Vec<_>>();
-            let layers = layers.into_iter().filter(|files| !files.is_empty()).map(parts);
-            match manifest.containers.iter_mut().find(|container| container.id == written.id) {
+        for (id, layers) in std::mem::take(&mut self.containers) {
+            let layers = layers.into_iter().filter(|files| !files.is_empty());
+            match manifest.containers.iter_mut().find(|container| container.id == id) {
                 Some(container) => container.layers = layers.collect(),
                 None => manifest.unused.extend(layers.flatten()),
             }
         }
-        let text = serde_json::to_vec_pretty(&manifest).map_err(std::io::Error::from)?;
-        self.file(MANIFEST, &text)?;
-        self.file(MANIFEST_SUM, format!("{}  {MANIFEST}\n", sha256(&text)).as_bytes())?;
+        let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from)?;
+        self.file(MANIFEST, text.len() as u64, text.as_slice())?;
+        let sum = format!("{}  {MANIFEST}\n", sha256(&text));
+        self.file(MANIFEST_SUM, sum.len() as u64, sum.as_bytes())?;
         Ok((self.tar.into_inner()?, manifest))
     }
 }

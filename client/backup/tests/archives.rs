@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+use phoenixmldb_backup::limits::LINE_BYTES_MAX;
 use phoenixmldb_backup::manifest::{MANIFEST, MANIFEST_SUM, Node, Shard};
-use phoenixmldb_backup::{Archive, BackupError, Container, Document, Earlier, Manifest, Since, Source, Writer};
+use phoenixmldb_backup::{
+    Archive, BackupError, Container, Content, Document, Earlier, Manifest, Since, Source, Version, Writer,
+};
 use phoenixmldb_types::{ContainerName, DocumentName, Timestamp};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -52,7 +55,7 @@ fn written(containers: &[(&str, Vec<Document>)]) -> Vec<u8> {
     let mut writer = Writer::new(Vec::new(), 0);
     let all = (1..).zip(containers).map(|(id, (name, documents))| container(name, id, documents)).collect::<Vec<_>>();
     for (container, (_, documents)) in all.iter().zip(containers) {
-        assert!(writer.begin(container.clone()).unwrap().is_empty());
+        writer.begin(container.clone()).unwrap();
         documents.iter().for_each(|document| writer.add(document).unwrap());
     }
     writer.finish(source(), None, all).unwrap().0
@@ -69,11 +72,14 @@ fn read(archive: &[u8]) -> Result<(Manifest, Contents), BackupError> {
     read_all(Archive::open(Cursor::new(archive))?)
 }
 
-fn read_all(mut archive: Archive<Cursor<&[u8]>>) -> Result<(Manifest, Contents), BackupError> {
+fn read_all(archive: Archive<Cursor<&[u8]>>) -> Result<(Manifest, Contents), BackupError> {
     let manifest = archive.manifest().clone();
     let mut contents = Contents::new();
     for (number, container) in manifest.containers.iter().enumerate() {
-        contents.insert(container.name.to_string(), archive.documents(number).collect::<Result<_, _>>()?);
+        let documents = contents.entry(container.name.to_string()).or_default();
+        for entry in archive.documents(number) {
+            documents.push(entry?.load()?);
+        }
     }
     Ok((manifest, contents))
 }
@@ -153,9 +159,59 @@ fn some(texts: &[&str]) -> Vec<Document> {
     texts.iter().map(|text| document(&text[..1], &text[1..])).collect()
 }
 
+fn versions(documents: &[Document]) -> Vec<Version> {
+    documents.iter().map(|document| Version { name: document.name.clone(), version: document.version }).collect()
+}
+
+#[test]
+fn a_large_document_is_written_and_read_as_a_stream() {
+    let chunk = "[\"é\\\"\",\n\"😀\"]".repeat(10_000);
+    let count = LINE_BYTES_MAX as usize / chunk.len() + 1;
+    let mut large = document("b", &chunk.repeat(count));
+    large.metadata.insert("content".into(), "a key of the metadata".into());
+    let documents = vec![document("a", "<a/>"), large.clone(), document("c", "<c/>")];
+    let all = vec![container("c", 1, &documents)];
+
+    let mut writer = Writer::new(Vec::new(), 0);
+    writer.begin(all[0].clone()).unwrap();
+    writer.add(&documents[0]).unwrap();
+    writer.add_streamed(document("b", "")).unwrap().append("abandoned").unwrap();
+    let mut streamed = writer.add_streamed(large.clone()).unwrap();
+    (0..count).for_each(|_| streamed.append(&chunk).unwrap());
+    streamed.finish().unwrap();
+    writer.add(&documents[2]).unwrap();
+    let streamed = writer.finish(source(), None, all).unwrap().0;
+
+    // Earlier releases put a large document into one file with its neighbors.
+    for bytes in [streamed, written(&[("c", documents.clone())])] {
+        let archive = Archive::open(Cursor::new(&bytes[..])).unwrap();
+        let entries: Vec<_> = archive.all_documents().map(|found| found.unwrap().1).collect();
+        let content = &entries[1].content;
+        assert!(matches!(content, Content::Large(_)) && content.is_json() && !entries[0].content.is_json());
+        assert_eq!(content.bytes(), large.content.len() as u64);
+        assert!(entries.into_iter().map(|entry| entry.load().unwrap()).eq(documents.iter().cloned()));
+    }
+}
+
+#[test]
+fn the_last_complete_listing_of_a_container_is_remembered() {
+    let mut earlier = Earlier::<Cursor<&[u8]>>::new(None, &std::env::temp_dir());
+    let first = versions(&(10_000..20_000).map(|number| document(&number.to_string(), "")).collect::<Vec<_>>());
+    let second = versions(&some(&["a1"]));
+    for (id, before, after) in [(1, &[][..], &first), (2, &[][..], &second), (1, &first[..], &second)] {
+        let known = earlier.begin(id);
+        after.iter().for_each(|version| earlier.record(version).unwrap());
+        assert!(known.map(Result::unwrap).eq(before.iter().cloned()));
+        earlier.end(id).unwrap();
+    }
+    drop(earlier.begin(1));
+    earlier.record(&first[0]).unwrap();
+    assert_eq!(earlier.begin(1).map(Result::unwrap).collect::<Vec<_>>(), second);
+}
+
 #[test]
 fn later_layers_replace_and_delete_documents() {
-    let (mut writer, mut seen) = (Writer::new(Vec::new(), 0), Vec::new());
+    let mut writer = Writer::new(Vec::new(), 0);
     let now = some(&["a1", "c2", "e2", "f3"]);
     let (kept, gone) = (container("kept", 7, &now), container("gone", 8, &[]));
     let deletion = |name: &str| Document::deletion(DocumentName::parse(name).unwrap());
@@ -167,10 +223,9 @@ fn later_layers_replace_and_delete_documents() {
         (&kept, [vec![deletion("d")], some(&["f3"])].concat()),
     ];
     for (container, lines) in layers {
-        seen.push(writer.begin(container.clone()).unwrap().len());
+        writer.begin(container.clone()).unwrap();
         lines.iter().for_each(|line| writer.add(line).unwrap());
     }
-    assert_eq!(seen, [0, 0, 1, 2, 2], "an empty layer is none");
     let (archive, manifest) = writer.finish(source(), None, vec![kept]).unwrap();
     assert_eq!((manifest.containers[0].layers.len(), manifest.unused.len()), (3, 1));
     assert_eq!(read(&archive).unwrap().1, Contents::from([("kept".to_owned(), now)]));
@@ -185,15 +240,15 @@ fn a_backup_of_changes_needs_the_one_before() {
     let containers = vec![container("same", 1, &now), container("gone", 9, &new)];
 
     let mut writer = Writer::new(Vec::new(), 0);
-    let mut earlier = Earlier::new(Cursor::new(&[][..]), Some(base));
+    let mut earlier = Earlier::new(Some(base), &std::env::temp_dir());
     let mut known = |container: &Container, writer: &mut Writer<Vec<u8>>| {
-        let layers = writer.begin(container.clone()).unwrap();
-        earlier.documents(container.id, layers).collect::<Result<Vec<_>, _>>().unwrap()
+        writer.begin(container.clone()).unwrap();
+        earlier.begin(container.id).collect::<Result<Vec<_>, _>>().unwrap()
     };
-    assert_eq!(known(&containers[0], &mut writer), some(&["a1", "b1"]));
+    assert_eq!(known(&containers[0], &mut writer), versions(&some(&["a1", "b1"])));
     writer.add(&Document::deletion(DocumentName::parse("a").unwrap())).unwrap();
     now.iter().for_each(|document| writer.add(document).unwrap());
-    assert_eq!(known(&containers[1], &mut writer), [], "a container of the same name is another one");
+    assert!(known(&containers[1], &mut writer).is_empty(), "a container of the same name is another one");
     new.iter().for_each(|document| writer.add(document).unwrap());
     let (changes, _) = writer.finish(source(), Some(since), containers).unwrap();
 
@@ -283,7 +338,7 @@ fn manifests_that_no_backup_writes_are_refused() {
         ("\"total\"", "\"a b\"", ["index", "a b"]),
         ("\"/order/@customer\"", "\"order\"", ["customers", "order"]),
         ("\"documents\": 2", "\"documents\": 3", ["manifest", "count of 2, expected 3"]),
-        ("\"lineBytes\": ", "\"lineBytes\": 9999999", ["documents-00000001", "larger"]),
+        ("\"lineBytes\": ", "\"lineBytes\": 999999999", ["documents-00000001", "larger"]),
         ("\"lineBytes\": ", "\"lineBytes\": 1", ["documents-00000001", "line and byte counts"]),
         ("documents-00000002", "documents-00000001", ["documents-00000001", "twice"]),
         ("documents-00000002", "../../etc/passwd", ["../../etc/passwd", "missing"]),

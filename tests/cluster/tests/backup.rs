@@ -1,9 +1,13 @@
 //! Backups of clusters that serve: consistent, whole or not there, and restored into clusters of any size.
 
+use phoenixmldb_client::admin_v1::MarkRestoreRequest;
 use phoenixmldb_client::documents::{ListOptions, PutOptions, ReadOptions};
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, signal, single, stored, turn, until};
+use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_cluster_tests::random::{self, Draw};
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, cli, cli_command, formed, ok, refused, signal, single, stored, turn, until,
+};
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -153,6 +157,104 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
     }
 }
 
+/// The request with which a restore of this file marks its containers.
+fn mark_of(file: &str, containers: Vec<String>) -> MarkRestoreRequest {
+    let sum = ok(&Command::new("tar").args(["-xOf", file, "manifest.json.sha256"]).output().unwrap());
+    let listed: serde_json::Value = serde_json::from_str(&ok(&cli(&[], &["backup", "ls", file, "--json"]))).unwrap();
+    let backup_time = listed["time"].as_str().unwrap().to_owned();
+    MarkRestoreRequest { containers, backup: sum[..64].to_owned(), backup_time, finished: false }
+}
+
+/// Pipes a backup into another command, and returns what that prints.
+fn pipe_backup(at: &[String], flags: &[&str], into: &[&str]) -> String {
+    let mut backup = cli_command(at, &[&["backup", "--to", "-"], flags].concat());
+    let mut backup = backup.stdout(Stdio::piped()).spawn().unwrap();
+    let output = cli_command(at, into).stdin(backup.stdout.take().unwrap()).output().unwrap();
+    assert!(backup.wait().unwrap().success());
+    ok(&output)
+}
+
+/// Restores a container under another name, through a pipe, and compares the two. Also puts what a get returns.
+async fn assert_survives(client: &Client, container: &str) {
+    let copy = format!("{container}-restored");
+    let restore = ["restore", "--from", "-", "--container", container, "--as", &copy];
+    tokio::task::block_in_place(|| pipe_backup(&client.nodes(), &["--container", container], &restore));
+    let all = contents(client, None).await;
+    assert!(all[&copy] == all[container], "{container} differs from its restored copy");
+    // Finding everything in place, a second run compares the documents itself.
+    tokio::task::block_in_place(|| pipe_backup(&client.nodes(), &["--container", container], &restore));
+    for (name, (text, _)) in &all[container].1 {
+        client.put_document(&copy, name, text.clone()).await.unwrap();
+    }
+    for name in [container, &copy] {
+        client.delete_container(name, false).await.unwrap();
+    }
+}
+
+/// Updates of the collection `D`. Most leave whitespace that a put into some containers would strip.
+const UPDATES: [&str; 5] = [
+    "for $e in D/map[@xml]/v/* return insert node text {' '} after $e",
+    "for $e in D/map[@xml]/v//*[not(*)][@a] return replace value of node $e with '&#10; &#13;'",
+    "for $m in D/map[@xml] return insert node <n a='&quot;&#9;'>{' '}<!--c-->{']]>'}</n> into $m",
+    "for $e in D/map[@xml]/v/*[1] return rename node $e as QName('urn:new', 'new:name')",
+    "for $m in D/map[not(@xml)] return insert node <added>{' '}</added> into $m",
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn whatever_was_put_or_updated_survives_backup_and_restore() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = single(folder.path()).await;
+    let mut draw = Draw::new(random::seed());
+    for (container, preserves, key) in [("plain", true, ""), ("stripped", false, ""), ("keyed", false, "/map/k")] {
+        let options = ContainerOptions {
+            shard_key_path: key.to_owned(),
+            preserve_whitespace: Some(preserves),
+            indexes: vec!["total".into()],
+        };
+        client.create_container(container, options, false).await.unwrap();
+        for document in draw.documents(30) {
+            let options = PutOptions { metadata: Some(document.metadata), ..PutOptions::default() };
+            client.put_document_with(container, &document.name, document.text, options).await.unwrap();
+        }
+        for update in UPDATES {
+            client.execute(&update.replace('D', &format!("collection('{container}')"))).await.unwrap();
+        }
+        assert_survives(&client, container).await;
+    }
+
+    // Only a restore may store what an earlier release accepted, although no query can read it.
+    let nested = |depth: usize| format!("{}x{}", "<a>".repeat(depth), "</a>".repeat(depth));
+    client.create_container("deep", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("deep", "limit", nested(10_000)).await.unwrap();
+    assert_eq!(client.query("count(doc('deep/limit')//*)").await.unwrap().items[0].text, "10000");
+    client.execute("insert node <b/> into (doc('deep/limit')//*)[last()]").await.unwrap_err();
+    let error = client.put_document("deep", "beyond", nested(10_001)).await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::MalformedDocument));
+    client.restore_document("deep", "beyond", nested(10_001), PutOptions::default()).await.unwrap();
+    let at = client.nodes();
+    let verified = pipe_backup(&at, &[], &["backup", "verify", "-"]);
+    assert!(verified.contains("is intact: 2 documents"), "{verified}");
+    pipe_backup(&at, &[], &["restore", "--from", "-", "--container", "deep", "--as", "again"]);
+    assert!(stored(&client, "again", "beyond").await == Some(nested(10_001)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn documents_that_outgrow_a_message_survive_backup_and_restore() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = single(folder.path()).await;
+    client.create_container("c", ContainerOptions::default(), false).await.unwrap();
+    // The first exceeds 64 MiB once escaped, the second in its stored form.
+    put(&client, "c", "cdata", &format!("<a><![CDATA[{}]]></a>", "&".repeat(13 << 20)), &[("content", "x")]).await;
+    put(&client, "c", "numbers", &format!("[{}1]", "1,".repeat(4_600_000)), &[]).await;
+    let error = client.query("<r>{doc('c/cdata'), doc('c/cdata')}</r>").await.unwrap_err();
+    assert!(error.code() == Some(Code::QueryLimit) && error.to_string().contains("a result item has"), "{error}");
+    let error = client.create_container(&"c".repeat(5 << 20), ContainerOptions::default(), false).await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::TooLarge), "{error}");
+    assert_survives(&client, "c").await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_goes_on_and_replaces_nothing() {
     let _turn = turn().await;
@@ -171,7 +273,8 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     let (second, client) = single(&there).await;
     let at = std::slice::from_ref(&second.client);
     let restore = |more: &[&str]| cli(at, &[&["restore", "--from", &file], more].concat());
-    // What an interrupted restore leaves: some containers, and some of the documents of the last one.
+    // What an interrupted restore leaves: marks, some containers, and some of their documents.
+    client.mark_restore(mark_of(&file, expected.keys().cloned().collect())).await.unwrap();
     for (container, (options, documents)) in expected.iter().take(3) {
         client.create_container(container, options.clone(), false).await.unwrap();
         for (name, (text, metadata)) in documents.iter().take(10) {
@@ -180,6 +283,10 @@ async fn a_restore_goes_on_and_replaces_nothing() {
         }
     }
     let before = contents(&client, None).await;
+    let info = ok(&cli(at, &["container", "info", "accounts"]));
+    assert!(info.contains("Restore: unfinished"), "{info}");
+    let is_reported = || String::from_utf8_lossy(&cli(at, &["status"]).stdout).contains("is unfinished");
+    until("status reports the restore", || async { is_reported() }).await;
     let plan = ok(&restore(&["--dry-run"]));
     assert!(plan.contains("EXISTING") && plan.contains("accounts"), "{plan}");
     assert_eq!(contents(&client, None).await, before, "a dry run writes nothing");
@@ -204,9 +311,20 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     let said = ok(&restore(&[]));
     assert!(said.contains("already present"), "{said}");
     assert_eq!(contents(&client, None).await, expected);
+    until("the marks are gone", || async {
+        !is_reported() && client.get_container("accounts").await.unwrap().unfinished_restore.is_none()
+    })
+    .await;
     // There was nothing at the time of the old list: its next page would be empty.
     let error = client.list_documents("orders", "", 5, &page.next_page_token).await.unwrap_err();
     assert!(error.to_string().contains("predates a restore"), "{error}");
+
+    // A finished container is never written to: a document that was deleted since stays deleted.
+    assert!(ok(&restore(&[])).starts_with("0 documents in 4 containers restored"));
+    client.delete_document("accounts", "a1", false).await.unwrap();
+    let (code, why) = refused(&restore(&["--container", "accounts"]));
+    assert!(code == 1 && why.contains("is not marked as an unfinished restore"), "{why}");
+    assert_eq!(stored(&client, "accounts", "a1").await, None);
 
     // One container goes into a cluster with others, under another name.
     drop(ok(&restore(&["--container", "orders", "--as", "orders-before"])));
@@ -226,17 +344,17 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
     let path = |name: &str| folder.path().join(name).display().to_string();
     for name in ["a", "b"] {
         client.create_container(name, ContainerOptions::default(), false).await.unwrap();
-        for number in 0..4 {
+        for number in 0..200 {
             put(&client, name, &format!("d{number}"), &format!("<a>{number}</a>"), &[]).await;
         }
     }
-    // One document a round: each of the eight needs a timestamp of its own.
+    // The timestamp is replaced far more often than an archive may have layers.
     let (full, changes) = (path("full.tar"), path("changes.tar"));
     drop(ok(&cli(&at, &["backup", "--to", &full, "--round", "1ms"])));
     let before = contents(&client, None).await;
 
     put(&client, "a", "d1", "<a>changed</a>", &[]).await;
-    put(&client, "a", "d9", "<a>new</a>", &[]).await;
+    put(&client, "a", "new", "<a>new</a>", &[]).await;
     client.delete_document("a", "d3", false).await.unwrap();
     client.delete_container("b", false).await.unwrap();
     client.create_container("b", ContainerOptions::default(), false).await.unwrap();

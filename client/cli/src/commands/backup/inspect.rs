@@ -14,12 +14,10 @@ use std::path::Path;
 
 /// Opens an archive, and reads every byte of it. Error: something is missing or damaged.
 pub(crate) fn open_whole(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err::File>, CliError> {
-    let mut archive = open_on(file, base)?;
+    let archive = open_on(file, base)?;
     archive.complete().map_err(refused)?;
-    for container in 0..archive.manifest().containers.len() {
-        for document in archive.documents(container) {
-            document.map_err(refused)?;
-        }
+    for document in archive.all_documents() {
+        document.map_err(refused)?;
     }
     Ok(archive)
 }

@@ -3,7 +3,9 @@
 //! | file | what |
 //! |---|---|
 //! | `take` | chooses the moment and the containers, and writes the archive |
-//! | `round` | adds to an archive what it lacks to show a container at one timestamp |
+//! | `pass` | adds to an archive what it lacks of each container |
+//! | `download` | reads documents in bounded memory; also for `restore` |
+//! | `pipes` | standard output and standard input; also for `restore` |
 //! | `new_file` | a file that appears when it is whole, and not before |
 //! | `secrets` | users, roles and keys; also for `restore` |
 //! | `inspect` | `backup ls` and `backup verify` |
@@ -14,11 +16,13 @@
 
 pub(crate) mod calls;
 pub(crate) mod containers;
+pub(crate) mod download;
 pub(crate) mod inspect;
 pub(crate) mod interruption;
 mod new_file;
+mod pass;
+pub(crate) mod pipes;
 pub(crate) mod progress;
-mod round;
 pub(crate) mod secrets;
 mod take;
 
@@ -46,7 +50,7 @@ Examples:
 pub(crate) struct Backup {
     #[command(subcommand)]
     look: Option<Look>,
-    /// Backup file to write
+    /// Backup file to write, or - for standard output
     #[arg(long, value_name = "FILE", required = true)]
     to: Option<PathBuf>,
     #[command(flatten)]
@@ -73,9 +77,9 @@ struct What {
     overwrite: bool,
     #[command(flatten)]
     secrets: secrets::SecretFlags,
-    /// Maximum time spent reading at one timestamp; the cluster retains old versions for 20 minutes
-    #[arg(long, hide = true, default_value = "15m", value_parser = duration)]
-    round: Duration,
+    /// Maximum time spent reading at one timestamp [default: as long as the cluster retains its versions]
+    #[arg(long, hide = true, value_parser = duration)]
+    round: Option<Duration>,
 }
 
 #[derive(clap::Subcommand)]
@@ -86,7 +90,7 @@ Examples:
   phoenixmldb-cluster backup verify backup.tar
   phoenixmldb-cluster backup verify backup.tar --json")]
     Verify {
-        /// Backup file
+        /// Backup file, or - for standard input
         file: PathBuf,
         /// Full backup that an incremental backup is based on
         #[arg(long, value_name = "FILE")]
@@ -134,6 +138,7 @@ pub(crate) fn refused(error: BackupError) -> CliError {
 
 /// Opens an archive, on its base if there is one.
 pub(crate) fn open_on(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err::File>, CliError> {
+    pipes::check_one_input(&[Some(file), base])?;
     let (archive, base) = (open(file)?, base.map(open).transpose()?);
     match base {
         Some(base) => archive.on(base).map_err(refused),
@@ -142,14 +147,9 @@ pub(crate) fn open_on(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err
 }
 
 pub(crate) fn open(file: &Path) -> Result<Archive<fs_err::File>, CliError> {
-    if file == Path::new("-") {
-        let next = "write it to a file first: cat > backup.tar";
-        return Err(CliError::usage("a backup must be read from a file, not from standard input").next(next));
-    }
-    let opened = fs_err::File::open(file).map_err(|error| CliError::io(&error))?;
-    if file.is_dir() {
+    if file.is_dir() && !pipes::is_dash(file) {
         let next = format!("phoenixmldb-cluster backup ls {}", crate::output::quoted(&file.display().to_string()));
         return Err(CliError::new(Exit::Failed, format!("{} is a directory", file.display())).next(next));
     }
-    Archive::open(opened).map_err(refused)
+    Archive::open(pipes::open_seekable(file)?).map_err(refused)
 }

@@ -33,7 +33,9 @@ fn check_name(path: &Path, may_replace: bool) -> Result<(), CliError> {
     let is_descriptor = path.read_link().is_ok_and(|target| target.starts_with("/proc"));
     if is_descriptor || path.metadata().is_ok_and(|found| !found.is_file()) {
         let why = format!("{} is not a regular file, and a backup never replaces it", path.display());
-        return Err(CliError::new(Exit::Failed, why).next("back up to a regular file, then copy that file"));
+        return Err(
+            CliError::new(Exit::Failed, why).next("back up to a regular file, or use --to - and redirect the output")
+        );
     }
     if !may_replace && path.symlink_metadata().is_ok() { Err(exists(path)) } else { Ok(()) }
 }
@@ -42,11 +44,6 @@ impl NewFile {
     /// Only the owner can read the new file. Errors: the path exists, unless it is a regular file that may be replaced;
     /// another process writes the same file.
     pub(super) fn create(path: &Path, may_replace: bool) -> Result<Self, CliError> {
-        // A backup reads back what it has written, which a stream does not allow.
-        if path == Path::new("-") {
-            let next = "write it to a file first: --to backup.tar";
-            return Err(CliError::usage("a backup must be written to a file, not to standard output").next(next));
-        }
         if path.file_name().is_none() || path.is_dir() {
             let next = format!("--to {}", quoted(&path.join("backup.tar").display().to_string()));
             return Err(CliError::new(Exit::Failed, format!("{} is a directory", path.display())).next(next));
@@ -101,9 +98,9 @@ impl NewFile {
         &self.file
     }
 
-    /// Reads what was written so far.
-    pub(super) fn reader(&self) -> Result<File, CliError> {
-        File::open(self.partial.as_deref().unwrap_or(&self.path)).map_err(|error| CliError::io(&error))
+    /// The directory that contains the file.
+    pub(super) fn folder(&self) -> &Path {
+        self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
     }
 
     /// Gives the file its name, after all of it is on the disk.
@@ -116,8 +113,7 @@ impl NewFile {
             fs_err::rename(partial, &self.path).map_err(io)?;
         }
         self.partial = None;
-        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let folder = File::open(folder.unwrap_or(Path::new("."))).map_err(io)?;
+        let folder = File::open(self.folder()).map_err(io)?;
         // Not every file system can do this for a folder. The file is whole in any case.
         drop(folder.sync_all());
         Ok(())
@@ -160,11 +156,6 @@ mod tests {
             }
         }
         assert_eq!(names(folder.path()), ["b.tar.partial", "late", "link", "pipe", "stdout"]);
-    }
-
-    #[test]
-    fn a_dash_is_not_taken_for_a_file_name() {
-        assert_eq!(NewFile::create(Path::new("-"), true).err().unwrap().exit, Exit::Usage);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use phoenixmldb_access::password::PASSWORD_BYTES_MIN;
 use phoenixmldb_backup::{Manifest, Secrets};
 use phoenixmldb_client::Client;
 use phoenixmldb_status::format::plural;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const FLAG: &str = "--passphrase-file";
 
@@ -24,6 +24,10 @@ pub(crate) struct SecretFlags {
 }
 
 impl SecretFlags {
+    pub(crate) fn passphrase_file(&self) -> Option<&Path> {
+        self.passphrase_file.as_deref()
+    }
+
     /// The users of the cluster, encrypted. `None`: they are not wanted.
     pub(super) async fn take(&self, global: &Global, client: &Client) -> Result<Option<Secrets>, CliError> {
         if !self.with_secrets {

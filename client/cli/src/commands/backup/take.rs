@@ -2,40 +2,81 @@
 //!
 //! ```text
 //! a timestamp ─► the containers, as a majority of the controllers has them ─► of each container what has changed
-//!      ▲                                                                                  │ not all read in time
+//!      ▲                                                                                  │ several timestamps
 //!      └──────────────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
 //! Nothing is stopped or locked. Every document is read at one timestamp, so the backup has each transaction as a whole
 //! or not at all. The cluster keeps old versions for 20 minutes only. When that is too short, a new timestamp is
-//! chosen, and the next round reads what the archive does not have yet, and what has changed since.
+//! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
 use super::containers::{described, known};
 use super::interruption::unless_interrupted;
 use super::new_file::NewFile;
+use super::pass::{End, Pass, new_timestamp};
+use super::pipes::{Counted, check_one_input, is_dash, standard_output};
 use super::progress::Progress;
-use super::round::{End, Round};
 use super::{What, open, refused};
 use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, complain, document};
 use phoenixmldb_backup::limits::LAYERS_MAX;
 use phoenixmldb_backup::manifest::{Node, Shard};
 use phoenixmldb_backup::{Archive, Container, Earlier, Manifest, Secrets, Since, Source, Writer};
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView, LastBackup, NodeView, ShardView};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ContainerInfo;
-use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, Timestamp};
 use serde_json::json;
-use std::path::Path;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 use tokio::time::Instant;
+
+/// Where the archive goes.
+enum Destination {
+    File(NewFile),
+    StandardOutput(fs_err::File),
+}
+
+impl Destination {
+    fn open(to: &Path, may_replace: bool) -> Result<Self, CliError> {
+        if is_dash(to) {
+            return standard_output().map(Self::StandardOutput);
+        }
+        NewFile::create(to, may_replace).map(Self::File)
+    }
+
+    fn file(&self) -> &fs_err::File {
+        match self {
+            Self::File(new) => new.file(),
+            Self::StandardOutput(file) => file,
+        }
+    }
+
+    /// Where temporary files go. The system's directory may be in memory, so that of the backup is preferred.
+    fn scratch_folder(&self) -> PathBuf {
+        match self {
+            Self::File(new) => new.folder().to_owned(),
+            Self::StandardOutput(_) => std::env::temp_dir(),
+        }
+    }
+}
+
+/// What an archive is made of, apart from the cluster's documents.
+struct Inputs<'a> {
+    what: &'a What,
+    base: Option<Archive<fs_err::File>>,
+    secrets: Option<Secrets>,
+    scratch_folder: PathBuf,
+}
 
 pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, CliError> {
     let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
+    check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
     let base = what.since.as_deref().map(open).transpose()?;
     if let Some(since) = what.since.as_deref().filter(|since| NewFile::would_destroy(to, since)) {
         let why = format!("this would destroy {}, the base that the incremental backup needs", since.display());
@@ -43,17 +84,24 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
         return Err(CliError::new(Exit::Failed, why).next(next));
     }
     let secrets = what.secrets.take(global, &client).await?;
-    let new = NewFile::create(to, what.overwrite)?;
-    let written = unless_interrupted(Box::pin(write(&out, &client, &new, base, secrets, &what))).await;
+    let destination = Destination::open(to, what.overwrite)?;
+    let inputs = Inputs { what: &what, base, secrets, scratch_folder: destination.scratch_folder() };
+    let mut output = Counted { out: destination.file(), bytes: 0 };
+    let written = unless_interrupted(Box::pin(write(&out, &client, &mut output, inputs))).await;
     let manifest = written.map_err(|error| match error.exit {
+        Exit::Interrupted if is_dash(to) => {
+            error.next("the output is incomplete; discard it and run the command again")
+        }
         Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
         Exit::Unhealthy | Exit::Timeout if !what.stale => {
             error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")
         }
         _ => error,
     })?;
-    let file_bytes = new.file().metadata().map_err(|error| CliError::io(&error))?.len();
-    new.publish(what.overwrite)?;
+    let file_bytes = output.bytes;
+    if let Destination::File(new) = destination {
+        new.publish(what.overwrite)?;
+    }
     if what.containers.is_empty() && !what.stale {
         let backup = LastBackup {
             at_ms: Timestamp(manifest.source.timestamp).ms(),
@@ -69,61 +117,67 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     if out.json() {
         let Source { timestamp, time, .. } = manifest.source;
         let value = json!({ "file": to.display().to_string(), "timestamp": timestamp.to_string(), "time": time, "containers": containers, "documents": documents, "bytes": bytes, "fileBytes": file_bytes });
-        out.value("Backup", &value)?;
+        if is_dash(to) {
+            complain(&format!("{}\n", document("Backup", &value)?));
+        } else {
+            out.value("Backup", &value)?;
+        }
     } else {
         let [size, file_size] = [bytes, file_bytes].map(bytesize::ByteSize);
         let ms = begun.elapsed().as_millis();
         let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
-        out.line(&format!("{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}"))?;
+        let summary = format!("{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}");
+        if is_dash(to) {
+            out.note(&summary);
+        } else {
+            out.line(&summary)?;
+        }
     }
     Ok(Exit::Ok)
 }
 
-async fn write(
-    out: &Out,
-    client: &Client,
-    new: &NewFile,
-    base: Option<Archive<fs_err::File>>,
-    secrets: Option<Secrets>,
-    what: &What,
-) -> Result<Manifest, CliError> {
+async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_>) -> Result<Manifest, CliError> {
+    let Inputs { what, base, secrets, scratch_folder } = inputs;
     let client = &patient(client).await?;
     // Without it, a backup that takes long may go on at a later moment.
     let fixed = if what.stale { Some(last_common(client).await?) } else { what.at };
-    let mut at = timestamp(client, fixed).await?;
+    let mut at = match fixed {
+        Some(at) => at,
+        None => new_timestamp(client).await?,
+    };
     let since = base.as_ref().map(|base| check_base(base, at)).transpose()?;
     let base_cluster = base.as_ref().map(|base| base.manifest().source.incarnation.clone());
-    let mut writer = Writer::new(new.file(), Timestamp(at).ms() / 1_000);
+    let mut writer = Writer::new(output, Timestamp(at).ms() / 1_000).with_scratch_folder(&scratch_folder);
     if let Some(secrets) = secrets {
         writer.keep(secrets);
     }
-    let mut earlier = Earlier::new(new.reader()?, base);
+    let mut earlier = Earlier::new(base, &scratch_folder);
     let mut progress = Progress::new(out, "read", 0);
     for _ in 0..LAYERS_MAX {
-        let begun = Instant::now();
         // After the timestamp: a container with a document from before it is listed.
         let cluster = known(client, what.stale).await?;
         if base_cluster.as_ref().is_some_and(|base| *base != cluster.incarnation) {
             let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
             return Err(CliError::new(Exit::Failed, why).next("omit --since"));
         }
-        let deadline = if fixed.is_none() { Some(begun + what.round) } else { None };
-        let mut round = Round {
+        let mut pass = Pass {
             client,
             at,
+            chosen: Instant::now(),
             is_stale: what.stale,
-            deadline,
-            has_read: false,
+            is_fixed: fixed.is_some(),
+            renew_after: what.round,
+            is_mixed: false,
             writer: &mut writer,
             earlier: &mut earlier,
             progress: &mut progress,
         };
-        let (mut containers, mut is_late) = (Vec::new(), false);
+        let mut containers = Vec::new();
         for info in chosen(client, &cluster, &what.containers).await? {
             // Only a moment that was asked for can be that early.
             let is_later = fixed.is_some_and(|at| info.created_ms > Timestamp(at).ms());
             let mut container = settings(info)?;
-            match round.copy(&container).await? {
+            match pass.copy(&container).await? {
                 End::Whole { documents: 0, .. } if is_later => {}
                 End::Whole { documents, bytes } => {
                     (container.documents, container.bytes) = (documents, bytes);
@@ -132,22 +186,18 @@ async fn write(
                 End::Deleted => {
                     out.note(&format!("container {} was deleted during the backup and is skipped", container.name))
                 }
-                End::Late => {
-                    is_late = true;
-                    break;
-                }
             }
         }
         if fixed.is_some() && containers.is_empty() {
             let why = format!("no container existed at {}", time(at));
             return Err(CliError::new(Exit::Failed, why).next("choose a later time, or omit --at"));
         }
-        if !is_late {
+        if !pass.is_mixed {
             let (_, manifest) = writer.finish(source(&cluster, at), since, containers).map_err(refused)?;
             return Ok(manifest);
         }
-        at = timestamp(client, None).await?;
-        out.note("old versions are retained for only 20 minutes; continuing from a later snapshot");
+        at = new_timestamp(client).await?;
+        out.note("old versions are retained for only 20 minutes; reading what has changed since the backup began");
     }
     let why = format!("incomplete after {LAYERS_MAX} passes: documents change faster than they can be read");
     Err(CliError::new(Exit::Failed, why).next("retry under a lower write load, or back up one container at a time"))
@@ -161,18 +211,6 @@ async fn last_common(client: &Client) -> Result<u64, CliError> {
     let options = ListOptions { page_size: 1, ..ListOptions::default() };
     let read = client.list_documents_with(&first.name, options).await?.read;
     Ok(read.map_or(0, |read| read.read_timestamp))
-}
-
-/// The given timestamp, or a new one. The start of a transaction sees everything that was acknowledged before.
-async fn timestamp(client: &Client, given: Option<u64>) -> Result<u64, CliError> {
-    if let Some(given) = given {
-        return Ok(given);
-    }
-    let txn = client.begin(TransactionOptions { read_only: true, ..TransactionOptions::default() }).await?;
-    let timestamp = txn.info().start_timestamp;
-    // It holds nothing. If this fails, it ends by itself.
-    drop(txn.rollback().await);
-    Ok(timestamp)
 }
 
 /// What the new backup says of its base. Errors: the base has only changes itself, or is newer.

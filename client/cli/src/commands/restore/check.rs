@@ -1,45 +1,29 @@
 //! Reads everything that is to be restored, before anything is written. Documents that are in the cluster already have
 //! to be equal to those of the backup.
 
-use super::targets::{Target, occupied};
+use super::targets::{Target, in_use, occupied};
 use crate::commands::backup::calls::Calls;
+use crate::commands::backup::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::refused;
 use crate::error::CliError;
-use phoenixmldb_backup::{Archive, Document};
+use phoenixmldb_backup::{Archive, Entry};
+use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_client::{Client, Code};
+use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::ContainerName;
-use std::io::{Read, Seek};
+use std::io::{self, Read, Seek};
 
 /// Counts the documents of each target that are there already. Errors: the backup is damaged; the cluster has a
-/// document that is not in the backup, or is not equal to it.
+/// document that is not in the backup, or is not equal to it; a container that is not being restored lacks a document.
 pub(super) async fn run<R: Read + Seek>(
     client: &Client,
-    archive: &mut Archive<R>,
+    archive: &Archive<R>,
     targets: &mut [Target],
     progress: &mut Progress<'_>,
 ) -> Result<(), CliError> {
     for target in targets {
-        let mut calls = Calls::new();
-        for document in archive.documents(target.place) {
-            let document = document.map_err(refused)?;
-            let bytes = document.content.len() as u64;
-            progress.add(bytes);
-            if !target.exists {
-                // Lets an interruption be noticed.
-                tokio::task::yield_now().await;
-                continue;
-            }
-            while !calls.has_room(bytes) {
-                target.there += u64::from(calls.next().await.unwrap_or(Ok(false))?);
-            }
-            calls.add(bytes, is_there(client, target.name.clone(), document));
-        }
-        while let Some(is_there) = calls.next().await {
-            target.there += u64::from(is_there?);
-        }
+        target.there = count_there(client, archive, target, progress).await?;
         if target.exists {
             let documents = client.get_container(target.name.as_str()).await?.documents;
             if documents > target.there {
@@ -51,17 +35,76 @@ pub(super) async fn run<R: Read + Seek>(
     Ok(())
 }
 
-async fn is_there(client: &Client, container: ContainerName, document: Document) -> Result<bool, CliError> {
-    let name = document.name.as_str();
-    match client.get_document(container.as_str(), name, Consistency::Strong).await {
-        Ok(found) => {
-            let metadata = found.metadata.unwrap_or_default().values;
-            if found.content == document.content.as_bytes() && metadata == document.metadata {
-                return Ok(true);
-            }
-            Err(occupied(&container, &format!("and its document {name} differs from the backup")))
+async fn count_there<R: Read + Seek>(
+    client: &Client,
+    archive: &Archive<R>,
+    target: &Target,
+    progress: &mut Progress<'_>,
+) -> Result<u64, CliError> {
+    let mut there = 0;
+    let mut calls = Calls::new();
+    for entry in archive.documents(target.place) {
+        let entry = entry.map_err(refused)?;
+        let bytes = entry.content.bytes();
+        progress.add(bytes);
+        if !target.exists {
+            // Lets an interruption be noticed.
+            tokio::task::yield_now().await;
+            continue;
         }
-        Err(error) if error.code() == Some(Code::DocumentNotFound) => Ok(false),
-        Err(error) => Err(error.into()),
+        while !calls.has_room(bytes) {
+            there += u64::from(calls.next().await.unwrap_or(Ok(false))?);
+        }
+        calls.add(bytes, is_there(client, target, entry));
     }
+    while let Some(is_there) = calls.next().await {
+        there += u64::from(is_there?);
+    }
+    Ok(there)
+}
+
+async fn is_there<R: Read + Seek>(client: &Client, target: &Target, entry: Entry<R>) -> Result<bool, CliError> {
+    let name = &entry.name;
+    let mut expected = entry.content.reader().map_err(|error| CliError::io(&error))?;
+    match Box::pin(is_equal(client, target, &entry, &mut expected)).await {
+        Ok(true) => Ok(true),
+        Ok(false) => Err(occupied(&target.name, &format!("and its document {name} differs from the backup"))),
+        Err(error) if error.code() != Some(Code::DocumentNotFound) => Err(error.into()),
+        Err(_) if target.is_marked => Ok(false),
+        Err(_) => Err(in_use(&target.name)),
+    }
+}
+
+/// Compares a document of the cluster with that of the backup, whose content is `expected`.
+async fn is_equal<R: Read + Seek>(
+    client: &Client,
+    target: &Target,
+    entry: &Entry<R>,
+    expected: &mut impl Read,
+) -> Result<bool, ClientError> {
+    let container = target.name.as_str();
+    let name = entry.name.as_str();
+    let bytes = entry.content.bytes();
+    let options = ReadOptions { consistency: Consistency::Strong, ..ReadOptions::default() };
+    let mut continues_with = |found: &[u8]| -> Result<bool, ClientError> {
+        let mut next = Vec::with_capacity(found.len());
+        let read: io::Result<usize> = Read::take(&mut *expected, found.len() as u64).read_to_end(&mut next);
+        read.map(|_| next == found).map_err(ClientError::custom)
+    };
+    if bytes <= MESSAGE_DOCUMENT_BYTES_MAX
+        && let Some(found) =
+            client.get_document_within(container, name, options.clone(), message_bytes_max(bytes)).await?
+    {
+        let has_metadata = found.metadata.unwrap_or_default().values == entry.metadata;
+        return Ok(has_metadata && found.content.len() as u64 == bytes && continues_with(&found.content)?);
+    }
+    let mut found = in_chunks(client, container, name, options).await?;
+    let mut found_bytes = 0;
+    while let Some(chunk) = found.next().await? {
+        found_bytes += chunk.len() as u64;
+        if !continues_with(&chunk)? {
+            return Ok(false);
+        }
+    }
+    Ok(found_bytes == bytes && found.head().metadata.unwrap_or_default().values == entry.metadata)
 }

@@ -4,17 +4,20 @@
 //! |---|---|
 //! | `targets` | which container becomes which, and whether the cluster can take them |
 //! | `check` | reads the whole backup, and compares what is in the cluster already |
-//! | `store` | creates the containers and stores the documents |
+//! | `marks` | marks the containers until the restore has finished |
+//! | `store` | stores the documents |
 //!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
-//! equal to the backup, and is left as it is.
+//! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed.
 
 mod check;
-mod store;
-mod targets;
+mod marks;
+pub(crate) mod store;
+pub(crate) mod targets;
 
 use crate::command::Command;
 use crate::commands::backup::interruption::unless_interrupted;
+use crate::commands::backup::pipes::check_one_input;
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::secrets::SecretFlags;
 use crate::commands::backup::{open_on, refused};
@@ -24,12 +27,13 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
-use phoenixmldb_backup::Manifest;
+use phoenixmldb_backup::{Archive, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use store::Done;
 use targets::Target;
 use tokio::time::Instant;
 
@@ -41,7 +45,7 @@ Examples:
   phoenixmldb-cluster restore --from backup.tar
   phoenixmldb-cluster restore --from backup.tar --container orders --as orders-before")]
 pub(crate) struct Restore {
-    /// Backup file
+    /// Backup file, or - for standard input
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
     /// Restore only this container; without this flag, the cluster must be empty
@@ -70,7 +74,8 @@ impl Command for Restore {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
-        let mut archive = open_on(&self.from, self.base.as_deref())?;
+        check_one_input(&[Some(self.from.as_path()), self.base.as_deref(), self.secrets.passphrase_file()])?;
+        let archive = open_on(&self.from, self.base.as_deref())?;
         archive.complete().map_err(refused)?;
         let manifest = archive.manifest().clone();
         let mut targets = targets::choose(&manifest, self.container.as_ref(), self.new_name.as_ref())?;
@@ -81,10 +86,10 @@ impl Command for Restore {
         } else if manifest.secrets.is_some() && self.container.is_none() {
             out.note("the backup also contains users, roles and API keys; add --with-secrets to restore them");
         }
-        targets::find(client, &manifest, &mut targets, self.container.is_none(), &self.from).await?;
+        targets::find(client, &archive, &mut targets, self.container.is_none(), &self.from).await?;
         let documents = targets.iter().map(|target| manifest.containers[target.place].documents).sum();
         let mut progress = Progress::new(&out, "checked", documents);
-        let checked = check::run(client, &mut archive, &mut targets, &mut progress);
+        let checked = check::run(client, &archive, &mut targets, &mut progress);
         unless_interrupted(Box::pin(checked)).await.map_err(|error| match error.exit {
             Exit::Interrupted => error.next("nothing was written; run the command again"),
             _ => error,
@@ -93,11 +98,18 @@ impl Command for Restore {
             return tell_plan(&out, &manifest, &targets);
         }
         let mut progress = Progress::new(&out, "restored", documents);
-        let stored = store::run(client, &mut archive, &targets, &mut progress);
+        let incomplete: Vec<&Target> = targets.iter().filter(|target| !target.is_complete(&manifest)).collect();
+        let is_marked = marks::begin(&out, client, &archive, &incomplete).await?;
+        let is_marked = is_marked || targets.iter().any(|target| target.is_marked);
+        let stored = store_all(client, &archive, &targets, is_marked, &mut progress);
         let done = unless_interrupted(Box::pin(stored)).await.map_err(|error| {
             // Some of it is stored, whatever the reason was.
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
-            CliError { exit, ..error }.next("run the command again; it resumes without overwriting anything")
+            CliError { exit, ..error }.next(if is_marked {
+                "run the command again; it resumes without overwriting anything"
+            } else {
+                "delete the incomplete container, then run the command again"
+            })
         })?;
         // Last of all: from then on the cluster may want a login that this command does not have.
         let told = match &users {
@@ -106,6 +118,44 @@ impl Command for Restore {
         };
         done.tell(&out, begun.elapsed()).map(|exit| if exit == Exit::Ok { told } else { exit })
     }
+}
+
+/// Creates and fills the containers, and removes their marks unless a document was rejected.
+async fn store_all(
+    client: &Client,
+    archive: &Archive<fs_err::File>,
+    targets: &[Target],
+    is_marked: bool,
+    progress: &mut Progress<'_>,
+) -> Result<Done, CliError> {
+    let manifest = archive.manifest();
+    let create = async |target: &Target| {
+        let options = targets::options(&manifest.containers[target.place]);
+        client.create_container(target.name.as_str(), options, true).await
+    };
+    // A mark is visible only on a container that exists. Without marks, an interruption should leave as few incomplete
+    // containers as possible.
+    if is_marked {
+        for target in targets.iter().filter(|target| !target.exists) {
+            create(target).await?;
+        }
+    }
+    let mut done = Done::default();
+    for target in targets {
+        if target.is_complete(manifest) {
+            done.containers += 1;
+            done.there += target.there;
+            continue;
+        }
+        if !is_marked {
+            create(target).await?;
+        }
+        done.store(client, archive, target, |_, _| true, progress).await?;
+    }
+    if is_marked && done.refused == 0 {
+        marks::end(client, archive, targets).await?;
+    }
+    Ok(done)
 }
 
 async fn restore_users(out: &Out, client: &Client, users: &[u8]) -> Result<Exit, CliError> {

@@ -1,35 +1,38 @@
-//! Creates the containers of a backup, and stores their documents.
+//! Stores the documents of a backup in containers that exist.
 
-use super::targets::{Target, options};
+use super::targets::Target;
 use crate::commands::backup::calls::Calls;
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::refused;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
-use phoenixmldb_backup::{Archive, Document};
+use phoenixmldb_backup::{Archive, Container, Entry};
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use serde_json::json;
-use std::io::{Read, Seek};
+use std::io::{self, Read, Seek};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::io::{AsyncRead, ReadBuf};
 
 /// Most documents that are named when the cluster refuses them, in documents: the rest is only counted.
 const NAMED_MAX: usize = 20;
 
 /// What became of the documents.
 #[derive(Default)]
-pub(super) struct Done {
-    containers: usize,
-    documents: u64,
-    bytes: u64,
+pub(crate) struct Done {
+    pub(crate) containers: usize,
+    pub(crate) documents: u64,
+    pub(crate) bytes: u64,
     /// Documents that were there already.
-    there: u64,
-    refused: u64,
+    pub(crate) there: u64,
+    pub(crate) refused: u64,
     /// The first refused ones, with the reason.
-    named: Vec<(String, String)>,
+    pub(crate) named: Vec<(String, String)>,
 }
 
 enum Stored {
@@ -38,58 +41,52 @@ enum Stored {
     Refused { what: String, why: String },
 }
 
-/// Stores everything. Error: the cluster takes no documents at all any more.
-pub(super) async fn run<R: Read + Seek>(
-    client: &Client,
-    archive: &mut Archive<R>,
-    targets: &[Target],
-    progress: &mut Progress<'_>,
-) -> Result<Done, CliError> {
-    let mut done = Done::default();
-    for target in targets {
-        let options = options(&archive.manifest().containers[target.place]);
-        client.create_container(target.name.as_str(), options, true).await?;
-        done.containers += 1;
-        let mut calls = Calls::new();
-        for document in archive.documents(target.place) {
-            let document = document.map_err(refused)?;
-            let bytes = document.content.len() as u64;
-            progress.add(bytes);
-            while !calls.has_room(bytes) {
-                if let Some(stored) = calls.next().await {
-                    done.add(stored?);
-                }
-            }
-            calls.add(bytes, store(client, &target.name, document, target.exists));
-        }
-        while let Some(stored) = calls.next().await {
-            done.add(stored?);
-        }
-    }
-    Ok(done)
-}
+/// Lets a request read from an archive. The reads are local and short, so they may block.
+struct Blocking<R>(R);
 
-/// Stores a document unless there is one of its name. In a container that existed before, that one is known to be
-/// equal.
-async fn store(
-    client: &Client,
-    container: &ContainerName,
-    document: Document,
-    may_be_there: bool,
-) -> Result<Stored, CliError> {
-    let (bytes, name) = (document.content.len() as u64, document.name);
-    let options = PutOptions { no_overwrite: true, metadata: Some(document.metadata), ..PutOptions::default() };
-    match client.put_document_with(container.as_str(), name.as_str(), document.content, options).await {
-        Ok(_) => Ok(Stored::Now(bytes)),
-        Err(error) if may_be_there && error.code() == Some(Code::DocumentExists) => Ok(Stored::Before),
-        Err(ClientError::Refused { error, .. }) if error.code.concerns_one_document() => {
-            Ok(Stored::Refused { what: format!("{container}/{name}"), why: error.message })
-        }
-        Err(error) => Err(error.into()),
+impl<R: Read + Unpin> AsyncRead for Blocking<R> {
+    fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let read = self.get_mut().0.read(buffer.initialize_unfilled());
+        Poll::Ready(read.map(|bytes| buffer.advance(bytes)))
     }
 }
 
 impl Done {
+    /// Stores the documents of the target that `accepts` selects, without replacing any. The container has to exist.
+    /// Errors: the archive is damaged; the cluster accepts no documents at all any more.
+    pub(crate) async fn store<R: Read + Seek>(
+        &mut self,
+        client: &Client,
+        archive: &Archive<R>,
+        target: &Target,
+        mut accepts: impl FnMut(&Container, &Entry<R>) -> bool,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), CliError> {
+        let container = &archive.manifest().containers[target.place];
+        self.containers += 1;
+        let mut calls = Calls::new();
+        for entry in archive.documents(target.place) {
+            let entry = entry.map_err(refused)?;
+            if !accepts(container, &entry) {
+                // Lets an interruption be noticed.
+                tokio::task::yield_now().await;
+                continue;
+            }
+            let bytes = entry.content.bytes();
+            progress.add(bytes);
+            while !calls.has_room(bytes) {
+                if let Some(stored) = calls.next().await {
+                    self.add(stored?);
+                }
+            }
+            calls.add(bytes, store(client, target, entry));
+        }
+        while let Some(stored) = calls.next().await {
+            self.add(stored?);
+        }
+        Ok(())
+    }
+
     fn add(&mut self, stored: Stored) {
         match stored {
             Stored::Now(bytes) => (self.documents, self.bytes) = (self.documents + 1, self.bytes + bytes),
@@ -120,5 +117,29 @@ impl Done {
             out.line(&format!("{documents} in {containers} restored, {size} in {ms} ms{before}{lost}"))?;
         }
         Ok(if refused == 0 { Exit::Ok } else { Exit::Partial })
+    }
+}
+
+/// Stores a document unless there is one of its name, which is expected only in a container that existed before.
+async fn store<R: Read + Seek>(client: &Client, target: &Target, entry: Entry<R>) -> Result<Stored, CliError> {
+    let Entry { name, metadata, content, .. } = entry;
+    let container = target.name.as_str();
+    let bytes = content.bytes();
+    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
+    // A node accepts only a few streams at a time, so one message is preferred.
+    let stored = if bytes <= DOCUMENT_BYTES_MAX as u64 {
+        let text = content.into_text().map_err(|error| CliError::io(&error))?;
+        Box::pin(client.restore_document(container, name.as_str(), text, options)).await
+    } else {
+        let open = || content.reader().map(Blocking);
+        Box::pin(client.restore_document_from(container, name.as_str(), open, options)).await
+    };
+    match stored {
+        Ok(_) => Ok(Stored::Now(bytes)),
+        Err(error) if target.exists && error.code() == Some(Code::DocumentExists) => Ok(Stored::Before),
+        Err(ClientError::Refused { error, .. }) if error.code.concerns_one_document() => {
+            Ok(Stored::Refused { what: format!("{container}/{name}"), why: error.message })
+        }
+        Err(error) => Err(error.into()),
     }
 }

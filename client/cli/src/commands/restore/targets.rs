@@ -4,24 +4,39 @@ use crate::commands::backup::containers::{confirmed, described};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::quoted;
-use phoenixmldb_backup::{Container, Manifest};
+use phoenixmldb_backup::{Archive, Container, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ContainerView;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_types::ContainerName;
+use std::io::{Read, Seek};
 use std::path::Path;
 
 /// A container to restore.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Target {
+pub(crate) struct Target {
     /// Its place in the manifest.
     pub(super) place: usize,
     /// Its name in the cluster.
     pub(super) name: ContainerName,
-    /// It is in the cluster already: an earlier restore was interrupted.
+    /// It is in the cluster already.
     pub(super) exists: bool,
+    /// The cluster marks it as an unfinished restore of this backup.
+    pub(super) is_marked: bool,
     /// So many of its documents are in the cluster already.
     pub(super) there: u64,
+}
+
+impl Target {
+    /// A container that the cluster has, for the one at this place in the manifest.
+    pub(crate) const fn existing(place: usize, name: ContainerName) -> Self {
+        Self { place, name, exists: true, is_marked: false, there: 0 }
+    }
+
+    /// Whether the cluster has the container with all documents of the backup.
+    pub(super) fn is_complete(&self, manifest: &Manifest) -> bool {
+        self.exists && self.there == manifest.containers[self.place].documents
+    }
 }
 
 /// The containers to restore: all, or one, which can get another name. Error: the backup has no such container.
@@ -34,7 +49,7 @@ pub(super) fn choose(
     let chosen = all.filter(|(_, container)| only.is_none_or(|only| *only == container.name));
     let target = |(place, container): (usize, &Container)| {
         let name = new_name.unwrap_or(&container.name).clone();
-        Target { place, name, exists: false, there: 0 }
+        Target { exists: false, ..Target::existing(place, name) }
     };
     let targets: Vec<Target> = chosen.map(target).collect();
     match only {
@@ -62,11 +77,11 @@ fn comparable(options: ContainerOptions) -> (String, bool, Vec<String>) {
     (options.shard_key_path, options.preserve_whitespace.unwrap_or(true), indexes)
 }
 
-/// Finds the targets that are in the cluster already. Errors: one of them has other settings. With `has_to_be_empty`:
-/// the cluster has another container.
-pub(super) async fn find(
+/// Finds the targets that are in the cluster already. Errors: one of them has other settings, or is being restored from
+/// another backup. With `has_to_be_empty`: the cluster has another container.
+pub(super) async fn find<R: Read + Seek>(
     client: &Client,
-    manifest: &Manifest,
+    archive: &Archive<R>,
     targets: &mut [Target],
     has_to_be_empty: bool,
     file: &Path,
@@ -84,11 +99,16 @@ pub(super) async fn find(
     }
     for found in described(client, &known).await? {
         let Some(target) = targets.iter_mut().find(|target| target.name.as_str() == found.name) else { continue };
-        let expected = options(&manifest.containers[target.place]);
+        let expected = options(&archive.manifest().containers[target.place]);
         if comparable(found.options.unwrap_or_default()) != comparable(expected) {
             return Err(occupied(&target.name, "with settings that differ from the backup"));
         }
+        if let Some(other) = found.unfinished_restore.as_ref().filter(|restore| restore.backup != archive.sha256()) {
+            let how = format!("with an unfinished restore of another backup, that of {}", other.backup_time);
+            return Err(occupied(&target.name, &how));
+        }
         target.exists = true;
+        target.is_marked = found.unfinished_restore.is_some();
     }
     Ok(())
 }
@@ -97,5 +117,15 @@ pub(super) async fn find(
 pub(super) fn occupied(container: &ContainerName, how: &str) -> CliError {
     let why = format!("container {container} exists, {how}; restore never overwrites data");
     let next = format!("restore it under another name: --container NAME --as {container}-restored");
+    CliError::new(Exit::Failed, why).next(next)
+}
+
+/// The error for a container that lacks documents of the backup, which may have been deleted on purpose.
+pub(super) fn in_use(container: &ContainerName) -> CliError {
+    let why = format!("container {container} exists, and is not marked as an unfinished restore of this backup");
+    let next = format!(
+        "delete the container if you no longer need it, or restore it under another name: --container NAME --as \
+         {container}-restored"
+    );
     CliError::new(Exit::Failed, why).next(next)
 }

@@ -1,0 +1,324 @@
+//! One pass of a backup over its containers: adds a layer with what the archive lacks.
+//!
+//! ```text
+//! listed at the timestamp   a.xml 7    b.xml 9    d.xml 4
+//! in the archive            a.xml 7    b.xml 5    c.xml 3
+//! the new layer                        b.xml 9    c.xml is deleted    d.xml 4
+//! ```
+//!
+//! A document with the same version is the same: content and metadata belong to a version.
+//!
+//! When the cluster no longer has the versions of the timestamp, the pass continues at a new one. Its layers then mix
+//! several snapshots, and another pass has to follow. That pass also replaces any document that was read in a later
+//! version than was listed, because it finds the listed version outdated.
+
+use super::calls::Calls;
+use super::containers::known;
+use super::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
+use super::progress::Progress;
+use super::refused;
+use crate::error::CliError;
+use crate::exit::Exit;
+use phoenixmldb_backup::{BackupError, Container, Document, Earlier, Version, Writer};
+use phoenixmldb_client::documents::{ListOptions, ReadOptions};
+use phoenixmldb_client::v1::{Consistency, DocumentInfo, GetDocumentResponse};
+use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
+use phoenixmldb_types::DocumentName;
+use std::io::Write;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Names in one page: the most that a node lists at once.
+const PAGE_ENTRIES: u32 = 10_000;
+
+pub(super) struct Pass<'a, 'o, W: Write> {
+    pub(super) client: &'a Client,
+    pub(super) at: u64,
+    /// When that timestamp was chosen.
+    pub(super) chosen: Instant,
+    /// Read from shards without a quorum as well.
+    pub(super) is_stale: bool,
+    /// The timestamp was requested, so no other may replace it.
+    pub(super) is_fixed: bool,
+    /// Replaces the timestamp after this long, even if it is still readable.
+    pub(super) renew_after: Option<Duration>,
+    /// The pass has read at more than one timestamp.
+    pub(super) is_mixed: bool,
+    pub(super) writer: &'a mut Writer<W>,
+    pub(super) earlier: &'a mut Earlier<fs_err::File>,
+    pub(super) progress: &'a mut Progress<'o>,
+}
+
+/// How a container came to its end.
+pub(super) enum End {
+    /// The archive has all documents that were listed.
+    Whole { documents: u64, bytes: u64 },
+    /// The container does not exist any more.
+    Deleted,
+}
+
+/// Why a document or a page cannot be read.
+enum Unread {
+    /// The container does not exist any more.
+    Deleted,
+    /// The cluster no longer has the versions of the timestamp.
+    Late(CliError),
+    /// The document does not exist at the timestamp.
+    Missing(CliError),
+    Failed(CliError),
+}
+
+impl From<CliError> for Unread {
+    fn from(error: CliError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl From<BackupError> for Unread {
+    fn from(error: BackupError) -> Self {
+        Self::Failed(refused(error))
+    }
+}
+
+/// A difference between the cluster and the archive.
+enum Change {
+    New(DocumentInfo),
+    Gone(DocumentName),
+}
+
+/// The result of a call that runs beside others.
+enum Fetched {
+    Line(Document),
+    /// The document has to be read by itself: it is large, or needs a later timestamp.
+    Deferred(DocumentInfo),
+}
+
+/// How far the listing of a container is.
+struct Listing {
+    options: ListOptions,
+    /// The last name that was returned.
+    last: Option<String>,
+    /// Names up to this one were returned before the listing began again at a later timestamp.
+    resumes_after: Option<String>,
+    has_ended: bool,
+}
+
+/// A new timestamp. The start of a transaction sees everything that was acknowledged before.
+pub(super) async fn new_timestamp(client: &Client) -> Result<u64, CliError> {
+    let txn = client.begin(TransactionOptions { read_only: true, ..TransactionOptions::default() }).await?;
+    let timestamp = txn.info().start_timestamp;
+    // It holds nothing. If this fails, it ends by itself.
+    drop(txn.rollback().await);
+    Ok(timestamp)
+}
+
+impl<W: Write> Pass<'_, '_, W> {
+    /// Adds what has changed in a container. Error: one of its documents cannot be read at all.
+    pub(super) async fn copy(&mut self, container: &Container) -> Result<End, CliError> {
+        let end = match Box::pin(self.changes(container)).await {
+            Ok(end) => end,
+            Err(Unread::Deleted) => return Ok(End::Deleted),
+            Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => return Err(error),
+        };
+        // Another container of the same name would have been read in its place, and has nothing at the timestamp.
+        let exists = known(self.client, self.is_stale).await?.containers.iter().any(|now| now.id == container.id);
+        Ok(if exists { end } else { End::Deleted })
+    }
+
+    async fn changes(&mut self, container: &Container) -> Result<End, Unread> {
+        let client = self.client;
+        self.writer.begin(container.clone())?;
+        let mut known = self.earlier.begin(container.id).peekable();
+        let ReadOptions { consistency, at_timestamp, .. } = self.read_options();
+        let options = ListOptions { page_size: PAGE_ENTRIES, consistency, at_timestamp, ..ListOptions::default() };
+        let mut listing = Listing { options, last: None, resumes_after: None, has_ended: false };
+        let mut calls = Calls::new();
+        let mut documents = 0;
+        let mut bytes = 0;
+        while !listing.has_ended {
+            for info in self.next_page(container.name.as_str(), &mut listing).await? {
+                documents += 1;
+                bytes += info.bytes;
+                let listed = Version { name: parse(&info.name)?, version: info.version };
+                self.earlier.record(&listed)?;
+                while let Some(gone) = known.next_if(|known| !matches!(known, Ok(known) if known.name >= listed.name)) {
+                    let gone = Change::Gone(gone?.name);
+                    self.make_room(&mut calls, 0).await?;
+                    calls.add(0, fetch(client, gone, self.read_options()));
+                }
+                let same = known.next_if(|known| matches!(known, Ok(known) if known.name == listed.name));
+                if matches!(same, Some(Ok(known)) if known.version == listed.version) {
+                    continue;
+                }
+                let message_bytes = message_bytes_max(info.bytes) as u64;
+                self.make_room(&mut calls, message_bytes).await?;
+                if !self.is_fixed && self.renew_after.is_some_and(|limit| self.chosen.elapsed() >= limit) {
+                    self.renew().await?;
+                }
+                calls.add(message_bytes, fetch(client, Change::New(info), self.read_options()));
+            }
+        }
+        while self.write_oldest(&mut calls).await? {}
+        for gone in known {
+            self.add(&Document::deletion(gone?.name))?;
+        }
+        self.earlier.end(container.id)?;
+        Ok(End::Whole { documents, bytes })
+    }
+
+    fn read_options(&self) -> ReadOptions {
+        let consistency = if self.is_stale { Consistency::Unspecified } else { Consistency::Strong };
+        ReadOptions { consistency, at_timestamp: Some(self.at), ..ReadOptions::default() }
+    }
+
+    async fn renew(&mut self) -> Result<(), CliError> {
+        self.at = Box::pin(new_timestamp(self.client)).await?;
+        self.chosen = Instant::now();
+        self.is_mixed = true;
+        Ok(())
+    }
+
+    /// The next documents of a listing, possibly none.
+    async fn next_page(&mut self, container: &str, listing: &mut Listing) -> Result<Vec<DocumentInfo>, Unread> {
+        let page = self.client.list_documents_with(container, listing.options.clone()).await;
+        // A listing that was begun again, and expires without having advanced, would never end.
+        let has_advanced = listing.resumes_after.is_none() || listing.last > listing.resumes_after;
+        let mut page = match page.map_err(|error| unread(error, container)) {
+            Err(Unread::Late(_)) if !self.is_fixed && has_advanced => {
+                self.renew().await?;
+                listing.options.at_timestamp = Some(self.at);
+                listing.options.page_token.clear();
+                listing.resumes_after = Some(listing.last.clone().unwrap_or_default());
+                return Ok(Vec::new());
+            }
+            page => page?,
+        };
+        page.documents.retain(|info| listing.resumes_after.as_ref().is_none_or(|done| info.name > *done));
+        if let Some(last) = page.documents.last() {
+            listing.last = Some(last.name.clone());
+        }
+        listing.has_ended = page.next_page_token.is_empty();
+        listing.options.page_token = page.next_page_token;
+        Ok(page.documents)
+    }
+
+    /// Writes the oldest lines until a response of this size has room among the calls.
+    async fn make_room<F>(&mut self, calls: &mut Calls<F>, bytes: u64) -> Result<(), Unread>
+    where
+        F: Future<Output = Result<Fetched, Unread>>,
+    {
+        while !calls.has_room(bytes) {
+            self.write_oldest(calls).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the result of the oldest call. Returns false if there is none.
+    async fn write_oldest<F>(&mut self, calls: &mut Calls<F>) -> Result<bool, Unread>
+    where
+        F: Future<Output = Result<Fetched, Unread>>,
+    {
+        let Some(oldest) = calls.next().await.transpose()? else { return Ok(false) };
+        let takes_long = match &oldest {
+            Fetched::Line(line) => self.writer.is_about_to_write(line),
+            Fetched::Deferred(_) => true,
+        };
+        let mut ready = vec![oldest];
+        // Calls that nobody polls would time out, and their unread responses would stall the connection.
+        while takes_long && let Some(next) = calls.next().await {
+            ready.push(next?);
+        }
+        for fetched in ready {
+            match fetched {
+                Fetched::Line(line) => self.add(&line)?,
+                Fetched::Deferred(info) => Box::pin(self.add_deferred(&info)).await?,
+            }
+        }
+        Ok(true)
+    }
+
+    fn add(&mut self, line: &Document) -> Result<(), Unread> {
+        self.progress.add(line.content.len() as u64);
+        Ok(self.writer.add(line)?)
+    }
+
+    async fn add_deferred(&mut self, info: &DocumentInfo) -> Result<(), Unread> {
+        let mut added = self.add_streamed(info).await;
+        if matches!(added, Err(Unread::Late(_))) && !self.is_fixed {
+            self.renew().await?;
+            added = self.add_streamed(info).await;
+        }
+        match added {
+            Err(Unread::Missing(_)) if self.is_mixed => self.add(&Document::deletion(parse(&info.name)?)),
+            added => added,
+        }
+    }
+
+    async fn add_streamed(&mut self, info: &DocumentInfo) -> Result<(), Unread> {
+        let failed = |error| unread(error, &path(info));
+        let opened = in_chunks(self.client, &info.container, &info.name, self.read_options()).await;
+        let mut reader = opened.map_err(failed)?;
+        let mut document = self.writer.add_streamed(line(info, reader.head())?)?;
+        let mut bytes = 0;
+        while let Some(chunk) = reader.next().await.map_err(failed)? {
+            bytes += chunk.len() as u64;
+            document.append(std::str::from_utf8(&chunk).map_err(|_| invalid_text(info))?)?;
+        }
+        document.finish()?;
+        self.progress.add(bytes);
+        Ok(())
+    }
+}
+
+fn parse(name: &str) -> Result<DocumentName, CliError> {
+    // The name comes from a server: it is checked again here.
+    DocumentName::parse(name).map_err(|error| CliError::new(Exit::Failed, error.to_string()))
+}
+
+fn path(info: &DocumentInfo) -> String {
+    format!("{}/{}", info.container, info.name)
+}
+
+fn invalid_text(info: &DocumentInfo) -> CliError {
+    CliError::new(Exit::Failed, format!("{}: the node returned invalid UTF-8", path(info)))
+}
+
+/// The line for a change, if one message of limited size can deliver it.
+async fn fetch(client: &Client, change: Change, options: ReadOptions) -> Result<Fetched, Unread> {
+    let info = match change {
+        Change::New(info) if info.bytes > MESSAGE_DOCUMENT_BYTES_MAX => return Ok(Fetched::Deferred(info)),
+        Change::New(info) => info,
+        Change::Gone(name) => return Ok(Fetched::Line(Document::deletion(name))),
+    };
+    let got = client.get_document_within(&info.container, &info.name, options, message_bytes_max(info.bytes)).await;
+    match got.map_err(|error| unread(error, &path(&info))) {
+        Ok(Some(got)) => Ok(Fetched::Line(line(&info, got)?)),
+        Ok(None) | Err(Unread::Late(_) | Unread::Missing(_)) => Ok(Fetched::Deferred(info)),
+        Err(failure) => Err(failure),
+    }
+}
+
+fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, CliError> {
+    Ok(Document {
+        name: parse(&info.name)?,
+        version: info.version,
+        created_ms: info.created_ms,
+        modified_ms: info.modified_ms,
+        metadata: got.metadata.unwrap_or_default().values,
+        content: String::from_utf8(got.content.into()).map_err(|_| invalid_text(info))?,
+        deleted: false,
+    })
+}
+
+/// Classifies the failure to read `what`, a container or a document.
+fn unread(error: ClientError, what: &str) -> Unread {
+    let code = error.code();
+    let error = CliError::from(error);
+    let error = CliError { why: format!("{what}: {}", error.why), ..error };
+    match code {
+        Some(Code::ContainerNotFound) => Unread::Deleted,
+        Some(Code::TimestampTooOld) => Unread::Late(error),
+        Some(Code::DocumentNotFound) => Unread::Missing(error),
+        _ => Unread::Failed(error),
+    }
+}
