@@ -1,5 +1,6 @@
 //! The control group on a node with the controller role: proposals, heartbeats, and the cluster as its leader sees it.
 
+use crate::absentees::{Absentees, Recall};
 use crate::balancing::{Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
 use crate::heartbeats::{Heartbeat, Heartbeats};
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, ClusterSnapshot};
-use phoenixmldb_proto::internal::NodeDescription;
+use phoenixmldb_proto::internal::{NodeDescription, RecallResponse};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
@@ -36,6 +37,8 @@ pub struct Controller {
     pub(crate) trends: Mutex<Trends>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
+    /// Locked before `heartbeats` where both are needed.
+    pub(crate) absentees: Mutex<Absentees>,
     pub(crate) membership: Membership,
     /// The settings that this node was started with.
     pub(crate) settings: Settings,
@@ -84,6 +87,7 @@ impl Controller {
             trends,
             failed_moves,
             stalls,
+            absentees: Mutex::default(),
             membership,
             settings,
             clock,
@@ -214,6 +218,24 @@ impl Controller {
         self.heartbeats.lock().accept_process(node, boot_id);
     }
 
+    /// The members to recall now. Empty unless this node leads the control group.
+    #[must_use]
+    pub fn recalls(&self) -> Vec<Recall> {
+        if self.group.leadership().is_none() {
+            *self.absentees.lock() = Absentees::default();
+            return Vec::new();
+        }
+        let state = self.state.borrow().clone();
+        let mut absentees = self.absentees.lock();
+        absentees.update(&state, &self.heartbeats.lock(), self.clock.monotonic());
+        absentees.recalls(&state, &self.own)
+    }
+
+    /// Records the answer to a recall. The default answer stands for none.
+    pub fn record_recall(&self, node: &NodeName, answer: RecallResponse) {
+        self.absentees.lock().record(node, answer);
+    }
+
     /// Records the results of comparing copies, except for what is known. Error: this node does not lead the control
     /// group.
     #[boxed]
@@ -276,6 +298,7 @@ impl Controller {
             cluster.balance = Some(BalanceView { steps: Vec::new(), ..balance });
         }
         cluster.problems.extend(self.failed_moves.lock().problems());
+        self.absentees.lock().annotate(&mut cluster.nodes);
         cluster
     }
 

@@ -1,13 +1,15 @@
 //! Finds the cluster of a node: that of its folder, or the one that its peers belong to or form together with it.
 //!
-//! The node greets its peers again and again, and `forming/decide.rs` decides from their answers.
+//! The node greets its peers again and again, and `forming/decide.rs` decides from their answers. A node that has no
+//! peers waits for `init`, for `join`, or for a control leader to recall it (`forming/recall.rs`).
 
 use crate::control_plane::client::{Unanswered, hello};
 use crate::error::StartError;
-use crate::forming::decide::{PeerAnswers, Peers, Step, decide};
+use crate::forming::decide::{PeerAnswers, Peers, Step, decide, enter};
 use crate::forming::duplicate::Claim;
 use crate::forming::greeting::{Hello, hello_from_wire, hello_to_wire};
-use crate::limits::{FORMING_STEADY_MS, HELLO_INTERVAL_MS, SHARED_NAME_VOTES_MAX};
+use crate::forming::recall::Recalled;
+use crate::limits::{FORMING_STEADY_MS, HELLO_INTERVAL_MS, RECALL_VALID_MS, SHARED_NAME_VOTES_MAX};
 use crate::process::{Process, apply_intent, votes_first};
 use crate::readiness::NOT_INITIALISED;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
@@ -29,6 +31,8 @@ struct Search {
     since: Instant,
     /// An entry of the list stands for several nodes.
     shares_name: bool,
+    /// The last recall by a control leader, and when it arrived.
+    recalled: Option<(Recalled, Instant)>,
 }
 
 /// All addresses of a peer's name if it has several IPv4 or several IPv6 addresses, because it may stand for several
@@ -72,20 +76,19 @@ impl Process {
             self.ensure_unique_identity(&known).await?;
             return Ok(known);
         }
-        let mut search =
-            Search { silent: BTreeMap::new(), peers: Vec::new(), since: Instant::now(), shares_name: false };
+        let mut search = Search {
+            silent: BTreeMap::new(),
+            peers: Vec::new(),
+            since: Instant::now(),
+            shares_name: false,
+            recalled: None,
+        };
         loop {
             // Somebody may run `init` or `join` while the node waits.
-            if !self.prepared && apply_intent(&mut self.config, &self.dir)? {
-                self.prepared = true;
-                let mut own = self.greeting_state.lock();
-                own.cluster_id.clone_from(&self.config.cluster_id);
-                own.peers.clone_from(&self.config.peers);
-                own.settings = Some(self.config.settings.clone());
-                self.readiness.set_cluster_id(own.cluster_id.as_ref().map(ToString::to_string));
-            }
+            self.adopt_intent()?;
+            self.greeting_state.set_needs_join(!self.prepared && self.has_credentials());
             let step =
-                if self.prepared { self.next_step(&mut search).await? } else { Step::Wait(NOT_INITIALISED.to_owned()) };
+                if self.prepared { self.next_step(&mut search).await? } else { self.await_recall(&mut search).await? };
             match step {
                 Step::Vote(mut membership) | Step::Join(mut membership) => {
                     // A node that shares a name with the first voters was meant to be one of them, and was only found
@@ -112,6 +115,57 @@ impl Process {
             }
             tokio::time::sleep(Duration::from_millis(HELLO_INTERVAL_MS)).await;
         }
+    }
+
+    /// Applies what `init` or `join` has recorded, if the node knows of no cluster yet.
+    fn adopt_intent(&mut self) -> Result<(), StartError> {
+        if self.prepared || !apply_intent(&mut self.config, &self.dir)? {
+            return Ok(());
+        }
+        self.prepared = true;
+        self.readiness.clear_refused();
+        let mut own = self.greeting_state.lock();
+        own.cluster_id.clone_from(&self.config.cluster_id);
+        own.peers.clone_from(&self.config.peers);
+        own.settings = Some(self.config.settings.clone());
+        self.readiness.set_cluster_id(own.cluster_id.as_ref().map(ToString::to_string));
+        Ok(())
+    }
+
+    /// Whether joining the wrong cluster would hand it users, or a certificate that clients trust.
+    fn has_credentials(&self) -> bool {
+        self.config.access.is_some() || self.config.tls.certificate.is_some()
+    }
+
+    /// The step of a node that knows of no cluster. If a control leader has invited it and confirms that in a greeting,
+    /// the node records the same intent as `join` would.
+    async fn await_recall(&mut self, search: &mut Search) -> Result<Step, StartError> {
+        if let Some(recalled) = self.greeting_state.take_recall() {
+            search.recalled = Some((recalled, Instant::now()));
+        }
+        let valid = search.recalled.as_ref().filter(|(_, at)| at.elapsed() < Duration::from_millis(RECALL_VALID_MS));
+        let Some((recalled, _)) = valid else {
+            self.readiness.clear_refused();
+            return Ok(Step::Wait(NOT_INITIALISED.to_owned()));
+        };
+        if let Some(obstacle) = recalled.obstacle(self.has_credentials()) {
+            return Ok(Step::IdentityLost(obstacle));
+        }
+        self.readiness.clear_refused();
+        let waiting = Step::Wait(format!("rejoining through {}", recalled.leader_address));
+        let own = self.greeting_state.lock().clone();
+        let answer = hello(&recalled.leader_address, hello_to_wire(&own)).await;
+        let Some(leader) = answer.ok().and_then(|answer| hello_from_wire(&answer).ok()) else { return Ok(waiting) };
+        let is_caller = leader.cluster_id == recalled.intent.cluster_id
+            && leader.incarnation.as_ref() == Some(&recalled.incarnation);
+        let step = enter(&own, &leader);
+        // An operator may have run `init` or `join` during the greeting, and that takes precedence.
+        if !is_caller || !matches!(step, Step::Join(_)) || self.dir.path().join(INTENT_FILE).exists() {
+            return Ok(waiting);
+        }
+        self.dir.write(INTENT_FILE, &recalled.intent)?;
+        self.adopt_intent()?;
+        Ok(step)
     }
 
     /// Whether a node that joins is to get a vote in the control group: it joined with `--as-controller`, or has no

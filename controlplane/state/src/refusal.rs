@@ -127,7 +127,10 @@ impl Refusal {
             Self::NotFormed => "phoenixmldb-cluster status".to_owned(),
             Self::NodeNotFound { .. } => "phoenixmldb-cluster members".to_owned(),
             Self::NameTaken { name, .. } => {
-                format!("choose another --node-id, or: phoenixmldb-cluster remove-node {name}")
+                format!(
+                    "if that node has lost its disk: phoenixmldb-cluster rebuild-node {name}; otherwise choose \
+                     another --node-id"
+                )
             }
             Self::IdentityMismatch { name, .. } => {
                 format!(

@@ -19,6 +19,31 @@ pub const CLIENT_PORT_DEFAULT: u16 = 5432;
 /// Version of the file.
 pub const INTENT_FORMAT: u32 = 1;
 
+/// Why a member is down whose server is running with an empty data directory. Shown by the node and by `status`.
+pub const IDENTITY_LOST: &str = "identity lost: run rebuild-node";
+
+/// Why a node is still joining after `rebuild-node`, when it will join without further help.
+pub const STARTED_EMPTY: &str = "started with an empty data directory";
+
+/// Why a node is still joining after `rebuild-node`, when an operator has to run `join` for it.
+pub const AWAITS_JOIN: &str = "started with an empty data directory: run join on its host";
+
+/// The command that joins a node through the member whose Raft address is `peer`.
+#[must_use]
+pub fn join_command(node: &str, peer: &str) -> String {
+    format!("phoenixmldb-cluster join --node-id {node} --bootstrap-peer {peer}")
+}
+
+/// How a node without a certificate joins a cluster that requires one.
+#[must_use]
+pub fn token_steps(node: &str, peer: &str) -> String {
+    format!(
+        "create a join token: phoenixmldb-cluster token --for {node} > {node}.token; on the host of {node}: {} \
+         --token-file {node}.token; then start or restart its server",
+        join_command(node, peer)
+    )
+}
+
 /// What a node does at its first start: form a new cluster, or join one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,7 +2,7 @@
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, http, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
         write(&client, round).await;
         // An operator who ends the command may type it again.
         let begun = ok(&cli(&at, &["rebuild-node", name, "--no-wait"]));
-        assert!(begun.ends_with(&format!(" replicas of {name}; start it with an empty data directory\n")), "{begun}");
+        assert!(begun.ends_with(&format!(" replicas of {name}\n")), "it is running already: {begun}");
         assert_eq!(ok(&cli(&at, &["rebuild-node", name, "--timeout", "60s"])), format!("{name} is rebuilt\n"));
         healthy(&client).await;
         let status = || ok(&cli(&at, &["status"]));
@@ -48,6 +48,64 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
         let equal = ok(&cli(&at, &["check", "--shards"]));
         assert_eq!(equal.matches("3 equal").count(), 16, "{equal}");
     }
+}
+
+#[tokio::test]
+async fn an_emptied_node_without_peers_needs_only_rebuild_node() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let ports = free_ports(6).unwrap();
+    let flags = [&["--cluster", "--shards", "4"], LONG_TIMEOUTS].concat();
+    let node = |n: usize| {
+        let pair = (ports[n * 2 - 2], ports[n * 2 - 1]);
+        LocalNode::new("phoenixmldb-server", &format!("node{n}"), folder.path(), pair, &flags).unwrap()
+    };
+    let mut cluster = LocalCluster { nodes: (1..=3).map(node).collect() };
+    let peers: Vec<String> = cluster.nodes.iter().map(|node| node.peer.clone()).collect();
+    let data = |name: &str| folder.path().join(name).display().to_string();
+    let join = |name: &str, more: &[&str]| {
+        cli(&[], &[&["join", "--node-id", name, "--bootstrap-peer", &peers[0], "--data", &data(name)], more].concat())
+    };
+    let ready = async |address: &str| match std::net::TcpStream::connect(address) {
+        Ok(_) => http::get(address, "/ready").await.body,
+        Err(_) => String::new(),
+    };
+    let others = peers[1..].join(",");
+    ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "c", "--peers", &others, "--data", &data("node1")]))
+        .clear();
+    assert!(ok(&join("node2", &[])).contains("when it starts"));
+    let at = cluster.endpoints();
+    cluster.nodes[2].start().unwrap();
+    until("node3 is waiting", || async { ready(&at[2]).await.starts_with("not initialised") }).await;
+    let told = ok(&join("node3", &["--zone", "b"]));
+    assert!(told.contains("its server is running") && !told.contains("phoenixmldb-server"), "{told}");
+    let writer = formed(&mut cluster).await;
+    writer.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    write(&writer, 1).await;
+
+    cluster.nodes[2].kill().unwrap();
+    std::fs::remove_dir_all(data("node3")).unwrap();
+    cluster.nodes[2].start().unwrap();
+    let lost = "identity lost: run rebuild-node";
+    until("node3 says what to do", || async { ready(&at[2]).await.starts_with(lost) }).await;
+    until("so does status", || async {
+        let status = String::from_utf8_lossy(&cli(&at[..2], &["status"]).stdout).into_owned();
+        status.contains(lost) && status.contains("phoenixmldb-cluster rebuild-node node3")
+    })
+    .await;
+    let (_, error) = refused(&join("node3", &[]));
+    assert!(error.contains("phoenixmldb-cluster rebuild-node node3"), "{error}");
+    assert!(!folder.path().join("node3/membership.json").exists(), "it joins only after rebuild-node");
+
+    assert_eq!(ok(&cli(&at[..2], &["rebuild-node", "node3", "--timeout", "60s"])), "node3 is rebuilt\n");
+    let reader = client(at.clone());
+    healthy(&reader).await;
+    until("node3 votes again, in its zone", || async {
+        let nodes = reader.get_cluster().await.unwrap().nodes;
+        nodes.iter().any(|node| node.name == "node3" && node.control_role != "data" && node.zone == "b")
+    })
+    .await;
+    check_documents(&reader, 1).await;
 }
 
 #[tokio::test]

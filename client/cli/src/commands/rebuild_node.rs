@@ -9,9 +9,10 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{NodeView, RebuildNodeResponse};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::NodeName;
+use phoenixmldb_types::intent::{AWAITS_JOIN, STARTED_EMPTY, join_command, token_steps};
+use phoenixmldb_types::{NodeName, SecurityLevel};
 use std::time::Duration;
 
 /// Rebuild a node whose disk is lost or corrupt
@@ -21,8 +22,9 @@ Examples:
   phoenixmldb-cluster rebuild-node node3
   phoenixmldb-cluster rebuild-node node3 --timeout 10m
 
-Stop the node first if it is running, then start it with an empty data
-directory. Its replicas are rebuilt from the other nodes.")]
+Stop the node, empty its data directory, and start it with its usual command
+line, before or after this command. Its replicas are rebuilt from the other
+nodes. If the cluster uses mutual TLS, the node also needs a join token.")]
 pub(crate) struct RebuildNode {
     /// Node name; the rebuilt node keeps it
     node: NodeName,
@@ -42,7 +44,7 @@ impl Command for RebuildNode {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
         accept(&out, &client, &self.accept_data_loss).await?;
-        let Rebuilt { copies, former, is_back } =
+        let Rebuilt { copies, former, is_back, operator_step } =
             rebuild(&out, &client, node, (!self.no_wait).then_some(global.timeout)).await?;
         if out.json() {
             let value = serde_json::json!({
@@ -51,13 +53,11 @@ impl Command for RebuildNode {
             out.value("NodeRebuild", &value)?;
             return Ok(Exit::Ok);
         }
+        let step = operator_step.map(|step| format!("; {step}")).unwrap_or_default();
         out.line(&match (self.no_wait, is_back) {
-            (true, _) => format!(
-                "rebuilding {} of {node}; start it with an empty data directory",
-                plural(copies as usize, "replica")
-            ),
+            (true, _) => format!("rebuilding {} of {node}{step}", plural(copies as usize, "replica")),
             (false, true) => format!("{node} is rebuilt"),
-            (false, false) => format!("the replicas of {node} were rebuilt on other nodes; it can rejoin"),
+            (false, false) => format!("the replicas of {node} were rebuilt on other nodes; it can rejoin{step}"),
         })?;
         Ok(Exit::Ok)
     }
@@ -70,6 +70,8 @@ pub(super) struct Rebuilt {
     pub(super) former: String,
     /// Whether a process with another disk has its name.
     pub(super) is_back: bool,
+    /// What an operator has to do before it can come back.
+    pub(super) operator_step: Option<String>,
 }
 
 /// Gives up the disk of a node. With a limit, waits until its copies are made again.
@@ -79,17 +81,102 @@ pub(super) async fn rebuild(
     node: &str,
     limit: Option<Duration>,
 ) -> Result<Rebuilt, CliError> {
-    let RebuildNodeResponse { copies, former } = client.rebuild_node(node).await?;
-    let has_started = |nodes: &[NodeView]| nodes.iter().any(|known| known.name == node && known.state != "joining");
+    let RebuildNodeResponse { copies, former } = replace_disk(client, node).await?;
     if let Some(limit) = limit {
-        if !has_started(&snapshot(client).await?.nodes) {
-            out.note(&format!("start {node} with an empty data directory to receive its replicas"));
-        }
-        let next = format!(
-            "the rebuild continues; start {node} with an empty data directory, then check: phoenixmldb-cluster status"
-        );
-        follow(out, client, &[&former], limit, &next).await?;
+        wait_for_rebuild(out, client, node, &former, limit).await?;
     }
-    let is_back = has_started(&snapshot(client).await?.nodes);
-    Ok(Rebuilt { copies, former, is_back })
+    let cluster = snapshot(client).await?;
+    Ok(Rebuilt { copies, former, is_back: is_back(&cluster, node), operator_step: operator_step(&cluster, node) })
+}
+
+/// Gives up the disk of a node. From then on, a process with its name and an empty data directory joins and is sent
+/// replicas. Repeating the call while the rebuild is running changes nothing.
+pub(super) async fn replace_disk(client: &Client, node: &str) -> Result<RebuildNodeResponse, CliError> {
+    Ok(client.rebuild_node(node).await?)
+}
+
+/// Waits until the lost disk `former` has no replicas left. Error: there was no progress for as long as `limit`.
+pub(super) async fn wait_for_rebuild(
+    out: &Out,
+    client: &Client,
+    node: &str,
+    former: &str,
+    limit: Duration,
+) -> Result<(), CliError> {
+    if let Some(step) = operator_step(&snapshot(client).await?, node) {
+        out.note(&format!("{node} cannot receive its replicas yet; {step}"));
+    }
+    let wait = format!("phoenixmldb-cluster ops wait rebuild-{node}");
+    let Err(error) = follow(out, client, &[former], limit, &format!("the rebuild continues: {wait}")).await else {
+        return Ok(());
+    };
+    // The advice has to fit the state at the end of the wait, because the node may have started since.
+    let step = match error.exit {
+        Exit::Timeout => snapshot(client).await.ok().and_then(|cluster| operator_step(&cluster, node)),
+        _ => None,
+    };
+    Err(match step {
+        Some(step) => error.next(format!("the rebuild continues; {step}; then: {wait}")),
+        None => error,
+    })
+}
+
+/// Whether a process with a new disk has registered under this name.
+fn is_back(cluster: &ClusterSnapshot, node: &str) -> bool {
+    cluster.nodes.iter().any(|known| known.name == node && !known.raft_id.is_empty())
+}
+
+/// What an operator has to do before a node can come back. `None`: it is back, or on its way.
+fn operator_step(cluster: &ClusterSnapshot, node: &str) -> Option<String> {
+    if is_back(cluster, node) {
+        return None;
+    }
+    let find = |name: &str| cluster.nodes.iter().find(|known| known.name == name);
+    let peer = find(&cluster.leader).map_or("HOST:5433", |leader| leader.peer_address.as_str());
+    let level = cluster.security.split(',').next().and_then(|level| level.parse::<SecurityLevel>().ok());
+    let needs_token = level.is_some_and(|level| level >= SecurityLevel::Peers);
+    let join = join_command(node, peer);
+    Some(match find(node).map_or("", |known| known.reason.as_str()) {
+        STARTED_EMPTY => return None,
+        AWAITS_JOIN if needs_token => token_steps(node, peer),
+        AWAITS_JOIN => format!("on its host: {join}"),
+        _ if needs_token => format!("empty its data directory and {}", token_steps(node, peer)),
+        _ => format!("start it with an empty data directory; if it then reports \"not initialised\", run: {join}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_client::admin_v1::NodeView;
+
+    fn step(security: &str, reason: &str, raft_id: &str) -> Option<String> {
+        let leader = NodeView { name: "node1".into(), peer_address: "node1:5433".into(), ..NodeView::default() };
+        let node =
+            NodeView { name: "node3".into(), reason: reason.into(), raft_id: raft_id.into(), ..NodeView::default() };
+        let cluster = ClusterSnapshot {
+            leader: "node1".into(),
+            security: security.into(),
+            nodes: vec![leader, node],
+            ..ClusterSnapshot::default()
+        };
+        operator_step(&cluster, "node3")
+    }
+
+    #[test]
+    fn the_advice_names_only_what_is_left_to_do() {
+        assert_eq!(step("open", STARTED_EMPTY, ""), None);
+        assert_eq!(step("peers", "", "33"), None);
+        for (security, reason, expected) in [
+            ("open", "not started", [true, false]),
+            ("login; callers without one are refused", "not started", [true, false]),
+            ("tls", AWAITS_JOIN, [false, false]),
+            ("peers", "not started", [true, true]),
+            ("clients, login; callers without one are refused", AWAITS_JOIN, [false, true]),
+        ] {
+            let text = step(security, reason, "").unwrap();
+            assert!(text.contains("join --node-id node3 --bootstrap-peer node1:5433"), "{text}");
+            assert_eq!(["empty", "token --for node3"].map(|part| text.contains(part)), expected, "{text}");
+        }
+    }
 }

@@ -3,4 +3,5 @@
 pub mod client;
 pub mod link;
 pub mod own_controller;
+mod recall;
 mod resources;

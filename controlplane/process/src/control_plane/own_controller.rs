@@ -1,6 +1,7 @@
 //! The controller of this process. It starts when the cluster map gives the node a vote in the control group, and stops when
 //! the group has agreed to do without the node.
 
+use super::recall::recall_absentees;
 use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::machine::STATE_FILE;
 use phoenixmldb_controller::membership::Membership;
@@ -87,7 +88,9 @@ impl OwnController {
             if let Some(controller) = self.get()
                 && work.is_none()
             {
-                work = Some(tokio::spawn(controller.run()));
+                work = Some(tokio::spawn(async move {
+                    tokio::join!(controller.clone().run(), recall_absentees(controller.clone()));
+                }));
             }
             if map.changed().await.is_err() {
                 return;

@@ -16,6 +16,7 @@
 //! follows from the cluster id and the voters' disks: a cluster that is formed again on new disks gets another one.
 
 use super::greeting::Hello;
+use super::recall::identity_lost;
 use phoenixmldb_controller::membership::{Member, Membership};
 use phoenixmldb_types::{ClusterId, NodeName, RaftId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,7 +210,8 @@ fn host(address: &str) -> &str {
 }
 
 /// The step of a node whose peer `other` belongs to a cluster.
-fn enter(own: &Hello, other: &Hello) -> Step {
+#[must_use]
+pub fn enter(own: &Hello, other: &Hello) -> Step {
     let (Some(cluster_id), Some(incarnation)) = (other.cluster_id.clone(), other.incarnation.clone()) else {
         return Step::Wait(format!("waiting for {} to join a cluster", other.member.name));
     };
@@ -217,12 +219,7 @@ fn enter(own: &Hello, other: &Hello) -> Step {
     let membership = Membership { cluster_id, incarnation, voters, founder: false, wants_vote: false, settings };
     match other.voters.iter().find(|voter| voter.name == own.member.name) {
         Some(voter) if voter.raft_id == own.member.raft_id => Step::Vote(membership),
-        Some(_) => Step::IdentityLost(format!(
-            "identity lost: {name} is a member of cluster {cluster} with a different disk; if that disk is lost: \
-             phoenixmldb-cluster rebuild-node {name}; otherwise reattach it, or give this node another --node-id",
-            name = own.member.name,
-            cluster = membership.cluster_id
-        )),
+        Some(_) => Step::IdentityLost(identity_lost(own.member.name.as_str(), &membership.cluster_id)),
         None => Step::Join(membership),
     }
 }

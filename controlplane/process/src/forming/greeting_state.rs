@@ -2,7 +2,9 @@
 
 use super::duplicate::{Claim, SeenProcesses};
 use super::greeting::Hello;
+use super::recall::Recalled;
 use parking_lot::{Mutex, MutexGuard};
+use phoenixmldb_proto::internal::{RecallRequest, RecallResponse};
 use std::sync::Arc;
 
 /// The greeting of this node, and the processes that have greeted it. Cheap to clone.
@@ -12,12 +14,44 @@ pub struct GreetingState {
     seen: Arc<Mutex<SeenProcesses>>,
     /// The key for which this node wants a certificate.
     wanted_key: Arc<Mutex<Vec<u8>>>,
+    recalls: Arc<Mutex<Recalls>>,
+}
+
+#[derive(Default)]
+struct Recalls {
+    latest: Option<Recalled>,
+    needs_join: bool,
 }
 
 impl GreetingState {
     #[must_use]
     pub fn new(own: Hello) -> Self {
-        Self { own: Arc::new(Mutex::new(own)), seen: Arc::default(), wanted_key: Arc::default() }
+        let own = Arc::new(Mutex::new(own));
+        Self { own, seen: Arc::default(), wanted_key: Arc::default(), recalls: Arc::default() }
+    }
+
+    /// Answers a control leader that is looking for a silent member.
+    #[must_use]
+    pub fn recall(&self, request: RecallRequest) -> RecallResponse {
+        let needs_token = request.needs_token;
+        let recalled = Recalled::read(&self.own.lock(), request);
+        if recalled.is_none() {
+            return RecallResponse::default();
+        }
+        let mut recalls = self.recalls.lock();
+        recalls.latest = recalled;
+        RecallResponse { has_lost_identity: true, needs_join: needs_token || recalls.needs_join }
+    }
+
+    /// Returns the recall that has arrived since the last call, for a node that knows of no cluster.
+    #[must_use]
+    pub fn take_recall(&self) -> Option<Recalled> {
+        self.recalls.lock().latest.take()
+    }
+
+    /// Sets whether the node would need `join` even in a cluster that requires no token.
+    pub fn set_needs_join(&self, needs_join: bool) {
+        self.recalls.lock().needs_join = needs_join;
     }
 
     /// Locks the greeting of this node.

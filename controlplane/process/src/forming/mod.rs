@@ -5,3 +5,4 @@ pub mod decide;
 pub mod duplicate;
 pub mod greeting;
 pub mod greeting_state;
+pub mod recall;

@@ -2,6 +2,7 @@
 //! yet.
 
 mod earlier;
+mod running;
 mod wait;
 
 use crate::bootstrap::{Ports, clients_of, folder, record, refuse_used, server_line, use_context, warn_if_even};
@@ -20,6 +21,7 @@ use phoenixmldb_types::intent::{
     BootstrapIntent, INTENT_FILE, INTENT_FORMAT, JOIN_TOKEN_FILE, PEER_PORT_DEFAULT, peer_address,
 };
 use phoenixmldb_types::{ClusterId, NodeName};
+use running::{Server, has_server};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,7 +59,7 @@ pub(crate) struct Join {
     /// Also make the node a voting member of the control group; run 1, 3 or 5 controllers
     #[arg(long)]
     as_controller: bool,
-    /// Wait up to this long for the node to start and receive the replicas assigned to it so far [default: --timeout].
+    /// Wait up to this long for the node to start and receive its share of the replicas [default: --timeout].
     /// Exits with status 6 if the peer is unreachable, or 7 on timeout. Without --wait, the join is recorded even if
     /// the peer is unreachable
     #[arg(long, value_name = "TIME", value_parser = duration, num_args = 0..=1, conflicts_with = "token_file")]
@@ -93,18 +95,18 @@ impl Command for Join {
             shard_count: None,
             replication_factor: None,
         };
+        let server = Server { is_running: has_server(&folder), command: server_line(&wanted.node_id, &folder, ports) };
         if let Some(file) = &self.token_file {
-            return with_token(&out, &wanted, (&folder, file), &server_line(&wanted.node_id, &folder, ports));
+            return with_token(&out, &wanted, (&folder, file), &server);
         }
         if let Some(earlier) = earlier::find(&folder, &wanted, &address).await.map_err(|error| refused(&error))? {
-            return repeated(&out, &earlier, &server_line(&earlier.intent.node_id, &folder, ports), &address, deadline)
-                .await;
+            return repeated(&out, &earlier, &server, &address, deadline).await;
         }
         refuse_used(&folder, &wanted.node_id)?;
         let peer = reach(&address, wanted.cluster_id.as_ref(), deadline).await?;
         let learned = peer.as_ref().and_then(|peer| ClusterId::parse(peer.cluster_id.as_ref()?).ok());
         let intent = BootstrapIntent { cluster_id: wanted.cluster_id.clone().or(learned), ..wanted };
-        let announced = announce_to(&address, peer.as_ref(), &intent).await?;
+        let announced = announce_to(&address, peer.as_ref(), &intent, &server).await?;
         record(&folder, &intent)?;
         if added {
             out.note(&format!("note: {}: no port given, using {PEER_PORT_DEFAULT}", self.bootstrap_peer));
@@ -129,8 +131,7 @@ impl Command for Join {
             out.value("BootstrapIntent", &intent)?;
         } else {
             out.line(&announced)?;
-            out.line("Next:")?;
-            out.line(&server_line(&intent.node_id, &folder, ports))?;
+            server.print_next(&out)?;
         }
         if let Some(deadline) = deadline {
             wait(&out, &intent.node_id, &address, intent.cluster_id, deadline).await?;
@@ -145,7 +146,7 @@ fn with_token(
     out: &Out,
     intent: &BootstrapIntent,
     (folder, file): (&Path, &Path),
-    server: &str,
+    server: &Server,
 ) -> Result<Exit, CliError> {
     if file.to_string_lossy().contains("-----BEGIN") {
         let why = "--token-file expects a file name; a token passed as an argument is visible to other local users";
@@ -174,12 +175,13 @@ fn with_token(
         out.value("BootstrapIntent", intent)?;
     } else {
         let through = intent.bootstrap_peer.as_deref().unwrap_or_default();
-        out.line(&format!(
-            "{} is recorded with its token; it will join through {through} when it starts.",
-            intent.node_id
-        ))?;
-        out.line("Next:")?;
-        out.line(server)?;
+        let how = if server.is_running {
+            format!("its server is running and reads the token only at startup. Restart it to join through {through}.")
+        } else {
+            server.joins_through(through)
+        };
+        out.line(&format!("{} is recorded with its token; {how}", intent.node_id))?;
+        server.print_next(out)?;
     }
     Ok(Exit::Ok)
 }
@@ -221,15 +223,21 @@ async fn reach(
 }
 
 /// Announces the node to a cluster that is formed. Returns the first line of output: how the node will join.
-async fn announce_to(address: &str, peer: Option<&Peer>, intent: &BootstrapIntent) -> Result<String, CliError> {
+async fn announce_to(
+    address: &str,
+    peer: Option<&Peer>,
+    intent: &BootstrapIntent,
+    server: &Server,
+) -> Result<String, CliError> {
     let node = &intent.node_id;
-    let recorded = format!("{node} is recorded; it will join through {address} when it starts.");
+    let how = server.joins_through(address);
+    let recorded = format!("{node} is recorded; {how}");
     let Some(peer) = peer else { return Ok(recorded) };
     let Some(cluster) = intent.cluster_id.as_ref().filter(|_| peer.formed) else {
         return Ok(format!("{node} is recorded; {} is up and still bootstrapping the cluster.", peer.node));
     };
     match announce(address, cluster.as_str(), node).await {
-        Ok(()) => Ok(format!("{node} is known to cluster {cluster}; it will join through {address} when it starts.")),
+        Ok(()) => Ok(format!("{node} is known to cluster {cluster}; {how}")),
         // The node announces itself again when it starts.
         Err(PeerError::Unreachable { .. }) => Ok(recorded),
         Err(PeerError::Refused(error)) if matches!(error.code, Code::NotLeader | Code::ControlUnavailable) => {
@@ -243,7 +251,7 @@ async fn announce_to(address: &str, peer: Option<&Peer>, intent: &BootstrapInten
 async fn repeated(
     out: &Out,
     Earlier { intent, is_member }: &Earlier,
-    server: &str,
+    server: &Server,
     address: &str,
     deadline: Option<Instant>,
 ) -> Result<Exit, CliError> {
@@ -253,9 +261,8 @@ async fn repeated(
     } else if let Some(cluster) = cluster.as_ref().filter(|_| *is_member) {
         out.line(&format!("{node} belongs to cluster {cluster}."))?;
     } else {
-        out.line(&format!("{node} is already recorded; it will join through {address} when it starts."))?;
-        out.line("Next:")?;
-        out.line(server)?;
+        out.line(&format!("{node} is already recorded; {}", server.joins_through(address)))?;
+        server.print_next(out)?;
     }
     if let Some(deadline) = deadline {
         wait(out, node, address, cluster.clone(), deadline).await?;
