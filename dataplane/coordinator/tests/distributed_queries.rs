@@ -88,6 +88,16 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn statistics(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: ContainerId,
+        _: Duration,
+    ) -> Result<Option<phoenixmldb_store::statistics::ContainerStatistics>, TransportError> {
+        gone()
+    }
+
     async fn index_counts(
         &self,
         _: &MapNode,

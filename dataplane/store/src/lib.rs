@@ -23,6 +23,7 @@
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
+//! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
 //! | [`codec`] | bytes of keys and values |
 //! | [`kv`], [`memory`] | what the store needs of a database; one in memory for tests |
 //! | [`limits`] | bounds |
@@ -47,9 +48,11 @@ pub mod mvcc;
 pub mod outline;
 pub mod posting;
 pub mod references;
+pub mod statistics;
 pub mod text;
 pub mod unchanged;
 pub mod upload;
+pub mod verify;
 mod version;
 pub mod version_gc;
 

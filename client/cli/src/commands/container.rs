@@ -6,7 +6,10 @@ use crate::consistency::Reads;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use phoenixmldb_client::v1::ContainerOptions;
+use crate::output::Out;
+use crate::table::table;
+use phoenixmldb_client::Client;
+use phoenixmldb_client::v1::{ContainerOptions, ContainerShard, ContainerStatistics, GetContainerResponse};
 use serde_json::json;
 
 /// Create, list, inspect or delete containers
@@ -49,10 +52,14 @@ Examples:
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container info orders
+  phoenixmldb-cluster container info orders --shards
   phoenixmldb-cluster container info orders --json")]
     Info {
         /// Container name
         name: String,
+        /// Include the figures of each shard
+        #[arg(long)]
+        shards: bool,
     },
     /// Delete a container and its documents
     #[command(after_help = "\
@@ -73,7 +80,7 @@ impl Command for Container {
         match self {
             Self::Create { name, .. } => format!("create container {name}"),
             Self::Ls => "list containers".to_owned(),
-            Self::Info { name } => format!("show container {name}"),
+            Self::Info { name, .. } => format!("show container {name}"),
             Self::Delete { name, .. } => format!("delete container {name}"),
         }
     }
@@ -90,25 +97,7 @@ impl Command for Container {
                 }
             }
             Self::Ls => return list_containers(&out, &client, Reads::Auto).await,
-            Self::Info { name } => {
-                let found = client.get_container(&name).await?;
-                let options = found.options.unwrap_or_default();
-                let strip = options.preserve_whitespace == Some(false);
-                let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
-                if out.json() {
-                    out.value("Container", &json!({ "name": found.name, "id": found.id, "documents": found.documents, "bytes": found.bytes, "createdMs": found.created_ms, "stripWhitespace": strip, "shardKeyPath": path, "indexes": options.indexes }))?;
-                } else {
-                    out.text(&format!(
-                        "Container: {}\nDocuments: {}\nBytes: {}\nWhitespace: {}\nShard key: {}\nIndexes: {}\n",
-                        found.name,
-                        found.documents,
-                        found.bytes,
-                        if strip { "stripped" } else { "preserved" },
-                        path.as_deref().unwrap_or("none, sharded by name"),
-                        if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") }
-                    ))?;
-                }
-            }
+            Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
             Self::Delete { name, if_exists } => {
                 global.confirm("container", &name, "deletes the container and all its documents")?;
                 let deleted = client.delete_container(&name, if_exists).await?;
@@ -119,4 +108,111 @@ impl Command for Container {
         }
         Ok(Exit::Ok)
     }
+}
+
+/// The statistics of a container. They take a scan, which can time out where counting does not, so their absence is
+/// only noted.
+async fn statistics(out: &Out, client: &Client, name: &str, per_shard: bool) -> GetContainerResponse {
+    let why = match client.get_container_statistics(name, per_shard).await {
+        Ok(response) if response.statistics.is_some() => return response,
+        Ok(_) => "a node runs an older release; complete the rolling upgrade".to_owned(),
+        Err(error) => format!("{error}; a large container needs a longer --timeout"),
+    };
+    out.note(&format!("note: statistics are unavailable: {why}"));
+    GetContainerResponse::default()
+}
+
+async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result<(), CliError> {
+    let found = client.get_container(name).await?;
+    let GetContainerResponse { statistics: total, shards, .. } = statistics(out, client, name, per_shard).await;
+    let options = found.options.unwrap_or_default();
+    let restore = found.unfinished_restore.map(|restore| restore.backup_time);
+    let strip = options.preserve_whitespace == Some(false);
+    let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
+    if out.json() {
+        let mut value = json!({
+            "name": found.name,
+            "id": found.id,
+            "documents": found.documents,
+            "bytes": found.bytes,
+            "createdMs": found.created_ms,
+            "stripWhitespace": strip,
+            "shardKeyPath": path,
+            "indexes": options.indexes,
+            "unfinishedRestore": restore,
+        });
+        if let Some(total) = &total {
+            add_figures(&mut value, total);
+            if per_shard {
+                value["shards"] = shards.iter().map(shard_json).collect();
+            }
+        }
+        return out.value("Container", &value);
+    }
+    out.text(&format!(
+        "Container: {}\nDocuments: {}\nBytes: {}\nWhitespace: {}\nShard key: {}\nIndexes: {}\nCreated: {}\n",
+        found.name,
+        found.documents,
+        found.bytes,
+        if strip { "stripped" } else { "preserved" },
+        path.as_deref().unwrap_or("none, sharded by name"),
+        if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") },
+        time(found.created_ms),
+    ))?;
+    if let Some(time) = restore {
+        out.line(&format!("Restore: unfinished, from the backup of {time}; documents may be missing"))?;
+    }
+    let Some(total) = total else { return Ok(()) };
+    out.text(&format!(
+        "Modified: {}\nNodes: {}\nStorage bytes: {}\nIndex bytes: {}\nAverage document bytes: {}\n",
+        time(total.modified_ms),
+        total.nodes,
+        total.storage_bytes,
+        total.index_bytes,
+        total.average_document_bytes,
+    ))?;
+    if per_shard {
+        out.text(&format!("\n{}", shard_table(&shards)))?;
+    }
+    Ok(())
+}
+
+/// RFC 3339 in UTC.
+fn time(ms: u64) -> String {
+    let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.map_or_else(|| "unknown".to_owned(), |time| format!("{time:.0}"))
+}
+
+fn add_figures(value: &mut serde_json::Value, figures: &ContainerStatistics) {
+    value["modifiedMs"] = figures.modified_ms.into();
+    value["nodes"] = figures.nodes.into();
+    value["storageBytes"] = figures.storage_bytes.into();
+    value["indexBytes"] = figures.index_bytes.into();
+    value["averageDocumentBytes"] = figures.average_document_bytes.into();
+}
+
+fn shard_json(shard: &ContainerShard) -> serde_json::Value {
+    let figures = shard.statistics.unwrap_or_default();
+    let mut value = json!({ "shard": shard.shard, "documents": figures.documents, "bytes": figures.bytes });
+    add_figures(&mut value, &figures);
+    value
+}
+
+fn shard_table(shards: &[ContainerShard]) -> String {
+    let header = ["SHARD", "DOCUMENTS", "BYTES", "NODES", "STORAGE", "INDEX", "AVERAGE", "MODIFIED"];
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    for shard in shards {
+        let figures = shard.statistics.unwrap_or_default();
+        let numbers = [
+            u64::from(shard.shard),
+            figures.documents,
+            figures.bytes,
+            figures.nodes,
+            figures.storage_bytes,
+            figures.index_bytes,
+            figures.average_document_bytes,
+        ];
+        rows.push(numbers.iter().map(u64::to_string).chain([time(figures.modified_ms)]).collect());
+    }
+    table(&rows)
 }

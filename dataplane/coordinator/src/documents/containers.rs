@@ -7,9 +7,13 @@ use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
 use crate::shards::retry::RequestKind;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_shard::{Outcome, ShardCommand};
-use phoenixmldb_types::{CallId, ContainerName, ContainerOptions, IndexChange, IndexKey, MapContainer, boxed};
+use phoenixmldb_store::statistics::ContainerStatistics;
+use phoenixmldb_types::{CallId, ContainerName, ContainerOptions, IndexChange, IndexKey, MapContainer, ShardId, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// Most shards that are scanned at once for statistics, in shards: each scan occupies a thread and reads from disk.
+const STATISTICS_SCANS_MAX: usize = 4;
 
 impl Coordinator {
     /// Creates a container. The second value is false if the container existed. When this returns, the map of this node
@@ -113,6 +117,26 @@ impl Coordinator {
             shards.fold((0, 0), |(unfit, unspecific), (more, others)| (unfit + more, unspecific + others))
         };
         Ok((0..indexes.len()).map(of_index).collect())
+    }
+
+    /// The sizes of a container on each shard, in shard order. `None`: the leader of a shard runs an older release.
+    #[boxed]
+    pub async fn statistics(
+        &self,
+        container: &MapContainer,
+        limit: Duration,
+    ) -> Result<Option<Vec<(ShardId, ContainerStatistics)>>, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let transport = self.transport();
+        let id = container.id;
+        let shards = self.router().shards()?;
+        let scans = futures::stream::iter(shards.clone()).map(|shard| {
+            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
+                transport.statistics(&node, shard, id, left).await
+            })
+        });
+        let found: Vec<Option<ContainerStatistics>> = scans.buffered(STATISTICS_SCANS_MAX).try_collect().await?;
+        Ok(shards.into_iter().zip(found).map(|(shard, statistics)| Some((shard, statistics?))).collect())
     }
 
     /// Tells every shard which containers exist. The shards then drop the documents of all other containers.
