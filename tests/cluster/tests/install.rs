@@ -41,7 +41,7 @@ fn the_install_command_installs_every_program() {
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{text}");
     assert!(!text.contains("Compiling"), "compiled for programs, and again for their tests: {text}");
-    for program in ["phoenixmldb-server", "phoenixmldb-controller", "phoenixmldb-cluster"] {
+    for program in ["phoenixmldb-server", "phoenixmldb-controller", "phoenixmldb-cluster", "phoenixmldb-admin"] {
         let output = Command::new(prefix.path().join("bin").join(program)).arg("--version").output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(text.starts_with(&format!("{program} 0.")), "{text}");
@@ -76,7 +76,8 @@ fn the_tarball_is_relocatable_and_has_a_checksum() {
     let unpack_and_run = "sha256sum --check --quiet *.sha256 && mkdir 'a b' && cd 'a b' && \
         tar --extract --strip-components=1 --file ../*.tar.gz && \
         env -i bin/phoenixmldb-cluster query --input docs/samples/orders/o1.xml 'string(/order/@id)' && \
-        env -i bin/phoenixmldb-server --version && env -i bin/phoenixmldb-controller --version";
+        env -i bin/phoenixmldb-server --version && env -i bin/phoenixmldb-controller --version && \
+        env -i bin/phoenixmldb-admin --version";
     let output = Command::new("sh").args(["-c", unpack_and_run]).current_dir(dist.path()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(String::from_utf8_lossy(&output.stdout).starts_with("o1\nphoenixmldb-server 0."));
