@@ -126,6 +126,7 @@ impl Groups {
         let fault = |error: &dyn std::fmt::Display| StateFault::new(format!("opening group {id}"), error);
         let meter = Arc::new(GroupMeter::default());
         let log = LogStore::open(self.engine.clone(), id, meter.clone()).map_err(|error| fault(&error))?;
+        log.measure();
         let config = Arc::new(self.raft_config().validate().map_err(|error| fault(&error))?);
         let machine = Machine::open(state, meter.clone()).map_err(|error| fault(&error))?;
         let own_id = self.config.own.raft_id;
@@ -211,6 +212,12 @@ impl Groups {
     /// shards are refused: they arrive when there is room again.
     pub fn set_disk_full(&self, is_full: bool, takes_nothing: bool) {
         self.disk.set_full(is_full, takes_nothing);
+    }
+
+    /// What [`Groups::set_disk_full`] was last told.
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        self.disk.is_full()
     }
 
     pub(crate) fn transport(&self) -> Arc<dyn Transport> {

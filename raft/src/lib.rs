@@ -30,6 +30,7 @@
 //! | [`peer`], [`addresses`] | members of groups, and where they can be reached now |
 //! | [`timing`], `tuning` | timeouts; all settings that can change while groups run |
 //! | [`limits`], [`error`] | bounds, errors |
+//! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`] | counters and latencies |
 //! | `testing` | a simulated network and disk, behind the feature of that name |
 //!
@@ -52,6 +53,7 @@
 //! |---|---|
 //! | `log_store` | openraft's access to the log of one group |
 //! | `pace` | keeps snapshots on their way below a rate |
+//! | `log_budget` | limits the disk space of all logs together |
 //! | `log_size` | how many bytes a log has |
 //! | `lost_entries` | copies whose disk lacks entries that they had |
 //! | `only_member` | a copy goes on without the others, which are lost |
@@ -79,12 +81,14 @@ pub mod error;
 pub mod group;
 pub mod groups;
 mod heartbeat;
+pub mod host;
 mod inbound;
 #[cfg(all(test, feature = "testing"))]
 mod inbound_test;
 mod last_contact;
 mod leadership_transfer;
 pub mod limits;
+mod log_budget;
 pub mod log_engine;
 mod log_size;
 mod log_store;
@@ -121,6 +125,7 @@ pub use addresses::Addresses;
 pub use error::{GroupError, StateFault};
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig};
+pub use log_budget::LogBudget;
 pub use log_engine::{LogEngine, LogMetrics, LogOp};
 pub use machine::{CommittedEntry, ReplicatedState, blocking, position_index};
 pub use memory_log::MemoryLog;

@@ -121,11 +121,48 @@ pub const TRANSFER_LAG_ENTRIES_MAX: u64 = 200;
 pub const PURGE_MARGIN_ENTRIES: u64 = 1_000;
 
 /// Size from which on a group's log is purged however few entries it has, in bytes: a follower that lacks more catches
-/// up sooner with a snapshot. A node may need so much for each shard.
+/// up sooner with a snapshot.
 pub const LOG_BYTES_MAX: u64 = 1 << 30;
 
-/// Bytes between two marks in `log_size.rs`, in bytes: a small part of a log at its bound.
-pub const LOG_MARK_BYTES: u64 = 16 << 20;
+/// Bytes between two marks in `log_size.rs`, in bytes: a small part of the smallest log budget.
+pub const LOG_MARK_BYTES: u64 = 64 << 10;
+
+/// Slices in which a stored log is measured when its group opens, in slices: each costs one estimate by the log engine.
+pub const LOG_MEASURED_SLICES_MAX: u64 = 64;
+
+/// Disk size for each byte of the log budget, in bytes: the logs of a node may take 2% of its disk.
+pub const DISK_PER_LOG_BYTES: u64 = 50;
+
+/// Smallest budget for all logs of a node, in bytes: with less, every few writes would cause a flush.
+pub const LOG_BUDGET_BYTES_MIN: u64 = 2 << 20;
+
+/// Largest budget for all logs of a node, in bytes: a follower that lacks more catches up sooner with snapshots.
+pub const LOG_BUDGET_BYTES_MAX: u64 = 2 << 30;
+
+/// Size up to which leaders retain the entries that a follower lacks, in multiples of the log budget: a short outage
+/// should not require snapshots.
+pub const LOG_BUDGET_HELD_FACTOR: u64 = 4;
+
+/// Smallest log that is purged after a deletion, in bytes: a smaller one is not worth a flush.
+pub const LOG_TRIMMED_BYTES_MIN: u64 = 256 << 10;
+
+/// Smallest write buffer of a RocksDB column family, in bytes: smaller files would be too many.
+pub const WRITE_BUFFER_BYTES_MIN: u64 = 2 << 20;
+
+/// Largest write buffer of a RocksDB column family, in bytes: a larger one delays the Raft log when it is flushed.
+pub const WRITE_BUFFER_BYTES_MAX: u64 = 32 << 20;
+
+/// Disk size for each byte of a write buffer, in bytes: ten buffers fit into the 2% that a full node keeps free.
+pub const DISK_PER_WRITE_BUFFER_BYTES: u64 = 512;
+
+/// Memory for each byte of a write buffer, in bytes: about ten buffers are in use during an import.
+pub const MEMORY_PER_WRITE_BUFFER_BYTES: u64 = 128;
+
+/// Free space that a flush of the document database may need, in write buffers: one for each large column family.
+pub const FLUSH_WRITE_BUFFERS_MAX: u64 = 3;
+
+/// Memory for each byte of a group's log tail, in bytes: the tails of sixteen shards take 3% of it.
+pub const MEMORY_PER_TAIL_BYTES: u64 = 512;
 
 /// Fewest log entries purged at once, in entries: each purge is a write.
 pub const PURGE_BATCH_ENTRIES: u64 = 64;

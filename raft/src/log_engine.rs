@@ -89,6 +89,13 @@ pub trait LogEngine: Send + Sync + 'static {
         entries.truncate(within);
         Ok(entries)
     }
+    /// Estimates the bytes of the entries `from..to`. Entries that cannot be read count as empty.
+    fn estimate_bytes(&self, group: GroupId, from: u64, to: u64) -> u64 {
+        self.read(group, from, to).unwrap_or_default().iter().map(|(_, entry)| entry.len() as u64).sum()
+    }
+    /// Returns the space of purged entries to the file system in the background, if that is worthwhile. `live_bytes` is
+    /// the size of the entries that remain in all logs.
+    fn reclaim(&self, _live_bytes: u64) {}
     /// Queues an operation; those of one group happen in order.
     fn submit(&self, group: GroupId, op: LogOp, done: Done);
     /// A folder for files with received snapshots; `None` for the system's folder of temporary files.

@@ -5,8 +5,6 @@
 //!   entries  ──┬────────┬──┬─┬──────────┬───►        marks, each with the bytes appended up to it
 //!              └ purged ┘  └── stays ───┘
 //! ```
-//!
-//! What was appended before this process opened the log does not count.
 
 use crate::limits::{LOG_MARK_BYTES, PURGE_BATCH_ENTRIES};
 use std::collections::VecDeque;
@@ -14,6 +12,8 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(crate) struct LogSize {
     total: u64,
+    /// The part of the total that has been purged.
+    purged: u64,
     /// Pairs of an index and the bytes appended up to the end of that entry, ascending.
     marks: VecDeque<(u64, u64)>,
     /// The total when a snapshot was last requested.
@@ -38,6 +38,22 @@ impl LogSize {
     pub(crate) fn purge(&mut self, upto: u64) {
         // The last of these marks says how many bytes lie before the next entry.
         self.marks.drain(..self.marks.partition_point(|(index, _)| *index <= upto).saturating_sub(1));
+        if let Some((_, total)) = self.marks.front().filter(|(index, _)| *index <= upto) {
+            self.purged = *total;
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.total - self.purged
+    }
+
+    /// The first index whose purge leaves at most `bytes`, as far as the marks allow; 0 if the log has no more than that.
+    pub(crate) fn shrinks_at(&self, bytes: u64) -> u64 {
+        if self.bytes() <= bytes {
+            return 0;
+        }
+        let first = self.marks.partition_point(|(_, total)| self.total - total > bytes);
+        self.marks.get(first).or(self.marks.back()).map_or(0, |(index, _)| *index)
     }
 
     /// The last index that can be purged if about `bytes` stay; 0 if the log has no more than that.
@@ -78,6 +94,17 @@ mod tests {
         (1..=1_000).for_each(|index| log_size.append(index, 10));
         let kept = 1_000 - log_size.purgeable_upto(5_000);
         assert!((500..500 + PURGE_BATCH_ENTRIES).contains(&kept), "{kept}");
+    }
+
+    #[test]
+    fn shrinking_a_log_removes_an_entry_larger_than_the_limit() {
+        let mut log_size = LogSize::default();
+        log_size.append(1, 10);
+        log_size.append(2, 50 << 20);
+        log_size.append(3, 10);
+        assert_eq!([0, 1 << 20, 60 << 20].map(|bytes| log_size.shrinks_at(bytes)), [2, 2, 0]);
+        log_size.purge(2);
+        assert_eq!(log_size.bytes(), 10);
     }
 
     #[test]

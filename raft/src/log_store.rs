@@ -15,7 +15,11 @@
 //! - Its disk went back in time: a virtual machine was restored, or a folder came from a backup. The disk itself does
 //!   not show that. The leader knows what the replica has confirmed, and says so with every append.
 
-use crate::limits::{APPEND_BYTES_MAX, APPLY_READ_BYTES_MAX, TAIL_BYTES_MAX, TAIL_ENTRIES};
+use crate::host::memory_share;
+use crate::limits::{
+    APPEND_BYTES_MAX, APPLY_READ_BYTES_MAX, LOG_MEASURED_SLICES_MAX, MEMORY_PER_TAIL_BYTES, TAIL_BYTES_MAX,
+    TAIL_ENTRIES,
+};
 use crate::log_engine::{Done, LogEngine, LogOp};
 use crate::log_size::LogSize;
 use crate::meter::GroupMeter;
@@ -59,6 +63,8 @@ struct Shared {
     tail_bytes: usize,
     durable: u64,
     log_size: LogSize,
+    /// The index up to which `log_budget.rs` wants the log purged.
+    trim_upto: u64,
 }
 
 fn size(entry: &Entry) -> usize {
@@ -71,7 +77,8 @@ fn size(entry: &Entry) -> usize {
 impl Shared {
     /// Drops old entries that can be read from the engine.
     fn trim_tail(&mut self) {
-        while self.tail.len() > TAIL_ENTRIES || self.tail_bytes > TAIL_BYTES_MAX {
+        let bytes_max = memory_share(MEMORY_PER_TAIL_BYTES, TAIL_BYTES_MAX as u64);
+        while self.tail.len() > TAIL_ENTRIES || self.tail_bytes as u64 > bytes_max {
             match self.tail.first_entry() {
                 Some(oldest) if *oldest.key() <= self.durable => self.tail_bytes -= size(&oldest.remove()),
                 _ => break,
@@ -142,8 +149,40 @@ impl LogStore {
             tail_bytes: 0,
             durable: last.map_or(0, |last| last.index),
             log_size: LogSize::default(),
+            trim_upto: 0,
         };
         Ok(Self { engine, group, shared: Arc::new(Mutex::new(shared)), meter })
+    }
+
+    /// Adds the stored entries to the size of the log. Call it once, before the first append.
+    pub(crate) fn measure(&self) {
+        let mut shared = self.shared.lock();
+        let next = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index + 1);
+        let mut from = next(shared.purged);
+        let end = next(shared.last);
+        let slice_entries = end.saturating_sub(from).div_ceil(LOG_MEASURED_SLICES_MAX);
+        while from < end {
+            let to = end.min(from + slice_entries);
+            shared.log_size.append(to - 1, self.engine.estimate_bytes(self.group, from, to));
+            from = to;
+        }
+    }
+
+    /// The approximate size of the entries that are not purged.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.shared.lock().log_size.bytes()
+    }
+
+    /// Marks the oldest entries for purging, so that about `bytes` of the present ones remain.
+    pub(crate) fn request_trim(&self, bytes: u64) {
+        let mut shared = self.shared.lock();
+        shared.trim_upto = shared.trim_upto.max(shared.log_size.shrinks_at(bytes));
+    }
+
+    /// The last index that is marked for purging; `None` if all such entries are purged.
+    pub(crate) fn pending_trim(&self) -> Option<u64> {
+        let shared = self.shared.lock();
+        Some(shared.trim_upto).filter(|upto| *upto > shared.purged.map_or(0, |purged| purged.index))
     }
 
     /// The last entry. It may not be durable yet.

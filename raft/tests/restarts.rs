@@ -3,6 +3,7 @@
 
 use crate::common::Kept;
 use crate::common::sim::{Shape, Sim, pass, peer};
+use phoenixmldb_raft::LogBudget;
 
 /// The log is as short as possible, and snapshots are rare.
 const SHORT: Shape = Shape {
@@ -170,5 +171,27 @@ async fn the_only_copy_with_a_gap_is_refused_and_left_unchanged() {
     sim.restart(0).await;
     sim.write("later").await;
     assert_eq!(sim.converged().await.len(), 6 * WRITES + 1);
+    sim.assert_no_faults();
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_from_before_a_restart_count_against_the_log_budget() {
+    let mut sim = Sim::start(77, Shape { nodes: 1, ..Shape::default() }).await;
+    for _ in 0..40 {
+        sim.write(&"x".repeat(100_000)).await;
+    }
+    sim.crash(0).await;
+    sim.restart(0).await;
+    sim.write("after the restart").await;
+    for _ in 0..10 {
+        sim.groups(0).trim_logs(LogBudget { bytes: 1_000_000, can_flush: true }).await;
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    let status = sim.group(0).status();
+    assert!((3..10).contains(&(status.last_index - status.purged)), "{status:?}");
+    sim.crash(0).await;
+    sim.restart(0).await;
+    sim.write("the end").await;
+    assert_eq!(sim.converged().await.len(), 42);
     sim.assert_no_faults();
 }

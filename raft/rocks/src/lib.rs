@@ -21,16 +21,20 @@
 //! documents are flushed.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+mod reclaim;
+
 use bytes::Bytes;
 use phoenixmldb_raft::drill_faults::write_delay;
+use phoenixmldb_raft::host::{DiskSpace, memory_share, write_buffer_bytes};
 use phoenixmldb_raft::log_engine::{Done, LogHead};
 use phoenixmldb_raft::meter::Histogram;
 use phoenixmldb_raft::{LogEngine, LogMetrics, LogOp, raise_priority};
 use phoenixmldb_types::GroupId;
 use phoenixmldb_types::clock::{Clock, SystemClock};
+use reclaim::{PurgedRanges, Reclaimer};
 use rocksdb::{
-    BoundColumnFamily, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, IteratorMode, MultiThreaded, Options,
-    WriteBatch, WriteOptions,
+    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, IteratorMode,
+    MultiThreaded, Options, Range, ReadOptions, WriteBatch, WriteOptions,
 };
 use std::io;
 use std::path::{Path, PathBuf};
@@ -51,10 +55,23 @@ const BATCH_OPS_MAX: usize = 4096;
 /// Size at which a batch ends, in bytes; for the same reasons.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 
-/// Largest write-ahead log of RocksDB, in bytes. RocksDB keeps this log until both column families are written to
-/// files. Votes change seldom, so without a bound the log would grow to gigabytes, and every start would read all of
+/// Largest write-ahead log of RocksDB, in write buffers. RocksDB keeps this log until both column families are written
+/// to files. Votes change seldom, so without a bound the log would grow to gigabytes, and every start would read all of
 /// it.
-const WAL_BYTES_MAX: u64 = 256 << 20;
+const WAL_WRITE_BUFFERS_MAX: u64 = 4;
+
+/// Free space below which the database opens without flushing or preallocating, in write buffers: recovery flushes the
+/// write-ahead log and preallocates the next one.
+const OPENING_WRITE_BUFFERS_MIN: u64 = WAL_WRITE_BUFFERS_MAX + 2;
+
+/// Largest block cache, in bytes: most entries are read from the tails in memory.
+const BLOCK_CACHE_BYTES_MAX: u64 = 32 << 20;
+
+/// Memory for each byte of the block cache, in bytes: a small node needs its memory for documents.
+const MEMORY_PER_BLOCK_CACHE_BYTES: u64 = 128;
+
+/// Space that is preallocated for the manifest, in bytes: the default of 4 MiB may not be free on a full disk.
+const MANIFEST_PREALLOCATED_BYTES: usize = 256 << 10;
 
 /// Most that RocksDB writes to files in the background, in bytes per second; at first a twentieth of that. The log itself is
 /// written at once, and waits for everything else that is on its way to the disk.
@@ -97,6 +114,7 @@ pub struct RocksLog {
     counters: Arc<Counters>,
     queue: Mutex<Sender<Message>>,
     writer: Option<JoinHandle<()>>,
+    reclaimer: Reclaimer,
 }
 
 #[derive(Default)]
@@ -144,18 +162,33 @@ impl RocksLog {
 
     /// As [`RocksLog::open`], with at most `files_open_max` open files. RocksDB opens others again when it needs them.
     pub fn open_with(path: &Path, files_open_max: usize) -> io::Result<Self> {
+        let disk = DiskSpace::of(path);
+        // All writes go to one column family, which therefore gets a buffer of twice the usual size.
+        let buffer_bytes = 2 * write_buffer_bytes(disk);
         let mut options = Options::default();
+        if disk.is_some_and(|disk| disk.free_bytes < OPENING_WRITE_BUFFERS_MIN * buffer_bytes) {
+            // A preallocation that fails can still take all the remaining space.
+            let frugal = "avoid_flush_during_recovery=true;allow_fallocate=false";
+            options = options.get_options_from_string(frugal).map_err(io_error)?;
+        }
+        options.set_manifest_preallocation_size(MANIFEST_PREALLOCATED_BYTES);
         options.set_max_open_files(i32::try_from(files_open_max).unwrap_or(i32::MAX));
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         options.set_max_background_jobs(2);
-        options.set_max_total_wal_size(WAL_BYTES_MAX);
+        options.set_max_total_wal_size(WAL_WRITE_BUFFERS_MAX * buffer_bytes);
         options.set_keep_log_file_num(4);
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, 10_000, 10);
         options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
         let mut family_options = Options::default();
-        family_options.set_write_buffer_size(64 << 20);
+        let mut table = BlockBasedOptions::default();
+        let cache_bytes = memory_share(MEMORY_PER_BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES_MAX);
+        table.set_block_cache(&Cache::new_lru_cache(cache_bytes as usize));
+        family_options.set_block_based_table_factory(&table);
+        family_options.set_write_buffer_size(buffer_bytes as usize);
+        family_options.set_target_file_size_base(buffer_bytes);
+        family_options.set_max_bytes_for_level_base(4 * buffer_bytes);
         family_options.set_max_write_buffer_number(4);
         family_options.set_compression_type(rocksdb::DBCompressionType::None);
         let descriptors = [LOG, META].map(|name| ColumnFamilyDescriptor::new(name, family_options.clone()));
@@ -180,12 +213,14 @@ impl RocksLog {
         }
         let (sender, receiver) = channel();
         let counters = Arc::new(Counters::default());
-        let writer = Writer { db: db.clone(), counters: counters.clone(), failed: None };
+        let purged = Arc::new(PurgedRanges::default());
+        let reclaimer = Reclaimer::start(db.clone(), purged.clone(), buffer_bytes)?;
+        let writer = Writer { db: db.clone(), counters: counters.clone(), purged, failed: None };
         let writer = std::thread::Builder::new().name("raft-wal".to_owned()).spawn(move || {
             raise_priority();
             writer.run(&receiver);
         })?;
-        Ok(Self { db, path: path.to_owned(), counters, queue: Mutex::new(sender), writer: Some(writer) })
+        Ok(Self { db, path: path.to_owned(), counters, queue: Mutex::new(sender), writer: Some(writer), reclaimer })
     }
 }
 
@@ -204,6 +239,7 @@ impl Drop for RocksLog {
 struct Writer {
     db: Arc<Db>,
     counters: Arc<Counters>,
+    purged: Arc<PurgedRanges>,
     /// Why a write has failed. From then on, every operation fails with this text.
     failed: Option<String>,
 }
@@ -216,11 +252,17 @@ impl Writer {
             let mut batch = WriteBatch::default();
             let mut callbacks = Vec::new();
             let mut sync = false;
+            let mut purges = Vec::new();
             let mut next = Some(first);
             while let Some(message) = next {
                 match message {
                     Message::Op(group, op, done) => {
                         sync |= op.must_sync();
+                        match &op {
+                            LogOp::Purge(index, _) => purges.push((group, index + 1)),
+                            LogOp::Discard(_) => purges.push((group, u64::MAX)),
+                            _ => {}
+                        }
                         self.add(&mut batch, group, op);
                         callbacks.push(done);
                     }
@@ -236,6 +278,7 @@ impl Writer {
             }
             let ops = callbacks.len() as u64;
             self.write(batch, sync);
+            purges.into_iter().for_each(|(group, end)| self.purged.record(group, end));
             self.counters.ops.fetch_add(ops, Ordering::Relaxed);
             self.counters.queued.fetch_sub(ops, Ordering::Relaxed);
             for done in callbacks {
@@ -338,6 +381,24 @@ impl LogEngine for RocksLog {
         Ok(read)
     }
 
+    fn estimate_bytes(&self, group: GroupId, from: u64, to: u64) -> u64 {
+        let log = family(&self.db, LOG);
+        let keys = log_key(group, from)..log_key(group, to);
+        let in_files: u64 = self.db.get_approximate_sizes_cf(&log, &[Range::new(&keys.start, &keys.end)]).iter().sum();
+        if in_files > 0 {
+            return in_files;
+        }
+        // The entries are in a write buffer or within one block, so reading them is cheap.
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(keys.start.to_vec()..keys.end.to_vec());
+        let entries = self.db.iterator_cf_opt(&log, options, IteratorMode::Start);
+        entries.map_while(Result::ok).map(|(_, entry)| entry.len() as u64).sum()
+    }
+
+    fn reclaim(&self, live_bytes: u64) {
+        self.reclaimer.request(live_bytes);
+    }
+
     fn submit(&self, group: GroupId, op: LogOp, done: Done) {
         let queue = self.queue.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.counters.queued.fetch_add(1, Ordering::Relaxed);
@@ -424,6 +485,26 @@ mod tests {
         submit(&log, 16, LogOp::Append((1..=9).map(|index| (index, Bytes::from(vec![0; 100]))).collect())).unwrap();
         let read = |bytes| log.read_limited(GroupId(16), 2, 9, bytes).unwrap().len();
         assert_eq!([read(0), read(1), read(100), read(101), read(usize::MAX)], [0, 1, 1, 2, 7]);
+    }
+
+    #[test]
+    fn purged_entries_return_their_disk_space() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("raftdb");
+        let large = |index| LogOp::Append(vec![(index, Bytes::from(vec![7; 1 << 20]))]);
+        let log = RocksLog::open(&path).unwrap();
+        (1..=12).for_each(|index| submit(&log, 16, large(index)).unwrap());
+        assert_eq!(log.estimate_bytes(GroupId(16), 1, 13) >> 20, 12, "entries in the write buffer");
+        drop(log);
+        let log = RocksLog::open(&path).unwrap();
+        assert!((11..=13).contains(&(log.estimate_bytes(GroupId(16), 1, 13) >> 20)), "entries in files");
+        (13..=24).for_each(|index| submit(&log, 16, large(index)).unwrap());
+        submit(&log, 16, LogOp::Purge(23, "marker".into())).unwrap();
+        log.reclaim(1 << 20);
+        // Closing waits for the request.
+        drop(log);
+        assert!(reclaim::stored_bytes(&path) < 2 << 20, "{}", reclaim::stored_bytes(&path));
+        assert_eq!(RocksLog::open(&path).unwrap().read(GroupId(16), 0, 100).unwrap().len(), 1);
     }
 
     #[test]
