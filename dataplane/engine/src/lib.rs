@@ -10,6 +10,8 @@
 //! documents are flushed.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+mod reclaim;
+
 use bytes::Bytes;
 use phoenixmldb_store::kv::{Batch, Cf, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
@@ -19,14 +21,16 @@ use rocksdb::{
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 type Db = DBWithThreadMode<MultiThreaded>;
 
-/// Size of the cache for decompressed blocks of all shards, in bytes.
-const BLOCK_CACHE_BYTES: usize = 256 << 20;
+/// Write buffer from which RocksDB's default sizes of files and levels apply, in bytes. With a smaller buffer they
+/// shrink too, so that compactions need less free space.
+const WRITE_BUFFER_BYTES_DEFAULT: u64 = 32 << 20;
 
-/// Size at which RocksDB writes the changes of a column family from memory to a file, in bytes.
-const WRITE_BUFFER_BYTES: usize = 32 << 20;
+/// Space that is preallocated for the manifest, in bytes: the default of 4 MiB may not be free on a full disk.
+const MANIFEST_PREALLOCATED_BYTES: usize = 256 << 10;
 
 /// Most that RocksDB writes to files in the background, in bytes per second. It begins with a twentieth of that, and takes 5% more
 /// each second in which it was not enough. Without a limit, the Raft log on the same disk waits for each file: a sync that takes
@@ -42,13 +46,29 @@ const BACKGROUND_FAIRNESS: i32 = 10;
 /// Written to a file before the disk is asked to store it, in bytes. More would make the Raft log wait.
 const BYTES_PER_SYNC: u64 = 1 << 20;
 
-/// Most files that stay open, if the caller does not say how many, in files: many systems allow a process 1,024 open
-/// files, and this leaves enough for connections.
-const FILES_OPEN_DEFAULT: usize = 256;
+/// The resources that the database may use. The defaults suit a large machine.
+#[derive(Clone, Copy, Debug)]
+pub struct EngineLimits {
+    /// RocksDB opens further files again when it needs them.
+    pub files_open_max: usize,
+    /// Size of the cache for decompressed blocks of all shards.
+    pub block_cache_bytes: u64,
+    /// Size at which RocksDB writes the changes of a column family from memory to a file.
+    pub write_buffer_bytes: u64,
+}
+
+impl Default for EngineLimits {
+    fn default() -> Self {
+        Self { files_open_max: 256, block_cache_bytes: 256 << 20, write_buffer_bytes: WRITE_BUFFER_BYTES_DEFAULT }
+    }
+}
 
 /// Dropping it flushes nothing: the Raft log has what is missing.
 pub struct RocksEngine {
     db: Db,
+    write_buffer_bytes: u64,
+    /// The sequence number after the last deletion of a range of documents; 0 if there was none in this process.
+    last_deletion: AtomicU64,
 }
 
 /// `what` is the operation that failed, such as `writing`.
@@ -59,34 +79,51 @@ fn database(what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
 impl RocksEngine {
     /// Opens or creates the database. Error: it is in use or damaged; the error names the path.
     pub fn open(path: &Path) -> Result<Self, KvError> {
-        Self::open_with(path, FILES_OPEN_DEFAULT)
+        Self::open_with(path, EngineLimits::default())
     }
 
-    /// As [`RocksEngine::open`], with at most `files_open_max` open files. RocksDB opens others again when it needs
-    /// them.
-    pub fn open_with(path: &Path, files_open_max: usize) -> Result<Self, KvError> {
+    /// As [`RocksEngine::open`], with other limits.
+    pub fn open_with(path: &Path, limits: EngineLimits) -> Result<Self, KvError> {
+        let EngineLimits { files_open_max, block_cache_bytes, write_buffer_bytes } = limits;
         let mut options = Options::default();
         options.set_max_open_files(i32::try_from(files_open_max).unwrap_or(i32::MAX));
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         options.set_atomic_flush(true);
+        options.set_manifest_preallocation_size(MANIFEST_PREALLOCATED_BYTES);
         options.set_max_background_jobs(2);
         options.set_keep_log_file_num(4);
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, BACKGROUND_REFILL_US, BACKGROUND_FAIRNESS);
-        let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
+        let cache = Cache::new_lru_cache(block_cache_bytes as usize);
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&cache);
         table.set_bloom_filter(10.0, false);
         table.set_cache_index_and_filter_blocks(true);
         let mut family = Options::default();
         family.set_block_based_table_factory(&table);
-        family.set_write_buffer_size(WRITE_BUFFER_BYTES);
+        family.set_write_buffer_size(write_buffer_bytes as usize);
+        if write_buffer_bytes < WRITE_BUFFER_BYTES_DEFAULT {
+            family.set_target_file_size_base(write_buffer_bytes);
+            family.set_max_bytes_for_level_base(4 * write_buffer_bytes);
+        }
         family.set_compression_type(rocksdb::DBCompressionType::Lz4);
         let descriptors = Cf::ALL.map(|cf| ColumnFamilyDescriptor::new(cf.name(), family.clone()));
         let db = DB::open_cf_descriptors(&options, path, descriptors)
             .map_err(|error| KvError::Database { what: "opening", reason: format!("{}: {error}", path.display()) })?;
-        Ok(Self { db })
+        Ok(Self { db, write_buffer_bytes, last_deletion: AtomicU64::new(0) })
+    }
+
+    /// Call it after the batch was written.
+    fn note_deletions(&self, batch: &Batch) {
+        if batch.writes.iter().any(|write| matches!(write, Write::DeleteRange(Cf::Write, _))) {
+            self.last_deletion.fetch_max(self.db.latest_sequence_number(), Ordering::Release);
+        }
+    }
+
+    /// The sum of a numeric property of RocksDB over some column families.
+    fn property(&self, families: &[Cf], name: &str) -> u64 {
+        families.iter().filter_map(|cf| self.db.property_int_value_cf(&self.family(*cf), name).ok().flatten()).sum()
     }
 
     fn family(&self, cf: Cf) -> Arc<BoundColumnFamily<'_>> {
@@ -110,9 +147,8 @@ impl RocksEngine {
     /// Size of the database's files, and of the changes in memory that are not yet in a file, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let property = |cf, name| self.db.property_int_value_cf(&self.family(cf), name).ok().flatten().unwrap_or(0);
-        let size = |cf| property(cf, "rocksdb.total-sst-files-size") + property(cf, "rocksdb.cur-size-all-mem-tables");
-        Cf::ALL.into_iter().map(size).sum()
+        self.property(&Cf::ALL, "rocksdb.total-sst-files-size")
+            + self.property(&Cf::ALL, "rocksdb.cur-size-all-mem-tables")
     }
 }
 
@@ -124,7 +160,9 @@ impl Kv for RocksEngine {
     fn write(&self, batch: Batch) -> Result<(), KvError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        self.db.write_opt(self.encoded(&batch), &options).map_err(database("writing"))
+        self.db.write_opt(self.encoded(&batch), &options).map_err(database("writing"))?;
+        self.note_deletions(&batch);
+        Ok(())
     }
 
     fn write_now(&self, batch: &Batch) -> Result<bool, KvError> {
@@ -132,7 +170,10 @@ impl Kv for RocksEngine {
         options.disable_wal(true);
         options.set_no_slowdown(true);
         match self.db.write_opt(self.encoded(batch), &options) {
-            Ok(()) => Ok(true),
+            Ok(()) => {
+                self.note_deletions(batch);
+                Ok(true)
+            }
             Err(error) if error.kind() == rocksdb::ErrorKind::Incomplete => Ok(false),
             Err(error) => Err(database("writing")(error)),
         }

@@ -18,11 +18,12 @@
 //! | [`fragment`] | evaluates a part of a query over the documents of a replica |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot`, `recent_commits` | sends the state of a shard to another node, and installs one; what was committed lately |
+//! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
 //! | `repair` | replaces a damaged block by that of another copy |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
-//! | [`limits`], `memory` | bounds with their reasons; the memory that queries may use |
+//! | [`limits`], `memory` | bounds with their reasons; how memory is divided |
 //!
 //! A driver has the name of the pure file whose decisions it carries out: `shard/src/txn/recovery.rs` decides,
 //! `maintenance/recovery.rs` acts.
@@ -39,6 +40,7 @@ mod maintenance;
 mod memory;
 pub mod metrics;
 mod recent_commits;
+mod reclaim;
 mod repair;
 pub mod replicas;
 pub mod rpc;

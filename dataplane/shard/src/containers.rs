@@ -42,6 +42,12 @@ fn listed(snapshot: &dyn Snapshot, shard: ShardId, below: ContainerId) -> Result
     snapshot.scan(Cf::Meta, range).map(|pair| number(&pair?.0)).collect()
 }
 
+/// The bound, and the containers below it that the shard still serves.
+pub fn served(snapshot: &dyn Snapshot, shard: ShardId) -> Result<(ContainerId, Vec<ContainerId>), KvError> {
+    let below = bound(snapshot, shard)?;
+    Ok((below, listed(snapshot, shard, below)?))
+}
+
 /// True when the container was deleted. For a name directory: when its container was.
 pub fn is_dropped(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<bool, KvError> {
     let container = container.base();

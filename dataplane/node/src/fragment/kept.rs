@@ -99,6 +99,12 @@ impl<K: Clone + Eq + Hash + Bytes, T: Bytes> Kept<K, T> {
         self.entries.lock().remove(about);
     }
 
+    pub(super) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
+        let mut entries = self.entries.lock();
+        let deleted: Vec<OfContainer<K>> = entries.known.keys().filter(|about| is_deleted(about.1)).cloned().collect();
+        deleted.iter().for_each(|about| entries.remove(about));
+    }
+
     /// Memory that all of it takes, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.entries.lock().bytes
@@ -133,6 +139,17 @@ mod tests {
 
     fn known(state: u64, at: u64) -> Known<&'static str> {
         Known { state, at: Timestamp(at), what: Arc::new("something") }
+    }
+
+    #[test]
+    fn only_entries_of_deleted_containers_are_evicted() {
+        let kept = Kept::new(1 << 20);
+        kept.put(about("a"), known(0, 5));
+        let bytes = kept.bytes();
+        kept.put((ShardId(1), ContainerId(2), "a"), known(0, 5));
+        kept.evict_containers(&|container| container == ContainerId(2));
+        assert_eq!(kept.bytes(), bytes);
+        assert!(kept.get(&about("a"), 0).is_some());
     }
 
     #[test]

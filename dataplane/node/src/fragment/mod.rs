@@ -130,6 +130,17 @@ impl FragmentHost {
             passes,
         }
     }
+
+    /// Removes the cached data of deleted containers.
+    pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
+        self.values.evict_containers(is_deleted);
+        self.projections.evict_containers(is_deleted);
+        self.paths.evict_containers(is_deleted);
+        self.outlines.evict_containers(is_deleted);
+        self.counters.decoded_bytes.store(self.trees.evict_containers(is_deleted), Ordering::Relaxed);
+        self.counters.known_values_bytes.store(self.values.bytes() as u64, Ordering::Relaxed);
+        self.counters.projections_bytes.store(self.projections.bytes() as u64, Ordering::Relaxed);
+    }
 }
 
 /// Stands for the shard of a tree that a query on this node has made of a fetched document, which belongs to no replica here.

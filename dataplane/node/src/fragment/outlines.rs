@@ -7,8 +7,10 @@ use crate::metrics::counters::{NodeCounters, increment};
 use parking_lot::Mutex;
 use phoenixmldb_store::Snapshot;
 use phoenixmldb_store::content::{self, DamagedBlock};
+use phoenixmldb_store::keyspace;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::{Outline, WantedNames};
+use phoenixmldb_types::ContainerId;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -64,6 +66,14 @@ impl Outlines {
         Ok(OutlinedBlock { block: wanted.stand_in(&outline).map_or(block, <[u8]>::to_vec), outline, read_bytes })
     }
 
+    pub(super) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
+        let is_live = |key: &[u8]| !keyspace::parse_container(key).is_ok_and(is_deleted);
+        let mut kept = self.kept.lock();
+        kept.older.retain(|key, _| is_live(key));
+        kept.recent.retain(|key, _| is_live(key));
+        kept.recent_bytes = kept.recent.iter().map(|(key, outline)| bytes_of(key.capacity(), outline)).sum();
+    }
+
     fn get(&self, key: &[u8]) -> Option<Arc<Outline>> {
         let mut kept = self.kept.lock();
         if let Some(outline) = kept.recent.get(key) {
@@ -75,7 +85,7 @@ impl Outlines {
     }
 
     fn keep(&self, key: Vec<u8>, outline: Arc<Outline>) -> Arc<Outline> {
-        let bytes = outline.bytes() + key.capacity() + size_of::<(Vec<u8>, Arc<Outline>)>();
+        let bytes = bytes_of(key.capacity(), &outline);
         if bytes > self.bytes_max / 2 {
             return outline;
         }
@@ -87,6 +97,10 @@ impl Outlines {
         kept.recent.insert(key, outline.clone());
         outline
     }
+}
+
+fn bytes_of(key_bytes: usize, outline: &Outline) -> usize {
+    outline.bytes() + key_bytes + size_of::<(Vec<u8>, Arc<Outline>)>()
 }
 
 #[cfg(test)]

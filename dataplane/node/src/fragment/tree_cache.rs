@@ -160,6 +160,15 @@ impl TreeCache {
         kept.insert(entry);
         kept.bytes
     }
+
+    /// Removes the trees of deleted containers. Returns the bytes that the remaining trees take.
+    pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) -> u64 {
+        let mut kept = self.kept.lock();
+        let deleted = kept.places.iter().filter(|((_, container), _)| is_deleted(*container));
+        let places: Vec<Place> = deleted.flat_map(|(_, places)| places.values().copied()).collect();
+        places.into_iter().for_each(|place| kept.remove(place));
+        kept.bytes
+    }
 }
 
 impl Kept {
@@ -389,6 +398,15 @@ mod tests {
                 (0..3 * DECODED_USES_MAX).filter(|_| cache.get((SHARD, CONTAINER, &name), version(1)).is_some());
             assert_eq!(times.count(), served as usize);
         }
+    }
+
+    #[test]
+    fn trees_of_deleted_containers_are_evicted() {
+        let cache = cache(10);
+        let other_bytes = cache.put((SHARD, ContainerId(9), &name(1)), version(1), (tree(1), None), true);
+        scan(&cache, 0..5);
+        assert_eq!(cache.evict_containers(&|container| container == CONTAINER), other_bytes);
+        assert_eq!(scan(&cache, 0..5), 0);
     }
 
     #[test]

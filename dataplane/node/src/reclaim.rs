@@ -1,0 +1,203 @@
+//! Frees the disk space and cache memory of deleted containers, and the disk space of replicas that have moved away.
+//!
+//! The deleted key ranges are derived from the state of each shard, so a restart does not lose track of them.
+
+use crate::limits::{CACHE_SWEEP_MS, RECLAIM_INTERVAL_MS, RECLAIM_RETRY_MS, RECLAIMED_BYTES_MIN};
+use crate::replicas::Replicas;
+use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_raft::blocking;
+use phoenixmldb_raft::host::DiskSpace;
+use phoenixmldb_shard::containers;
+use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::{Cf, Kv, KvError};
+use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Deleted keys that still take space in files.
+struct Garbage {
+    cf: Cf,
+    keys: Range<Vec<u8>>,
+    bytes: u64,
+}
+
+/// The runs of deleted containers in a shard.
+fn deleted_containers(engine: &RocksEngine, shard: ShardId) -> Result<Vec<Range<ContainerId>>, KvError> {
+    let (below, live) = containers::served(&*engine.snapshot(), shard)?;
+    let starts = std::iter::once(ContainerId(0)).chain(live.iter().map(|id| ContainerId(id.0 + 1)));
+    let ends = live.iter().copied().chain([below]);
+    Ok(starts.zip(ends).map(|(start, end)| start..end).filter(|run| !run.is_empty()).collect())
+}
+
+/// The keys of these containers and of their name directories.
+fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Range<Vec<u8>>> {
+    let keys = |start, end| keyspace::container(shard, start)..keyspace::container(shard, end);
+    runs.iter().flat_map(|run| [keys(run.start, run.end), keys(run.start.directory(), run.end.directory())]).collect()
+}
+
+fn garbage_in(engine: &RocksEngine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {
+    let mut found = Vec::new();
+    for keys in ranges {
+        for cf in keyspace::BY_CONTAINER {
+            let bytes = engine.stored_bytes(cf, keys);
+            if bytes >= RECLAIMED_BYTES_MIN {
+                found.push(Garbage { cf, keys: keys.clone(), bytes });
+            }
+        }
+    }
+    found
+}
+
+/// Frees disk space in the background.
+pub(crate) struct DiskReclaimer {
+    replicas: Arc<Replicas>,
+    engine: Arc<RocksEngine>,
+    /// A directory on the disk of the database.
+    folder: PathBuf,
+    /// The deleted containers of each shard at the last search.
+    deleted: BTreeMap<ShardId, Vec<Range<ContainerId>>>,
+}
+
+impl DiskReclaimer {
+    pub(crate) fn new(replicas: Arc<Replicas>, engine: Arc<RocksEngine>, folder: PathBuf) -> Self {
+        Self { replicas, engine, folder, deleted: BTreeMap::new() }
+    }
+
+    /// Searches for garbage at the start and after each deletion, until the node stops.
+    pub(crate) async fn run(mut self) {
+        let mut settled_deletion = None;
+        loop {
+            sleep(Duration::from_millis(RECLAIM_INTERVAL_MS)).await;
+            let deletion = Some(self.engine.last_deletion());
+            let Some(map) = self.replicas.map() else { continue };
+            if deletion == settled_deletion || self.engine.is_deletion_pinned() {
+                continue;
+            }
+            match self.reclaim(&map).await {
+                Ok(true) => {
+                    settled_deletion = deletion;
+                    continue;
+                }
+                Ok(false) => tracing::debug!("deleted data still takes disk space; will retry"),
+                Err(error) => tracing::warn!(%error, "failed to reclaim the disk space of deleted data; will retry"),
+            }
+            sleep(Duration::from_millis(RECLAIM_RETRY_MS)).await;
+        }
+    }
+
+    /// Compacts the garbage for which the disk has enough free space. Returns whether all garbage is gone.
+    async fn reclaim(&mut self, map: &ClusterMap) -> Result<bool, KvError> {
+        let garbage = blocking(|| self.find_garbage(map))?;
+        let mut remaining_bytes: BTreeMap<Cf, u64> = BTreeMap::new();
+        for one in &garbage {
+            *remaining_bytes.entry(one.cf).or_default() += one.bytes;
+        }
+        let stored_bytes = |one: &Garbage| self.engine.stored_bytes(one.cf, &one.keys);
+        for one in &garbage {
+            // Compacting one range usually removes parts of the others.
+            let is_pending = stored_bytes(one) >= RECLAIMED_BYTES_MIN;
+            let needed_bytes = self.engine.compaction_bytes(one.cf, remaining_bytes[&one.cf]);
+            if is_pending && DiskSpace::of(&self.folder).is_none_or(|disk| disk.free_bytes > needed_bytes) {
+                blocking(|| self.engine.compact(one.cf, &one.keys))?;
+                let same_family = garbage.iter().filter(|other| other.cf == one.cf);
+                remaining_bytes.insert(one.cf, blocking(|| same_family.map(stored_bytes).sum()));
+                // A node that is shutting down cancels this task here.
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(garbage.iter().all(|one| stored_bytes(one) < RECLAIMED_BYTES_MIN))
+    }
+
+    /// Lists the garbage of all shards, and releases the logs of those that have lost a container.
+    fn find_garbage(&mut self, map: &ClusterMap) -> Result<Vec<Garbage>, KvError> {
+        let mut all = Vec::new();
+        let is_first_search = self.deleted.is_empty();
+        for shard in map.shards.shards.iter().map(|shard| shard.id) {
+            let runs = deleted_containers(&self.engine, shard)?;
+            let mut garbage = garbage_in(&self.engine, &key_ranges(shard, &runs));
+            let has_new_deletion = !is_first_search && self.deleted.get(&shard) != Some(&runs);
+            self.deleted.insert(shard, runs);
+            if let Ok(group) = self.replicas.group(shard) {
+                if has_new_deletion || !garbage.is_empty() {
+                    group.release_log();
+                }
+            } else if self.engine.snapshot().get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position))?.is_none() {
+                garbage = garbage_in(&self.engine, &[keyspace::shard_range(shard)]);
+            }
+            all.extend(garbage);
+        }
+        Ok(all)
+    }
+}
+
+/// Evicts the cache entries of deleted containers, until the node stops.
+pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
+    let mut known_count = 0;
+    let mut sweep_until = Instant::now();
+    loop {
+        sleep(Duration::from_millis(RECLAIM_INTERVAL_MS)).await;
+        let Some(map) = replicas.map() else { continue };
+        let (below, live) = map.live_containers();
+        // Container numbers are never reused, so this count changes only with a deletion.
+        let deleted_count = below.0.saturating_sub(live.len() as u64);
+        if deleted_count != known_count {
+            known_count = deleted_count;
+            sweep_until = Instant::now() + Duration::from_millis(CACHE_SWEEP_MS);
+        }
+        if Instant::now() < sweep_until {
+            let is_deleted = |id: ContainerId| id.base() < below && !live.contains(&id.base());
+            blocking(|| replicas.fragments().evict_containers(&is_deleted));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_shard::{ShardCommand, apply};
+    use phoenixmldb_store::Batch;
+    use phoenixmldb_store::kv::Overlay;
+    use phoenixmldb_types::{DocumentName, Timestamp};
+    use xxhash_rust::xxh3::xxh3_64;
+
+    const SHARD: ShardId = ShardId(3);
+
+    /// Stores a megabyte that does not compress.
+    fn fill(engine: &RocksEngine, container: ContainerId) {
+        let mut batch = Batch::default();
+        let document = keyspace::document(SHARD, container, &DocumentName::parse("a.xml").unwrap());
+        batch.put(Cf::Write, keyspace::version(&document, Timestamp(1)), vec![0]);
+        for label in 0..64 {
+            let noise = (0..2_048_u64).flat_map(|number| xxh3_64(&number.to_be_bytes()).to_be_bytes());
+            batch.put(Cf::Block, keyspace::block(&document, Timestamp(1), label), noise.collect());
+        }
+        engine.write(batch).unwrap();
+    }
+
+    #[test]
+    fn the_space_of_a_deleted_container_is_found_and_reclaimed() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(&folder.path().join("datadb")).unwrap();
+        (1..=3).for_each(|number| fill(&engine, ContainerId(number)));
+        engine.flush().unwrap();
+        let before = engine.snapshot();
+        let mut overlay = Overlay::new(&*before);
+        let live = [ContainerId(1), ContainerId(3)].into();
+        apply(&mut overlay, SHARD, &ShardCommand::RetainContainers { below: ContainerId(4), live }).unwrap();
+        engine.write(overlay.into_batch()).unwrap();
+        assert!(engine.is_deletion_pinned());
+        drop(before);
+        assert!(!engine.is_deletion_pinned());
+
+        let ranges = key_ranges(SHARD, &deleted_containers(&engine, SHARD).unwrap());
+        let garbage = garbage_in(&engine, &ranges);
+        assert_eq!(garbage.len(), 1);
+        engine.compact(garbage[0].cf, &garbage[0].keys).unwrap();
+        assert!(garbage_in(&engine, &ranges).is_empty());
+        assert_eq!(engine.snapshot().scan(Cf::Block, keyspace::shard_range(SHARD)).count(), 128);
+    }
+}
