@@ -3,22 +3,24 @@
 //! The program listens on the two ports, because the controller role has services there as well.
 
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::memory::queries_bytes_max;
+use crate::memory::{block_cache_bytes, buffered_bytes_max, queries_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
+use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
-use crate::rpc::{ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, ShardRpc, TransactionRpc};
+use crate::rpc::{Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, ShardRpc, TransactionRpc};
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, NodeTransport, Peers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
-use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::shard_service_server::ShardServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
 use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
+use phoenixmldb_raft::host::{DiskSpace, write_buffer_bytes};
 use phoenixmldb_raft::{Groups, StateFault};
 use phoenixmldb_shard::limits::HISTORY_MS;
 use phoenixmldb_store::Kv;
@@ -72,7 +74,12 @@ impl DataNode {
     /// names its path.
     pub fn start(config: DataNodeConfig) -> Result<Self, StateFault> {
         let path = config.data.join("datadb");
-        let engine = RocksEngine::open_with(&path, config.files_open_max)
+        let limits = EngineLimits {
+            files_open_max: config.files_open_max,
+            block_cache_bytes: block_cache_bytes(),
+            write_buffer_bytes: write_buffer_bytes(DiskSpace::of(&path)),
+        };
+        let engine = RocksEngine::open_with(&path, limits)
             .map_err(|error| StateFault::new(format!("opening the database {}", path.display()), error))?;
         let engine = Arc::new(engine);
         let kv: Arc<dyn Kv> = engine.clone();
@@ -93,6 +100,8 @@ impl DataNode {
         });
         let document_counts = Arc::new(DocumentCounts::default());
         let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));
+        let reclaim_task = tokio::spawn(DiskReclaimer::new(replicas.clone(), engine.clone(), path).run());
+        let sweep_task = tokio::spawn(sweep_caches(replicas.clone()));
         let metrics =
             Arc::new(NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone()));
         let peers = Arc::new(Peers::default());
@@ -102,7 +111,8 @@ impl DataNode {
         let transport =
             NodeTransport::new(name.clone(), cluster_id.to_string(), replicas.clone(), timestamps.clone(), peers);
         let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
-            .with_transaction_bytes_max(transaction_bytes_max)
+            .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
+            .with_buffered_bytes_max(buffered_bytes_max())
             .with_slow_queries_from(config.slow_query)
             .with_kept_trees(replicas.kept_trees())
             .with_queries_bytes_max(queries_bytes_max());
@@ -115,7 +125,7 @@ impl DataNode {
                 }
             }
         });
-        let background_tasks = vec![replicas_task, count_task];
+        let background_tasks = vec![replicas_task, count_task, reclaim_task, sweep_task];
         Ok(Self { coordinator, replicas, timestamps, cluster_id, clock, counters, metrics, background_tasks })
     }
 
@@ -139,7 +149,8 @@ impl DataNode {
 
     /// Adds the services of the client port.
     pub fn add_client_services(&self, routes: &mut RoutesBuilder) {
-        routes.add_service(
+        routes.add_service(Admission::new(
+            self.counters.clone(),
             DocumentServiceServer::new(DocumentRpc::new(
                 self.coordinator.clone(),
                 self.clock.clone(),
@@ -147,7 +158,7 @@ impl DataNode {
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX),
-        );
+        ));
         routes.add_service(ContainerServiceServer::new(ContainerRpc::new(
             self.coordinator.clone(),
             self.counters.clone(),
@@ -158,7 +169,8 @@ impl DataNode {
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
-        routes.add_service(
+        routes.add_service(Admission::new(
+            self.counters.clone(),
             TransactionServiceServer::new(TransactionRpc::new(
                 self.coordinator.clone(),
                 self.clock.clone(),
@@ -166,7 +178,7 @@ impl DataNode {
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX),
-        );
+        ));
     }
 
     /// Adds the services of the peer port, except Raft's.

@@ -60,9 +60,45 @@ const _: () = assert!(CONNECTION_WINDOW_BYTES as usize / STREAM_WINDOW_BYTES as 
 /// Largest message on either port, in bytes: the largest document, encoded, and its frame.
 pub const MESSAGE_BYTES_MAX: usize = phoenixmldb_types::limits::DOCUMENT_BYTES_MAX + (16 << 20);
 
-/// Documents that clients are putting through a node at the same time, in bytes of text: eight of the largest. Until a
-/// put is answered, its document is in memory several times.
-pub const PUT_BYTES_MAX: u64 = 8 * phoenixmldb_types::limits::DOCUMENT_BYTES_MAX as u64;
+/// Memory of a put for each byte of its text, in bytes: until the put is answered, its document is in the request, the
+/// Raft log and the database, each time with a copy or two.
+pub const PUT_COPIES_MAX: u64 = 8;
+
+/// Memory of all puts in progress on a large node, in bytes: eight of the largest documents.
+pub const PUTS_BYTES_MAX: u64 = 8 * PUT_COPIES_MAX * phoenixmldb_types::limits::DOCUMENT_BYTES_MAX as u64;
+
+/// Fewest puts that must fit into the memory for puts together, in puts. A larger document is stored in pieces, like a
+/// stream.
+pub const WHOLE_PUTS_MIN: u64 = 4;
+
+/// Memory of a put that is stored in pieces, in bytes: the receive window, and one log entry with its copies.
+pub const UPLOAD_MEMORY_BYTES: u64 = 24 << 20;
+
+/// Size from which a request reserves its memory before it is received, in bytes: above a piece of a stream.
+pub const ADMITTED_MESSAGE_BYTES_MIN: u64 = 2 << 20;
+
+/// Memory that is set aside before requests and query caches get their shares, in bytes: the program, its connections,
+/// and the buffers of both databases on a small node.
+pub const BASE_MEMORY_BYTES: u64 = 256 << 20;
+
+/// Largest block cache of the document database, in bytes: the page cache of the kernel holds the rest.
+pub const BLOCK_CACHE_BYTES_MAX: u64 = 256 << 20;
+
+/// Memory for each byte of the block cache, in bytes: a small node needs most of it for requests.
+pub const MEMORY_PER_BLOCK_CACHE_BYTES: u64 = 16;
+
+/// Time between two checks for deleted containers and replicas, in milliseconds: an operator may be waiting for space.
+pub const RECLAIM_INTERVAL_MS: u64 = 2_000;
+
+/// Time before deleted data that a compaction left behind is compacted again, in milliseconds: the disk may have had
+/// too little space.
+pub const RECLAIM_RETRY_MS: u64 = 10_000;
+
+/// Smallest deleted range that is compacted, in bytes: estimates of sizes are only accurate to a block or two.
+pub const RECLAIMED_BYTES_MIN: u64 = 64 << 10;
+
+/// Time for which caches are swept after a container was deleted, in milliseconds: running queries may still add to them.
+pub const CACHE_SWEEP_MS: u64 = 60_000;
 
 /// Items of a query result in one message, in items: large enough to cost little, small enough to stream.
 pub const QUERY_ITEMS_PER_MESSAGE: usize = 256;

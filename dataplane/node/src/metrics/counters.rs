@@ -4,10 +4,11 @@
 //! without labels is one row of the table in this file.
 
 use crate::error::status;
-use crate::limits::PUT_BYTES_MAX;
+use crate::limits::PUT_COPIES_MAX;
+use crate::memory::{puts_bytes_max, write_bytes_max};
 use parking_lot::{Mutex, RwLock};
 use phoenixmldb_coordinator::memory_pool::{MemoryPool, MemoryReservation};
-use phoenixmldb_coordinator::{Summary, catch_panic_async};
+use phoenixmldb_coordinator::{CoordinatorError, Summary, catch_panic_async};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::{Histogram, Latencies};
 use phoenixmldb_types::ShardId;
@@ -158,7 +159,7 @@ struct PutMemory(Arc<MemoryPool>);
 
 impl Default for PutMemory {
     fn default() -> Self {
-        Self(MemoryPool::new("puts", PUT_BYTES_MAX))
+        Self(MemoryPool::new("puts", puts_bytes_max()))
     }
 }
 
@@ -203,11 +204,21 @@ impl NodeCounters {
         result
     }
 
-    /// Reserves memory for documents that are being put; hold the reservation until the put is answered. Error: the
-    /// documents that are being put have too many bytes together.
+    /// Reserves memory for documents with `bytes` of text that are put as a whole; hold the reservation until the put is
+    /// answered. Errors: they can never fit into this node's memory, or do not fit beside the other puts in progress.
     pub(crate) fn reserve_put(&self, bytes: usize) -> Result<MemoryReservation, Status> {
+        let max = usize::try_from(write_bytes_max()).unwrap_or(usize::MAX);
+        if bytes > max {
+            let what = "the write is too large for the memory of this node: its content";
+            return Err(status(CoordinatorError::TooLarge { what, bytes, max }));
+        }
+        self.reserve_put_memory(bytes as u64 * PUT_COPIES_MAX)
+    }
+
+    /// Reserves `bytes` of the memory for puts. Error: the other puts in progress have left too little.
+    pub(crate) fn reserve_put_memory(&self, bytes: u64) -> Result<MemoryReservation, Status> {
         let reservation = self.puts.0.reservation();
-        reservation.resize(bytes as u64).map_err(status)?;
+        reservation.resize(bytes).map_err(status)?;
         Ok(reservation)
     }
 

@@ -7,8 +7,10 @@ use super::wire::{
     read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
-use crate::limits::UPLOADS_MAX;
+use crate::limits::{UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
+use crate::memory::write_bytes_max;
 use crate::metrics::counters::{Method, NodeCounters, increment};
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
@@ -26,6 +28,7 @@ use phoenixmldb_proto::v1::{
 };
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -74,7 +77,18 @@ impl DocumentRpc {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
-        let _reservation = self.counters.reserve_put(request.content.len())?;
+        let bytes = request.content.len();
+        if bytes as u64 > write_bytes_max() / WHOLE_PUTS_MIN && bytes <= DOCUMENT_BYTES_MAX {
+            // Stored in pieces, the document is in memory once instead of many times.
+            let _reservation = self.counters.reserve_put_memory(bytes as u64 + UPLOAD_MEMORY_BYTES)?;
+            let text = request.content.clone();
+            let piece = move |from: usize| Ok(text[from..bytes.min(from + PIECE_BYTES)].to_vec());
+            let pieces = futures::stream::iter((0..bytes).step_by(PIECE_BYTES).map(piece)).boxed();
+            let uploader = coordinator.verbatim_if(request.verbatim);
+            let info = uploader.put_document_stream(put_from_wire(&request)?, pieces, limit).await.map_err(status)?;
+            return Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }));
+        }
+        let _reservation = self.counters.reserve_put(bytes)?;
         let info = coordinator.put_document(put_from_wire(&request)?, limit).await.map_err(status)?;
         Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
     }
@@ -96,6 +110,7 @@ impl DocumentRpc {
                 what: format!("{UPLOADS_MAX} streaming uploads are already in progress on this node"),
             })
         };
+        let _reservation = self.counters.reserve_put_memory(UPLOAD_MEMORY_BYTES)?;
         let pieces = text_of(first, messages, self.uploads.clone().try_acquire_owned().map_err(busy)?);
         let info =
             Box::pin(coordinator.put_document_stream(put_from_wire(&put)?, pieces, limit)).await.map_err(status)?;
