@@ -1,6 +1,7 @@
 //! What this process uses of its machine: processor, memory, disk. Only Linux provides these figures; elsewhere they
 //! are zero.
 
+use crate::disk_monitor::measure_disk;
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_types::clock::{Clock, SystemClock};
@@ -47,11 +48,7 @@ impl ResourceProbe {
             }
         }
         load.memory_bytes = resident(&read("/proc/self/statm"), rustix::param::page_size() as u64).unwrap_or(0);
-        if let Ok(disk) = rustix::fs::statvfs(&self.folder) {
-            load.disk_total_bytes = disk.f_blocks * disk.f_frsize;
-            load.disk_used_bytes = disk.f_blocks.saturating_sub(disk.f_bfree) * disk.f_frsize;
-            load.disk_free_bytes = disk.f_bavail * disk.f_frsize;
-        }
+        measure_disk(&self.folder, load);
         // Last, because the receiver compares this time with its own clock.
         load.wall_ms = SystemClock.wall_ms();
     }

@@ -1,0 +1,89 @@
+//! Watches the free space of the node's disk: makes the node read-only in time, manages the ballast, and keeps the Raft
+//! logs within their budget.
+
+use crate::ballast::Ballast;
+use phoenixmldb_controller::problems::{is_disk_exhausted, is_disk_full, reserve};
+use phoenixmldb_proto::admin::NodeLoad;
+use phoenixmldb_raft::host::DiskSpace;
+use phoenixmldb_raft::{Groups, LogBudget};
+use phoenixmldb_types::clock::{Clock, SystemClock};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// Time between two measurements of the free space, in milliseconds: an import can fill the reserve of a small disk in a
+/// fraction of a second.
+const MEASURE_INTERVAL_MS: u64 = 50;
+
+/// Time between two rounds of log trimming, in milliseconds: enough for the snapshots that a round requests.
+const TRIM_INTERVAL_MS: u64 = 500;
+
+/// Frees space for the files that a starting node writes, if its disk is full. Call it before the first write.
+pub(crate) fn make_room_to_start(folder: &Path) {
+    if let Some(disk) = DiskSpace::of(folder)
+        && let Err(error) = Ballast::of(folder).release_for_start(disk)
+    {
+        tracing::warn!(%error, "the disk is full, and the space reserved for starting cannot be released");
+    }
+}
+
+/// Adds the size and use of the disk to `load`. Released ballast counts as used.
+pub(crate) fn measure_disk(folder: &Path, load: &mut NodeLoad) {
+    let Ok(stats) = rustix::fs::statvfs(folder) else { return };
+    let disk = DiskSpace { total_bytes: stats.f_blocks * stats.f_frsize, free_bytes: stats.f_bavail * stats.f_frsize };
+    let released_bytes = Ballast::of(folder).released_bytes(disk).min(disk.free_bytes);
+    load.disk_total_bytes = disk.total_bytes;
+    load.disk_used_bytes = stats.f_blocks.saturating_sub(stats.f_bfree) * stats.f_frsize + released_bytes;
+    load.disk_free_bytes = disk.free_bytes - released_bytes;
+}
+
+/// Watches the disk of the data directory `folder` until the groups are dropped. The first measurement is taken before
+/// this returns, so that a node on a full disk is read-only from the start.
+pub(crate) fn start(folder: &Path, groups: &Arc<Groups>) -> io::Result<()> {
+    let mut monitor = Monitor { folder: folder.to_owned(), ballast: Some(Ballast::of(folder)) };
+    monitor.check(groups);
+    groups.config().runtime.spawn(trim_logs(folder.to_owned(), Arc::downgrade(groups)));
+    let groups = Arc::downgrade(groups);
+    // Resizing the ballast blocks, and a busy runtime must not delay a measurement.
+    std::thread::Builder::new().name("disk-monitor".to_owned()).spawn(move || {
+        loop {
+            std::thread::sleep(Duration::from_millis(MEASURE_INTERVAL_MS));
+            let Some(groups) = groups.upgrade() else { return };
+            monitor.check(&groups);
+        }
+    })?;
+    Ok(())
+}
+
+struct Monitor {
+    folder: PathBuf,
+    /// `None` once the file system has proved unable to hold one.
+    ballast: Option<Ballast>,
+}
+
+impl Monitor {
+    fn check(&mut self, groups: &Groups) {
+        let mut load = NodeLoad { wall_ms: SystemClock.wall_ms(), ..NodeLoad::default() };
+        measure_disk(&self.folder, &mut load);
+        groups.set_disk_full(is_disk_full(&load, groups.is_disk_full()), is_disk_exhausted(&load));
+        if let Some(ballast) = &self.ballast
+            && let Some(disk) = DiskSpace::of(&self.folder)
+            && let Err(error) = ballast.adjust(disk)
+            && error.kind() != io::ErrorKind::StorageFull
+        {
+            tracing::warn!(%error, "cannot reserve disk space: this node may be unable to start on a full disk");
+            self.ballast = None;
+        }
+    }
+}
+
+async fn trim_logs(folder: PathBuf, groups: Weak<Groups>) {
+    loop {
+        tokio::time::sleep(Duration::from_millis(TRIM_INTERVAL_MS)).await;
+        let Some(groups) = groups.upgrade() else { return };
+        if let Some(disk) = DiskSpace::of(&folder) {
+            groups.trim_logs(LogBudget::new(disk, reserve(disk.total_bytes))).await;
+        }
+    }
+}
