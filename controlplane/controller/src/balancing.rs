@@ -9,6 +9,7 @@
 //! Nothing begins while a group lacks a leader or a copy, or a node is being removed. `status`, `rebalance --dry-run` and
 //! `--explain` show what this file decides.
 
+use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
     BALANCING_MOVES_DEFAULT, FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN,
@@ -109,6 +110,7 @@ struct Shards {
     replicas: Vec<Vec<Replica>>,
     bytes: Vec<u64>,
     is_moving: Vec<bool>,
+    capacity: Capacity,
 }
 
 impl Shards {
@@ -124,6 +126,7 @@ impl Shards {
 
     fn carry_out(&mut self, CopyMove { shard, from, to, .. }: &CopyMove) {
         self.replicas[*shard].iter_mut().filter(|copy| *copy == from).for_each(|copy| *copy = to.clone());
+        self.capacity.take(&to.node, self.bytes[*shard]);
     }
 }
 
@@ -146,6 +149,7 @@ impl Balancer<'_> {
             replicas: groups().map(|group| self.state.voters(group).cloned().collect()).collect(),
             bytes: groups().map(bytes).collect(),
             is_moving: groups().map(|group| self.state.moves.contains_key(&group)).collect(),
+            capacity: Capacity::new(self.state, self.heartbeats, self.now, Purpose::Balance),
         }
     }
 
@@ -180,13 +184,15 @@ impl Balancer<'_> {
         })
     }
 
-    /// The next moves. Those that are stuck are left out, unless `all` are wanted.
+    /// The next moves. Those that are stuck or lack disk space are left out, unless `all` are wanted.
     fn moves(&self, shards: &Shards, all: bool, most: usize) -> Vec<CopyMove> {
         let group = |shard: usize| GroupId::shard(self.state.shards.shards[shard].id);
         let rules = Rules {
             clock: &self.state.shards.clock,
             bytes_threshold: self.state.settings.rebalance_threshold,
-            may_take: &|shard, node| all || !self.failed.is_stuck(group(shard), node),
+            may_take: &|shard, node| {
+                all || (shards.capacity.fits(node, shards.bytes[shard]) && !self.failed.is_stuck(group(shard), node))
+            },
         };
         rebalance(&self.nodes(), &shards.placed(), &rules, most)
     }
@@ -197,7 +203,10 @@ impl Balancer<'_> {
         loop {
             let mut moving = BTreeSet::new();
             let next = self.moves(&ahead, false, room - found.len()).into_iter();
-            let next: Vec<CopyMove> = next.take_while(|one| moving.insert(one.shard)).collect();
+            let mut capacity = ahead.capacity.clone();
+            let can_begin =
+                |one: &CopyMove| moving.insert(one.shard) && capacity.take(&one.to.node, shards.bytes[one.shard]);
+            let next: Vec<CopyMove> = next.take_while(can_begin).collect();
             if next.is_empty() {
                 return found;
             }
@@ -299,7 +308,9 @@ impl Balancer<'_> {
         if !leaders.is_empty() {
             return Some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
         }
-        if let Some((from, to)) = spread_clock(&self.nodes(), &shards.refs(), &self.state.shards.clock) {
+        if let Some((from, to)) = spread_clock(&self.nodes(), &shards.refs(), &self.state.shards.clock)
+            && !is_full(self.heartbeats, &to.node)
+        {
             let others = self.state.shards.clock.iter().filter(|copy| **copy != from).cloned();
             let replicas = others.chain([to, from.clone()]).collect();
             let moves = vec![Relocation { group: GroupId::CLOCK, from, replicas }];
@@ -349,6 +360,8 @@ impl Balancer<'_> {
                 format!("{} is being removed", to.node)
             } else if self.heartbeats.silent_ms(&to.node, self.now) >= MOVE_SILENT_MS_MAX {
                 format!("{} is down", to.node)
+            } else if is_full(self.heartbeats, &to.node) {
+                format!("{} {LACKS_SPACE}", to.node)
             } else if self.now_ms.saturating_sub(*since_ms) > limit_ms {
                 "the new replica is not catching up".to_owned()
             } else {
@@ -441,6 +454,10 @@ impl Balancer<'_> {
 
     /// What keeps the nodes uneven although nothing can move.
     fn what_stays(&self, shards: &Shards) -> String {
+        let wanted = self.moves(shards, true, 1).into_iter().next();
+        if let Some(one) = wanted.filter(|one| !shards.capacity.fits(&one.to.node, shards.bytes[one.shard])) {
+            return format!("{} {LACKS_SPACE} for more replicas; enlarge its disk or remove the node", one.to.node);
+        }
         if let Some((to, group, reason)) = self.failed.stuck().next() {
             return format!("{} cannot move to {to}: {reason}", subject(group));
         }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::fixture::{WALL_MS, join, name};
 use crate::heartbeats::Heartbeat;
+use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_state::{Outcome, apply};
 use phoenixmldb_types::{ClusterId, Epoch, Settings, ShardId};
@@ -19,6 +20,8 @@ struct Cluster {
     silent: Vec<u64>,
     /// Bytes of each shard.
     bytes: u64,
+    /// Free disk space of the fourth node without replicas, in bytes. Other nodes do not report theirs.
+    fourth_free_bytes: Option<u64>,
     /// Groups that get a thousand requests a second. The others get none.
     busy: Vec<GroupId>,
     /// The most copies that moved at a time, and the fewest votes that a shard had.
@@ -45,6 +48,7 @@ impl Cluster {
             broken: Vec::new(),
             silent: Vec::new(),
             bytes: 0,
+            fourth_free_bytes: None,
             busy: Vec::new(),
             most_moving: 0,
             fewest_votes: usize::MAX,
@@ -96,7 +100,13 @@ impl Cluster {
         for (name, record) in &state.nodes {
             if !self.silent.contains(&record.node.raft_id.0) {
                 let groups = groups.remove(name).unwrap_or_default();
-                let heartbeat = Heartbeat { at: self.now, groups, epoch: Epoch(u64::MAX), ..Heartbeat::default() };
+                let mut load = NodeLoad::default();
+                if let Some(free_bytes) = self.fourth_free_bytes.filter(|_| record.node.raft_id.0 == 4) {
+                    load.disk_total_bytes = 1 << 30;
+                    load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.copies_on(name) as u64;
+                }
+                let epoch = Epoch(u64::MAX);
+                let heartbeat = Heartbeat { at: self.now, groups, epoch, load, ..Heartbeat::default() };
                 self.heartbeats.record(name.clone(), heartbeat);
             }
         }
@@ -282,4 +292,30 @@ fn leaderships_leave_a_node_that_stays_busier_than_the_others() {
     counts.sort_unstable();
     assert_eq!((counts, cluster.view().balanced), (vec![5, 5, 6], true));
     assert_eq!(cluster.events().last(), Some(&"rebalancing ends"));
+}
+
+#[test]
+fn a_node_gets_only_the_replicas_that_fit_on_its_disk() {
+    let mut cluster = Cluster::new(0.1);
+    cluster.bytes = 50 << 20;
+    cluster.fourth_free_bytes = Some(400 << 20);
+    cluster.join(4);
+    cluster.settle();
+    assert!((4..=5).contains(&cluster.load()[3].0), "{:?}", cluster.load());
+    let view = cluster.view();
+    assert!(view.waits_for.starts_with("node4 does not have enough free disk space"), "{view:?}");
+}
+
+#[test]
+fn moves_to_a_node_whose_disk_fills_up_are_cancelled() {
+    let mut cluster = Cluster::new(0.1);
+    cluster.broken = vec![4];
+    cluster.join(4);
+    (0..3).for_each(|_| assert!(cluster.step()));
+    assert!(!cluster.state.moves.is_empty());
+    cluster.fourth_free_bytes = Some(10 << 20);
+    cluster.settle();
+    assert_eq!(cluster.load()[3], (0, 0));
+    let events = cluster.events();
+    assert!(events.iter().any(|text| text.contains("node4 does not have enough free disk space")), "{events:?}");
 }

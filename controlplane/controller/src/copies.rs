@@ -12,6 +12,7 @@
 //! nodes.
 
 use crate::balancing::{Balancer, FailedMove, FailedMoves};
+use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::COPIES_ARRIVING_MAX;
 use phoenixmldb_placement::{
@@ -92,6 +93,19 @@ pub(crate) struct PlacedGroup<'a> {
     pub(crate) report: Option<&'a GroupReport>,
 }
 
+impl PlacedGroup<'_> {
+    /// The size of its documents; 0 while it has no leader.
+    fn bytes(&self) -> u64 {
+        self.report.map_or(0, |report| report.bytes)
+    }
+
+    /// The nodes that have space for a copy, and those that hold one: their zones count when another is placed.
+    fn candidates(&self, nodes: &[PlacementNode], capacity: &Capacity) -> Vec<PlacementNode> {
+        let holds = |node: &PlacementNode| self.replicas.iter().any(|copy| copy.node == node.name);
+        nodes.iter().filter(|node| holds(node) || capacity.fits(&node.name, self.bytes())).cloned().collect()
+    }
+}
+
 impl<'a> Planner<'a> {
     pub(crate) fn placed(&self) -> Vec<PlacedGroup<'a>> {
         let placed = |(group, replicas)| {
@@ -132,15 +146,27 @@ impl Planner<'_> {
         self.state.data_nodes().map(|node| &node.name).filter(move |name| !has_copy(name))
     }
 
+    fn capacity(&self) -> Capacity {
+        Capacity::new(self.state, self.heartbeats, self.now, Purpose::Redundancy)
+    }
+
+    /// Each data node without a copy of a group, and why it cannot take one.
+    fn obstacles(&self, group: GroupId) -> Vec<(&NodeName, Option<&'static str>)> {
+        let capacity = self.capacity();
+        let bytes = self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| report.bytes);
+        let obstacle = |name: &NodeName| self.unfit(name).or((!capacity.fits(name, bytes)).then_some(LACKS_SPACE));
+        self.without_copy(group).map(|name| (name, obstacle(name))).collect()
+    }
+
     /// Whether a node could take one more copy of a group.
     pub(crate) fn has_target(&self, group: GroupId) -> bool {
-        self.without_copy(group).any(|name| self.unfit(name).is_none())
+        self.obstacles(group).iter().any(|(_, obstacle)| obstacle.is_none())
     }
 
     /// Why no node can take one more copy of a group, in words.
     pub(crate) fn why_no_target(&self, group: GroupId) -> String {
-        let free = self.without_copy(group);
-        let unfit: Vec<String> = free.filter_map(|name| Some(format!("{name} {}", self.unfit(name)?))).collect();
+        let obstacles = self.obstacles(group).into_iter();
+        let unfit: Vec<String> = obstacles.filter_map(|(name, why)| Some(format!("{name} {}", why?))).collect();
         match unfit.is_empty() {
             true => "every data node already holds a replica; add a data node".to_owned(),
             false => format!("no other node can accept a replica: {}", unfit.join(", ")),
@@ -149,11 +175,13 @@ impl Planner<'_> {
 
     /// The groups whose copy on a node is to go and has no place to go to.
     pub(crate) fn without_place(&self, placed: &[PlacedGroup<'_>], node: &NodeName) -> Vec<GroupId> {
-        let copies: Vec<&[Replica]> = placed.iter().map(|one| one.replicas).collect();
-        let clock = placed.iter().position(|one| one.group == GroupId::CLOCK);
-        let is_to_go = |at: usize, copy: &Replica| self.is_free(&placed[at]) && copy.node == *node;
-        let found = without_place(&self.targets(), &copies, clock, &is_to_go);
-        found.into_iter().map(|at| placed[at].group).collect()
+        let nodes = self.targets();
+        let capacity = self.capacity();
+        let has_no_place = |one: &&PlacedGroup<'_>| {
+            let candidates = one.candidates(&nodes, &capacity);
+            !without_place(&candidates, &[one.replicas], None, &|_, copy| copy.node == *node).is_empty()
+        };
+        placed.iter().filter(|one| self.is_free(one)).filter(has_no_place).map(|one| one.group).collect()
     }
 
     /// Why a new copy of a group does not get on. Empty if it does.
@@ -162,10 +190,18 @@ impl Planner<'_> {
         if self.heartbeats.health(&copy.node, self.now) != Health::Healthy {
             return format!("{} is not responding", copy.node);
         }
+        if self.is_blocked_by_disk(report, copy) {
+            return format!("{} {LACKS_SPACE}", copy.node);
+        }
         let unaware = self.unaware(placed.group, report);
         unaware
             .map(|name| format!("{name} has not yet received the shard map with its new replica"))
             .unwrap_or_default()
+    }
+
+    /// Whether a copy has no vote yet, and must not get one because its disk is full.
+    fn is_blocked_by_disk(&self, report: &GroupReport, copy: &Replica) -> bool {
+        !report.joint && !has_vote(report, copy.raft_id) && is_full(self.heartbeats, &copy.node)
     }
 
     /// Whether nobody waits for the node: it is lost, or it is down and being removed.
@@ -190,7 +226,7 @@ impl Planner<'_> {
     /// of new copies know the map that places them.
     fn change(&self, group: GroupId, leader: &NodeName, report: &GroupReport, waiting: usize) -> Option<Change> {
         let voters: Vec<Replica> = self.state.voters(group).cloned().collect();
-        if self.unaware(group, report).is_some() {
+        if self.unaware(group, report).is_some() || voters.iter().any(|copy| self.is_blocked_by_disk(report, copy)) {
             return None;
         }
         let moves = self.state.moves.get(&group);
@@ -218,8 +254,11 @@ impl Planner<'_> {
         }
         let nodes = self.targets();
         let silence = format!("no heartbeat for {} s", self.state.settings.repair_after_ms / 1_000);
+        // `balancing.rs` cancels its own moves, and counts them as failures.
+        let lacks_space = |from: &Replica, to: &Replica| self.is_to_go(from) && is_full(self.heartbeats, &to.node);
         let moves = [
-            (self.cancelled_moves(placed), "the new replicas are lost".to_owned()),
+            (self.cancelled_moves(placed, &|_, to| self.is_given_up(&to.node)), "the new replicas are lost".to_owned()),
+            (self.cancelled_moves(placed, &lacks_space), format!("the target node {LACKS_SPACE}")),
             (self.replacements(placed, &nodes, &|name| self.is_lost(name), room), silence),
             (
                 self.replacements(placed, &nodes, &|name| self.is_draining(name), room),
@@ -237,15 +276,20 @@ impl Planner<'_> {
         // New copies need a leader to copy from, and repairs are more urgent than growth.
         let is_calm =
             !placed.is_empty() && placed.iter().all(|one| one.report.is_some()) && self.state.moves.is_empty();
-        if is_calm && room > 0 { growth(self.state, &nodes, room, now_ms) } else { None }
+        if is_calm && room > 0 { self.growth(placed, &nodes, room, now_ms) } else { None }
     }
 
-    /// Moves whose new copy was lost before it had a vote: they are turned back, and the old copy stays.
-    fn cancelled_moves(&self, placed: &[PlacedGroup<'_>]) -> Vec<Relocation> {
+    /// Moves whose new copy has no vote yet, and for whose old and new copy `is_futile` is true: they are turned back, and
+    /// the old copy stays.
+    fn cancelled_moves(
+        &self,
+        placed: &[PlacedGroup<'_>],
+        is_futile: &dyn Fn(&Replica, &Replica) -> bool,
+    ) -> Vec<Relocation> {
         let back = |one: &PlacedGroup<'_>| {
             let (Move { from, to, .. }, report) = (self.state.moves.get(&one.group)?, one.report?);
             let is_learner = |to: &Replica| !report.joint && !has_vote(report, to.raft_id);
-            let to = to.as_ref().filter(|to| self.is_given_up(&to.node) && is_learner(to))?;
+            let to = to.as_ref().filter(|to| is_futile(from, to) && is_learner(to))?;
             let others = one.replicas.iter().filter(|copy| *copy != from && *copy != to);
             let replicas = others.chain([from, to]).cloned().collect();
             Some(Relocation { group: one.group, from: to.clone(), replicas })
@@ -261,14 +305,60 @@ impl Planner<'_> {
         is_to_go: &dyn Fn(&NodeName) -> bool,
         room: usize,
     ) -> Vec<Relocation> {
-        let copies: Vec<&[Replica]> = placed.iter().map(|one| one.replicas).collect();
         let clock = placed.iter().position(|one| one.group == GroupId::CLOCK);
-        let found = repair(nodes, &copies, clock, &|at, copy| self.is_free(&placed[at]) && is_to_go(&copy.node), room);
-        let relocation = |one: Replacement| {
-            let Replacement { group, from, replicas } = one;
-            Relocation { group: placed[group].group, from, replicas }
+        let mut capacity = self.capacity();
+        let mut planned: Vec<Vec<Replica>> = placed.iter().map(|one| one.replicas.to_vec()).collect();
+        let mut found = Vec::new();
+        // Groups are planned one by one, because each has a different size and uses up space.
+        for (at, one) in placed.iter().enumerate() {
+            if found.len() >= room || !self.is_free(one) || !one.replicas.iter().any(|copy| is_to_go(&copy.node)) {
+                continue;
+            }
+            let copies: Vec<&[Replica]> = planned.iter().map(Vec::as_slice).collect();
+            let goes = |group: usize, copy: &Replica| group == at && is_to_go(&copy.node);
+            let next = repair(&one.candidates(nodes, &capacity), &copies, clock, &goes, 1).pop();
+            let Some(Replacement { from, replicas, .. }) = next else { continue };
+            for new in replicas.iter().filter(|copy| !one.replicas.contains(copy)) {
+                capacity.take(&new.node, one.bytes());
+            }
+            planned[at].clone_from(&replicas);
+            found.push(Relocation { group: one.group, from, replicas });
+        }
+        found
+    }
+
+    /// Adds copies that shards and the clock group lack, as far as the nodes have space for them.
+    fn growth(&self, groups: &[PlacedGroup<'_>], nodes: &[PlacementNode], room: usize, now_ms: u64) -> Option<Command> {
+        let state = self.state;
+        let copies = state.settings.replication_factor;
+        let capacity = self.capacity();
+        let shard_groups: Vec<&PlacedGroup<'_>> = groups.iter().filter(|one| one.group.as_shard().is_some()).collect();
+        let lacking: Vec<&PlacedGroup<'_>> =
+            shard_groups.iter().copied().filter(|one| one.replicas.len() < copies as usize).collect();
+        let is_usable = |node: &&PlacementNode| {
+            let holds = |one: &PlacedGroup<'_>| one.replicas.iter().any(|copy| copy.node == node.name);
+            lacking.iter().all(|one| holds(one) || capacity.fits(&node.name, one.bytes()))
         };
-        found.into_iter().map(relocation).collect()
+        let usable: Vec<PlacementNode> = nodes.iter().filter(is_usable).cloned().collect();
+        let mut placed: Vec<Vec<Replica>> = state.shards.shards.iter().map(|shard| shard.replicas.clone()).collect();
+        let is_pinned = |shard: usize| state.is_pinned(state.shards.shards[shard].id, now_ms);
+        let fit_together = |grown: &[(usize, Vec<Replica>)]| {
+            let mut capacity = capacity.clone();
+            grown.iter().all(|(index, replicas)| {
+                let mut added = replicas.iter().filter(|copy| !placed[*index].contains(copy));
+                added.all(|copy| capacity.take(&copy.node, shard_groups[*index].bytes()))
+            })
+        };
+        let mut plans = (1..=room).rev().map(|most| grow(copies, &usable, &placed, most, &is_pinned));
+        let grown = plans.find(|grown| fit_together(grown)).unwrap_or_default();
+        grown.iter().for_each(|(index, replicas)| placed[*index].clone_from(replicas));
+        let shards: Vec<Arrangement> = grown
+            .into_iter()
+            .map(|(index, replicas)| Arrangement { shard: state.shards.shards[index].id, replicas })
+            .collect();
+        let clock = Some(grow_clock(copies, nodes, &placed, &state.shards.clock));
+        let clock = clock.filter(|grown| *grown != state.shards.clock).unwrap_or_default();
+        (!shards.is_empty() || !clock.is_empty()).then_some(Command::Arrange { shards, clock, now_ms })
     }
 
     fn is_free(&self, one: &PlacedGroup<'_>) -> bool {
@@ -310,22 +400,6 @@ fn leaves(one: &PlacedGroup<'_>, from: Replica) -> Relocation {
     let others = one.replicas.iter().filter(|copy| **copy != from).cloned();
     let replicas = others.chain([from.clone()]).collect();
     Relocation { group: one.group, from, replicas }
-}
-
-/// Adds copies that shards and the clock group lack.
-fn growth(state: &ClusterState, nodes: &[PlacementNode], room: usize, now_ms: u64) -> Option<Command> {
-    let copies = state.settings.replication_factor;
-    let mut placed: Vec<Vec<Replica>> = state.shards.shards.iter().map(|shard| shard.replicas.clone()).collect();
-    let is_pinned = |shard: usize| state.is_pinned(state.shards.shards[shard].id, now_ms);
-    let grown = grow(copies, nodes, &placed, room, &is_pinned);
-    grown.iter().for_each(|(index, replicas)| placed[*index].clone_from(replicas));
-    let shards: Vec<Arrangement> = grown
-        .into_iter()
-        .map(|(index, replicas)| Arrangement { shard: state.shards.shards[index].id, replicas })
-        .collect();
-    let clock = Some(grow_clock(copies, nodes, &placed, &state.shards.clock));
-    let clock = clock.filter(|grown| *grown != state.shards.clock).unwrap_or_default();
-    (!shards.is_empty() || !clock.is_empty()).then_some(Command::Arrange { shards, clock, now_ms })
 }
 
 #[cfg(test)]

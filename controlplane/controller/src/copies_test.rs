@@ -3,6 +3,7 @@
 use super::*;
 use crate::fixture::{join, name};
 use crate::heartbeats::Heartbeat;
+use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_state::{Balancing, apply};
 use phoenixmldb_types::{ClusterId, Epoch, MapNode, RaftId, Settings};
 
@@ -250,4 +251,27 @@ fn a_node_in_maintenance_does_not_come_to_lead_when_copies_go() {
     let next = steps(&state, &sent(5, &[1, 2, 3]), NOW, 8).command;
     let shards = vec![Arrangement { shard, replicas: vec![copy(3), copy(2)] }];
     assert_eq!(next, Some(Command::Arrange { shards, clock: Vec::new(), now_ms: 8 }));
+}
+
+#[test]
+fn repair_avoids_nodes_without_disk_space() {
+    let fill_disk = |heartbeats: &mut Heartbeats, n: u64| {
+        let load = NodeLoad { disk_total_bytes: 1 << 30, disk_used_bytes: 1 << 30, ..NodeLoad::default() };
+        let last = heartbeats.get(&name(n)).unwrap().clone();
+        heartbeats.record(name(n), Heartbeat { load, ..last });
+    };
+    let mut state = grown();
+    let (mut heartbeats, now) = without(&[3], &[1, 2, 3]);
+    fill_disk(&mut heartbeats, 4);
+    let begun = steps(&state, &heartbeats, now, 5).command.unwrap();
+    apply(&mut state, &begun);
+    assert_eq!(state.copies_on(&name(4)), 0);
+    assert!(state.copies_on(&name(5)) >= 4);
+
+    fill_disk(&mut heartbeats, 5);
+    let cancelled = steps(&state, &heartbeats, now, 5);
+    assert!(cancelled.changes.is_empty(), "no replica on a full disk gets a vote");
+    assert!(matches!(cancelled.command, Some(Command::BeginMoves { reason, .. }) if reason.contains(LACKS_SPACE)));
+    let planner = Planner { state: &grown(), heartbeats: &heartbeats, now };
+    assert!(planner.why_no_target(GroupId(16)).ends_with("node5 does not have enough free disk space"));
 }

@@ -12,6 +12,7 @@
 //! | `leader_duties` | what the leader does on its own |
 //! | `leadership` | operators move the leadership of the control group and of shards |
 //! | `copies`, `mover` | which groups need other copies, pure; and how they get them, also when a node is removed |
+//! | `capacity` | which nodes have the disk space for another replica; pure |
 //! | `change_settings` | operators change settings of the running cluster |
 //! | [`removal`] | operators remove nodes, and replace lost disks |
 //! | `access` | admins change users, roles and keys |
@@ -34,6 +35,7 @@
 
 mod access;
 mod balancing;
+mod capacity;
 mod change_settings;
 pub mod cluster_view;
 mod control_votes;

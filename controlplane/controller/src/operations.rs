@@ -4,6 +4,7 @@
 //! same ones. The reasons are those of the code that acts: `copies.rs`, `balancing.rs`, `votes.rs`, and the answers of groups
 //! that did not change (`stalls.rs`).
 
+use crate::capacity::LACKS_SPACE;
 use crate::copies::{PlacedGroup, Planner};
 use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
 use crate::index_builds;
@@ -220,10 +221,11 @@ impl View<'_> {
         if is_ready { OperationView { state: "ready".to_owned(), ..operation } } else { operation }
     }
 
-    /// The nodes are being evened out, or an operator has paused that while they are uneven.
+    /// The nodes are being evened out, or they stay uneven because of a pause or a lack of disk space.
     fn rebalance(&self) -> Option<OperationView> {
         let Operations { state, balance, .. } = *self.known;
         let begun = match state.balancing {
+            Balancing::Automatic if balance.waits_for.contains(LACKS_SPACE) => None,
             Balancing::Automatic => return None,
             Balancing::Paused if balance.waits_for.is_empty() => return None,
             Balancing::Paused => self.event("control", "rebalancing is paused"),
