@@ -2,14 +2,34 @@
 //! one of them. So others take over, and it does not lead again before its disk has been well for a while.
 //!
 //! A disk that is nearly full must not become full: a replica that cannot write stops. So its node leads nothing that others can
-//! lead, and takes no more documents as a leader. Once half of the last room is gone, it takes no entries of shards from others
-//! either. In between, nodes that are full together still agree on who leads, and serve strong reads.
+//! lead, and takes no more documents as a leader. Once half of the last room is gone, the disk is exhausted: the node accepts only
+//! a small allowance of shard entries from others. That is enough to elect leaders and to finish what has begun, so nodes that are
+//! full together still serve strong reads.
 
-use crate::limits::{LOG_WRITE_MS_MAX, SLOW_DISK_MS};
+use crate::limits::{EXHAUSTED_DISK_ALLOWANCE_BYTES, LOG_WRITE_MS_MAX, SLOW_DISK_MS};
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// The reason with which a replica rejects entries and snapshots.
+pub(crate) const DISK_FULL: &str = "this node's disk is full";
+
+/// Whether a replica has rejected a request for lack of disk space. Earlier releases use the second wording.
+pub(crate) fn is_disk_full_reason(reason: &str) -> bool {
+    [DISK_FULL, "the disk of this node is full"].contains(&reason)
+}
+
+/// What a leader knows about a member that is short of disk space, from the mildest state to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum DiskState {
+    /// The member is using its reserve, and still accepts entries.
+    Full,
+    /// The member accepts entries only while its allowance lasts.
+    Exhausted,
+    /// The member has rejected the next entries of this group.
+    Rejecting,
+}
 
 #[derive(Default, Debug)]
 pub(crate) struct DiskHealth {
@@ -17,6 +37,8 @@ pub(crate) struct DiskHealth {
     slow_at: Mutex<Option<Instant>>,
     is_full: AtomicBool,
     takes_nothing: AtomicBool,
+    /// The part of [`EXHAUSTED_DISK_ALLOWANCE_BYTES`] that has been used since the disk was last not full.
+    allowance_used_bytes: AtomicUsize,
 }
 
 impl DiskHealth {
@@ -40,6 +62,16 @@ impl DiskHealth {
     pub(crate) fn set_full(&self, is_full: bool, takes_nothing: bool) {
         self.is_full.store(is_full, Ordering::Relaxed);
         self.takes_nothing.store(takes_nothing, Ordering::Relaxed);
+        if !is_full {
+            self.allowance_used_bytes.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether there is space for this many bytes of shard commands. On an exhausted disk they count against the allowance.
+    pub(crate) fn admits(&self, bytes: usize) -> bool {
+        let charge = |used: usize| used.checked_add(bytes).filter(|used| *used <= EXHAUSTED_DISK_ALLOWANCE_BYTES);
+        !self.takes_nothing()
+            || self.allowance_used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, charge).is_ok()
     }
 
     pub(crate) fn takes_nothing(&self) -> bool {
@@ -64,6 +96,20 @@ impl DiskHealth {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_exhausted_disk_admits_entries_until_its_allowance_is_used() {
+        let disk = DiskHealth::default();
+        disk.set_full(true, false);
+        assert!(disk.admits(2 * EXHAUSTED_DISK_ALLOWANCE_BYTES));
+        disk.set_full(true, true);
+        assert!(!disk.admits(EXHAUSTED_DISK_ALLOWANCE_BYTES + 1));
+        assert!(disk.admits(EXHAUSTED_DISK_ALLOWANCE_BYTES) && !disk.admits(1));
+        assert!(disk.admits(0), "the first entry of a new leader has no command");
+        disk.set_full(false, false);
+        disk.set_full(true, true);
+        assert!(disk.admits(1));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_disk_counts_as_slow_for_a_while() {

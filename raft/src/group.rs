@@ -149,8 +149,8 @@ impl RaftGroup {
         self.inner.disk.is_full()
     }
 
-    pub(crate) fn takes_nothing(&self) -> bool {
-        self.inner.disk.takes_nothing()
+    pub(crate) fn disk(&self) -> &DiskHealth {
+        &self.inner.disk
     }
 
     pub(crate) fn new_copies(&self) -> &NewCopies {

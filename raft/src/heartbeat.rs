@@ -9,6 +9,7 @@
 //! One heartbeat per group and follower would cost a busy machine more than its share of the cores, and late heartbeats
 //! cause elections. The same thread checks in each tick whether leaders are silent: `election.rs`.
 
+use crate::disk_health::DiskState;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
@@ -18,11 +19,11 @@ use crate::meter::count;
 use crate::peer::Peer;
 use crate::priority::raise_priority;
 use crate::transport::{Kind, Lane, Transport, TransportError};
-use crate::type_config::{decode, encode};
+use crate::type_config::{decode, decode_more, encode};
 use bytes::Bytes;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, boxed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -37,6 +38,19 @@ pub(crate) struct Heartbeat {
     pub(crate) leader: u64,
     /// The groups that the sender leads and the receiver has a copy of, each with its term.
     pub(crate) led: Vec<(u32, u64)>,
+}
+
+/// The second part of the answer to a heartbeat. Earlier releases neither send nor read it.
+#[derive(Serialize, Deserialize)]
+struct DiskReport {
+    is_full: bool,
+    is_exhausted: bool,
+}
+
+impl DiskReport {
+    fn state(&self) -> Option<DiskState> {
+        if self.is_exhausted { Some(DiskState::Exhausted) } else { self.is_full.then_some(DiskState::Full) }
+    }
 }
 
 /// Reads the answer to a heartbeat.
@@ -150,7 +164,19 @@ impl Groups {
                 may_confirm && group.contact().heartbeat_from(Leadership { term: *term, leader })
             })
         };
-        Ok(encode(&led.iter().filter(|led| !follows(led)).map(|(id, _)| *id).collect::<Vec<u32>>()))
+        let not_following: Vec<u32> = led.iter().filter(|led| !follows(led)).map(|(id, _)| *id).collect();
+        let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
+        Ok(encode(&(not_following, disk)))
+    }
+
+    /// Whether a node responds within `limit`. The request is a heartbeat for no groups. It has no effect, does not share a
+    /// connection with log entries or client requests, and is answered by the Raft runtime, so a busy node responds too.
+    #[boxed]
+    pub async fn ping(&self, peer: &Peer, limit: Duration) -> bool {
+        let body = encode(&Heartbeat { leader: self.config().own.raft_id, led: Vec::new() });
+        let transport = self.transport();
+        let answer = transport.call(peer, Lane::Urgent, GroupId::CLOCK, Kind::Heartbeat, body);
+        matches!(tokio::time::timeout(limit, answer).await, Ok(Ok(_) | Err(TransportError::Refused { .. })))
     }
 }
 
@@ -165,18 +191,22 @@ async fn send_heartbeat(
 ) {
     let Some(first) = heartbeat.led.first().map(|(id, _)| GroupId(*id)) else { return };
     let answer = transport.call(&peer, Lane::Heartbeat, first, Kind::Heartbeat, encode(&heartbeat));
-    let not_following = match tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await {
-        Ok(Ok(body)) => match groups_not_following(&body) {
-            Ok(not_following) => not_following,
+    let answer = tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await;
+    let (not_following, disk) = match answer {
+        Ok(Ok(body)) => match decode_more::<Vec<u32>, DiskReport>("heartbeat response", &body) {
+            Ok(decoded) => decoded,
             Err(_) => return,
         },
         // The node runs an older release, which knows only openraft's heartbeats.
-        Ok(Err(TransportError::Refused { .. })) => heartbeat.led.iter().map(|(id, _)| *id).collect(),
+        Ok(Err(TransportError::Refused { .. })) => (heartbeat.led.iter().map(|(id, _)| *id).collect(), None),
         // The next heartbeat follows soon.
         Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
     };
     for (id, _) in &heartbeat.led {
         let Some(group) = groups.upgrade().and_then(|groups| groups.get(GroupId(*id))) else { continue };
+        if let Some(disk) = &disk {
+            group.contact().disk_reported(peer.raft_id, disk.state());
+        }
         if !not_following.contains(id) {
             group.contact().answered(peer.raft_id, sent);
             continue;

@@ -10,6 +10,7 @@
 //! makes it apply a dropped entry, its core ends (openraft#2116, open in the pinned version). So openraft gets a
 //! snapshot only when every append is answered, and further appends only when it has accepted the snapshot.
 
+use crate::disk_health::DISK_FULL;
 use crate::election::HAS_LEADER;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
@@ -19,14 +20,19 @@ use crate::network::MUST_CATCH_UP;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
 use crate::transport::Kind;
-use crate::type_config::{C, Snapshot, SnapshotMeta, Vote, decode, decode_more, encode};
+use crate::type_config::{C, Command, Entry, Snapshot, SnapshotMeta, Vote, decode, decode_more, encode};
 use bytes::Bytes;
+use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use phoenixmldb_types::{GroupId, boxed};
 
-/// Why a replica takes no entries.
-const DISK_FULL: &str = "this node's disk is full";
+fn command_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(Command(command)) => command.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    }
+}
 
 impl Groups {
     /// Answers a request frame, that is what the sender gave to [`Transport::call`](crate::transport::Transport::call).
@@ -97,7 +103,8 @@ impl RaftGroup {
                     self.contact().follow_leader(by);
                 }
                 // The control group and the clock group write little, and everybody needs them.
-                if self.takes_nothing() && self.id().as_shard().is_some() && !request.entries.is_empty() {
+                let bytes: usize = request.entries.iter().map(command_bytes).sum();
+                if self.id().as_shard().is_some() && !self.disk().admits(bytes) {
                     return Err(DISK_FULL.to_owned());
                 }
                 let _shared = self.snapshot_lock().read().await;

@@ -3,6 +3,7 @@
 //!
 //! All times are of the runtime clock, which stands still while this process cannot run: `runtime_clock.rs`.
 
+use crate::disk_health::DiskState;
 use crate::quorum::is_majority;
 use crate::runtime_clock::RuntimeClock;
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ struct State {
     heard: Duration,
     /// For each member, when the request was sent that it answered last.
     answered: BTreeMap<u64, Duration>,
+    /// The members that are short of disk space.
+    disks: BTreeMap<u64, DiskState>,
 }
 
 fn ms(time: Duration) -> u64 {
@@ -40,7 +43,7 @@ fn ms(time: Duration) -> u64 {
 impl LastContact {
     pub(crate) fn new(time: Arc<RuntimeClock>) -> Self {
         let (follows, heard, answered) = (None, time.now(), BTreeMap::new());
-        Self { time, state: Mutex::new(State { follows, heard, answered }) }
+        Self { time, state: Mutex::new(State { follows, heard, answered, disks: BTreeMap::new() }) }
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -92,6 +95,34 @@ impl LastContact {
         let mut state = self.state.lock();
         let last = state.answered.entry(member).or_insert(sent);
         *last = (*last).max(sent);
+    }
+
+    /// Notes the state that a member reports in its answer to a heartbeat. `None`: it has enough space.
+    pub(crate) fn disk_reported(&self, member: u64, reported: Option<DiskState>) {
+        let mut state = self.state.lock();
+        let is_rejecting = state.disks.get(&member) == Some(&DiskState::Rejecting);
+        match reported {
+            // The report covers the whole node, so it cannot tell whether this group's entries fit the allowance.
+            Some(DiskState::Exhausted) if is_rejecting => {}
+            Some(reported) => drop(state.disks.insert(member, reported)),
+            None => drop(state.disks.remove(&member)),
+        }
+    }
+
+    /// Notes that a member has rejected entries for lack of disk space.
+    pub(crate) fn data_rejected(&self, member: u64) {
+        self.state.lock().disks.insert(member, DiskState::Rejecting);
+    }
+
+    /// Notes that a member has accepted entries or a snapshot.
+    pub(crate) fn data_accepted(&self, member: u64) {
+        self.state.lock().disks.retain(|id, disk| *id != member || *disk != DiskState::Rejecting);
+    }
+
+    /// The members whose disks are in this state or a worse one.
+    pub(crate) fn members_with_disk(&self, at_least: DiskState) -> BTreeSet<u64> {
+        let state = self.state.lock();
+        state.disks.iter().filter(|(_, disk)| **disk >= at_least).map(|(member, _)| *member).collect()
     }
 
     /// For each member, milliseconds since the request was sent that it answered last. Members that never answered are

@@ -13,7 +13,7 @@
 
 use crate::campaign::Campaign;
 use crate::commit_notices::hold_back;
-use crate::disk_health::DiskHealth;
+use crate::disk_health::{DiskHealth, is_disk_full_reason};
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
 use crate::limits::{APPENDS_IN_FLIGHT_MAX, COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN};
@@ -167,7 +167,12 @@ impl Link {
             Ok(Ok(body)) => {
                 decode("peer response", &body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
             }
-            Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(&error))),
+            Ok(Err(error)) => {
+                if matches!(&error, TransportError::Refused { reason, .. } if is_disk_full_reason(reason)) {
+                    self.network.contact.data_rejected(self.peer.raft_id);
+                }
+                Err(RPCError::Unreachable(unreachable(&error)))
+            }
             Err(_) => {
                 let (id, target) = (self.network.own_id, self.peer.raft_id);
                 Err(RPCError::Timeout(Timeout { action, id, target, timeout: ttl }))
@@ -217,11 +222,16 @@ impl Link {
             self.heartbeat(body, option.hard_ttl()).await?
         } else {
             let small_ms = 2 * tuning.timing().election_timeout_max_ms;
-            let ttl = Duration::from_millis(small_ms + body.len() as u64 / LINK_BYTES_PER_MS_MIN);
+            // The append queues behind those of other groups. Sending it again would only lengthen that queue.
+            let queued = self.network.pace.enqueue(body.len() as u64);
+            let ttl = Duration::from_millis(small_ms + queued.total_bytes / LINK_BYTES_PER_MS_MIN);
             self.call(self.lane, Kind::Append, RPCTypes::AppendEntries, body, ttl).await?
         };
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             contact.answered(follower, sent);
+        }
+        if !request_is_empty {
+            contact.data_accepted(follower);
         }
         if let (AppendEntriesResponse::Success, Some(upto)) = (&answer, upto) {
             log.record_acked(follower, term, upto);
@@ -335,6 +345,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
                     let vote = decode("snapshot receiver's vote", &body);
                     let vote = vote.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
                     count(&network.meter.snapshots_sent);
+                    network.contact.data_accepted(self.peer.raft_id);
                     Ok(SnapshotResponse::new(vote))
                 }
                 Ok(Err(error)) => Err(StreamingError::Unreachable(unreachable(&error))),

@@ -7,6 +7,7 @@
 use crate::limits::{LOG_COPY_REST_PERCENT, SNAPSHOT_COPY_REST_PERCENT};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -16,9 +17,31 @@ pub(crate) struct Pace {
     /// When all that was reserved is sent.
     free: Mutex<Option<Instant>>,
     turn: tokio::sync::Mutex<()>,
+    /// The size of all appends that this process has sent and that are not answered yet.
+    queued_bytes: AtomicU64,
+}
+
+/// Counts an append as unanswered until it is dropped.
+pub(crate) struct QueuedAppend<'a> {
+    pace: &'a Pace,
+    bytes: u64,
+    /// The size of this append and of those that were unanswered when it was sent.
+    pub(crate) total_bytes: u64,
+}
+
+impl Drop for QueuedAppend<'_> {
+    fn drop(&mut self) {
+        self.pace.queued_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 impl Pace {
+    /// Notes an append to any member of any group. They all share the node's network link.
+    pub(crate) fn enqueue(&self, bytes: u64) -> QueuedAppend<'_> {
+        let total_bytes = self.queued_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        QueuedAppend { pace: self, bytes, total_bytes }
+    }
+
     /// Waits until no other piece of a log is on its way to a new copy. The next one may go when the guard is dropped.
     pub(crate) async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.turn.lock().await

@@ -1,8 +1,10 @@
 //! What a replica knows of its group: who leads, who are the members, and how far the log is.
 
+pub use crate::disk_health::DiskState;
 use crate::error::GroupError;
 use crate::group::RaftGroup;
 use crate::peer::Peer;
+use crate::quorum::is_majority;
 use crate::type_config::C;
 use futures::FutureExt;
 use openraft::ServerState;
@@ -88,6 +90,36 @@ impl RaftGroup {
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
         self.silent_ms() > self.timing().election_timeout_max_ms * 2 && self.has_members()
+    }
+
+    /// Whether this replica has missed enough heartbeats for an election to begin. This precedes [`Self::is_cut_off`].
+    #[must_use]
+    pub fn misses_heartbeats(&self) -> bool {
+        !self.has_leader() && self.has_members()
+    }
+
+    /// On the leader: the names of the voters whose disks are in this state or a worse one, if the other responding voters
+    /// are not a majority without them. Otherwise empty.
+    #[must_use]
+    pub fn blocking_disks(&self, at_least: DiskState) -> Vec<String> {
+        let short = self.contact().members_with_disk(at_least);
+        if short.is_empty() || self.leadership().is_none() {
+            return Vec::new();
+        }
+        let answered_ms = self.contact().answered_ms();
+        let silence_ms_max = self.timing().election_timeout_max_ms * 2;
+        let responds = |id: &u64| answered_ms.get(id).is_some_and(|ms| *ms <= silence_ms_max);
+        let members = self.raft().server_metrics().borrow_watched().membership_config.clone();
+        let sets = members.get_joint_config();
+        if is_majority(sets, |id| *id == self.own().raft_id || (responds(id) && !short.contains(id))) {
+            return Vec::new();
+        }
+        // A voter that has stopped responding is missing for another reason than its disk.
+        let blocks = |id: &u64| short.contains(id) && responds(id) && sets.iter().any(|voters| voters.contains(id));
+        let mut names: Vec<String> =
+            members.nodes().filter(|(id, _)| blocks(id)).map(|(_, peer)| peer.name.clone()).collect();
+        names.sort();
+        names
     }
 
     fn has_members(&self) -> bool {

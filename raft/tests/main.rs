@@ -6,6 +6,7 @@ mod busy;
 mod common;
 mod disk_rollback;
 mod faults;
+mod full_disks;
 mod groups;
 mod leadership_transfer;
 mod membership;
