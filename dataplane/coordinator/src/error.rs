@@ -282,7 +282,13 @@ impl CoordinatorError {
     /// Only a quorum was missing, so a stale read may still be served.
     #[must_use]
     pub const fn lacks_quorum(&self) -> bool {
-        matches!(self, Self::NoQuorum { .. } | Self::ShardUnavailable { .. } | Self::ClockUnavailable { .. })
+        matches!(
+            self,
+            Self::NoQuorum { .. }
+                | Self::ShardUnavailable { .. }
+                | Self::ClockUnavailable { .. }
+                | Self::ReadOnly { .. }
+        )
     }
 
     #[must_use]

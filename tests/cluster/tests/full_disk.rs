@@ -44,8 +44,15 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     }
     assert_eq!(cli(3, "query \"count(collection('c'))\"").1, "40\n", "it serves reads");
 
+    fill(&hosts, 2, Some(10));
+    until("two full disks of three are named", || async {
+        let (code, _, error) = put(1, 40);
+        code != 0 && error.contains("the disks of node2 and node3 are full")
+    })
+    .await;
+    assert_eq!(cli(2, "query \"count(collection('c'))\" --consistency strong").0, 0);
+
     fill(&hosts, 1, Some(24));
-    fill(&hosts, 2, Some(24));
     until("writes are refused with the reason", || async {
         let (code, _, error) = put(1, 41);
         code != 0 && error.contains("the disk of node") && error.contains("is full: the node is read-only")

@@ -279,6 +279,10 @@ impl CommitDriver {
                     return Box::pin(again.commit_on_one_shard()).await;
                 }
                 let reason = error.to_string();
+                // A single write reports this once its transaction is known to be aborted.
+                if matches!(error, CoordinatorError::ReadOnly { .. }) {
+                    self.findings.failure.lock().get_or_insert(error);
+                }
                 (CoordinatorError::TransactionAborted { txn: txn.handle(), reason: reason.clone() }, reason)
             }
         };

@@ -7,6 +7,7 @@
 //! | `remove` | removes copies that the map has moved to other nodes |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
+//! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
 //! | `index_builds` | which shards this node builds indexes for |
 //! | `clock_leader` | gives out timestamps while this node leads the clock group |
@@ -14,6 +15,7 @@
 //! `transactions/` and `maintenance/` add methods to [`Replicas`] as well.
 
 mod clock_leader;
+mod contact;
 mod failback;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;

@@ -11,15 +11,17 @@
 //! `transactions/locks.rs` with locks.
 
 use super::Replicas;
+use super::contact::{check_disks, wait_rejected};
 use crate::error::failed;
 use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, SUPERSEDED_ATTEMPTS_MAX};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::uploads::UploadCommand;
-use phoenixmldb_shard::{Outcome, Refusal, ShardCommand, apply, containers};
+use phoenixmldb_shard::{Outcome, Refusal, SessionStamp, ShardCommand, apply, containers};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_types::ShardId;
 use phoenixmldb_types::planted::{self, Bug};
@@ -56,6 +58,7 @@ impl Replicas {
         if group.is_disk_full() && adds_data(&command) {
             return Err(TransportError::ReadOnly(format!("the disk of {} is full: the node is read-only", self.own)));
         }
+        check_disks(&group, if adds_data(&command) { DiskState::Full } else { DiskState::Rejecting })?;
         self.counters.record_shard_request(shard);
         let (in_flight, timestamps, this) = (self.in_flight(shard), timestamps.clone(), self.clone());
         let leader = group.clone();
@@ -104,6 +107,10 @@ impl Replicas {
             for name in &names {
                 latches.push(in_flight.latch(container, name).await);
             }
+            // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
+            if let Some(answer) = session.and_then(|stamp| this.stored_answer(shard, &stamp)) {
+                return Ok(answer);
+            }
             for _ in 0..SUPERSEDED_ATTEMPTS_MAX {
                 let ticket = in_flight.register();
                 let commit_ts = this.commit_ts(&group, &timestamps).await?;
@@ -144,6 +151,14 @@ impl Replicas {
         self.while_leading(shard, &leader, token, task).await
     }
 
+    /// The answer to an earlier attempt of a write. It is committed and final, so it holds even if this replica has been
+    /// deposed. Without an answer the write goes through the log, where the shard checks the stamp again.
+    fn stored_answer(&self, shard: ShardId, stamp: &SessionStamp) -> Option<Outcome> {
+        let guard = self.state_changes(shard).guard();
+        let answer = phoenixmldb_shard::session::earlier_answer(&*self.kv.snapshot(), shard, stamp);
+        answer.ok().flatten().filter(|_| guard.is_intact())
+    }
+
     /// Implements [`Bug::AckBeforeQuorum`]: answers with the outcome that the write would have on this replica, before
     /// it commits.
     fn acknowledge_early(
@@ -179,6 +194,8 @@ impl Replicas {
         tokio::select! {
             done = task => done.map_err(|error| failed(&error))?,
             () = self.wait_cut_off(shard) => Err(TransportError::Lost("the leader has lost its quorum".to_owned())),
+            // The entry may already be in the log, and then commits when space is freed.
+            reason = wait_rejected(group) => Err(TransportError::Lost(reason.to_string())),
             () = replaced => Err(TransportError::Lost("another replica is now the leader".to_owned())),
         }
     }

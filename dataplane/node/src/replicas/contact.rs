@@ -1,0 +1,52 @@
+//! What the replicas on this node know about their groups' ability to commit: missed heartbeats and full disks.
+
+use super::Replicas;
+use crate::limits::CUT_OFF_POLL_MS;
+use phoenixmldb_coordinator::transport::{LostContact, TransportError};
+use phoenixmldb_raft::status::DiskState;
+use phoenixmldb_raft::{Peer, RaftGroup};
+use phoenixmldb_types::{GroupId, MapNode, ShardId};
+use std::time::Duration;
+
+/// Fails with [`TransportError::ReadOnly`] if this leader has no majority without the voters whose disks are in this state.
+pub(super) fn check_disks(group: &RaftGroup, at_least: DiskState) -> Result<(), TransportError> {
+    let disks = match &group.blocking_disks(at_least)[..] {
+        [] => return Ok(()),
+        [node] => format!("the disk of {node} is full"),
+        [nodes @ .., last] => format!("the disks of {} and {last} are full", nodes.join(", ")),
+    };
+    Err(TransportError::ReadOnly(format!("{disks}: the shard has no quorum for writes and is read-only")))
+}
+
+/// Waits until this leader cannot commit because followers reject its entries, and returns the reason. Cancel safe.
+pub(super) async fn wait_rejected(group: &RaftGroup) -> TransportError {
+    loop {
+        tokio::time::sleep(Duration::from_millis(CUT_OFF_POLL_MS)).await;
+        if let Err(error) = check_disks(group, DiskState::Rejecting) {
+            return error;
+        }
+    }
+}
+
+impl Replicas {
+    /// Evidence that this node may be partitioned from a shard. It comes from the local replica of the shard or, if there is
+    /// none, from the local replica of any group that has been out of contact for the longest time.
+    #[must_use]
+    pub fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
+        let id = GroupId::shard(shard);
+        let witnesses = match self.groups.get(id).filter(|_| self.is_placed(id)) {
+            Some(group) => vec![group],
+            None => self.groups.all(),
+        };
+        let lost = witnesses.into_iter().filter(|group| group.misses_heartbeats() && self.is_placed(group.id()));
+        let group = lost.max_by_key(RaftGroup::silent_ms)?;
+        let since_ms = self.clock.wall_ms().saturating_sub(group.silent_ms());
+        Some(LostContact { since_ms, is_cut_off: group.is_cut_off() })
+    }
+
+    /// Whether another node responds on its Raft port within `limit`.
+    pub async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
+        let peer = Peer { raft_id: node.raft_id.0, name: node.name.to_string(), address: node.peer_address.clone() };
+        self.groups.ping(&peer, limit).await
+    }
+}
