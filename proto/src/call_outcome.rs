@@ -39,7 +39,11 @@ pub fn may_have_happened(status: &Status) -> bool {
 pub fn never_sent(status: &Status) -> bool {
     let mut source = status.source();
     while let Some(error) = source {
-        if error.is::<tonic::ConnectError>() {
+        // With a custom connector, tonic applies the connect timeout outside of what it reports as `ConnectError`. Nothing
+        // else in a channel wraps an elapsed timer in an I/O error.
+        let cause = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+        let is_connect_timeout = cause.is_some_and(|cause| cause.is::<tokio::time::error::Elapsed>());
+        if is_connect_timeout || error.is::<tonic::ConnectError>() {
             return true;
         }
         source = error.source();

@@ -35,6 +35,17 @@ pub const SILENT_LEADER_MS: u64 = 500;
 /// Longest wait for another replica to say whether it leads, in milliseconds: enough to open a connection.
 pub const LEADER_PROBE_MS_MAX: u64 = 300;
 
+/// Longest wait for another node to respond to a ping on a slow network, in milliseconds: a write on the minority side of a
+/// partition has to be rejected within a second.
+pub const PING_MS_MAX: u64 = 700;
+
+/// Time for which the result of a probe is reused by other requests, in milliseconds: shorter than an election.
+pub const PROBE_REUSE_MS: u64 = 100;
+
+/// The same on a node that is cut off, as a multiple of the probe's duration: a probe that has timed out covers the default
+/// retries of a client, and one whose connections were refused is soon repeated.
+pub const CUT_OFF_PROBE_REUSE_FACTOR_MAX: u32 = 3;
+
 /// Longest page of a listing, in entries.
 pub const PAGE_ENTRIES_MAX: u32 = 10_000;
 

@@ -12,8 +12,8 @@
 
 use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
-use crate::limits::FAN_OUT_MAX;
-use crate::shards::retry::{RequestKind, ask_any};
+use crate::limits::{FAN_OUT_MAX, LEADER_POLL_MS_MAX};
+use crate::shards::retry::{RequestKind, ask_any, lost_quorum};
 use crate::shards::transport::{Read, ReadConsistency, Served};
 use futures::StreamExt;
 use phoenixmldb_types::{ShardId, Timestamp, boxed};
@@ -39,12 +39,19 @@ impl Coordinator {
         Ok(ReadPoint { read: Read::At(read_ts), served })
     }
 
-    /// A new timestamp of the clock group. Error: the clock group has no quorum within reach.
+    /// A new timestamp of the clock group. Error: the clock group has no quorum within reach. On the minority side of a
+    /// partition the error is [`CoordinatorError::NoQuorum`], which clients do not wait out as they do an election.
     #[boxed]
     pub async fn now(&self, limit: Duration) -> Result<Timestamp, CoordinatorError> {
         let limit = limit.min(self.leader_wait(RequestKind::Read).election);
-        let now = self.transport().timestamp(limit).await;
-        now.map_err(|reason| CoordinatorError::ClockUnavailable { reason })
+        let mut asked = self.transport().timestamp(limit);
+        let (now, minority) = match tokio::time::timeout(Duration::from_millis(LEADER_POLL_MS_MAX), &mut asked).await {
+            Ok(Ok(now)) => return Ok(now),
+            Ok(failed) => (failed, lost_quorum(self.router(), self.transport()).await),
+            // Concurrently, because the two waits together would exceed a second.
+            Err(_) => futures::future::join(asked, lost_quorum(self.router(), self.transport())).await,
+        };
+        now.map_err(|reason| minority.unwrap_or(CoordinatorError::ClockUnavailable { reason }))
     }
 
     /// Checks a timestamp that the client has given. A timestamp in the future is refused, because what it sees could

@@ -4,20 +4,23 @@
 //!  no replica leads ─┬─ a majority of the replicas answers: an election is under way ─► ask again, until the deadline
 //!                    └─ a majority is silent: no leader can be elected ─► ask again for LEADER_WAIT_MS, then refuse
 //!  no answer for a while ─┬─ another replica leads by now ─► ask that one
-//!                         └─ no other node answers at all: this one is cut off ─► as with a silent majority
+//!                         ├─ the node and a majority ignore pings: this one is cut off ─► as with a silent majority
+//!                         └─ otherwise the node is only slow ─► keep waiting, and send nothing again
 //! ```
 //!
 //! The time for which a majority has been silent is counted over all requests, so an old loss of quorum does not hold
 //! up new requests. A write whose answer was lost is sent again only if it carries a session stamp, because the shard
 //! then repeats its first answer. After a lost answer no later refusal counts, neither for want of a quorum nor for
 //! want of room: the write may still be carried out.
+//!
+//! A write that is sent into a partition therefore has an unknown outcome. So while a local replica misses heartbeats, the
+//! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
 use crate::error::CoordinatorError;
-use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, LEADER_PROBE_MS_MAX, SILENT_LEADER_MS};
+use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, SILENT_LEADER_MS};
+use crate::shards::probes::{Prober, find_leader, silent_majority};
 use crate::shards::router::Router;
-use crate::shards::transport::TransportError;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
+use crate::shards::transport::{LostContact, TransportError};
 use phoenixmldb_types::{MapNode, NodeName, ShardId};
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -36,15 +39,6 @@ pub(crate) enum RequestKind {
     IdempotentWrite,
     /// Must not be sent again.
     PlainWrite,
-}
-
-/// What a replica says when it is asked whether it leads.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
-    Leads,
-    Follows,
-    /// It has not answered.
-    Silent,
 }
 
 /// How long a request waits while no replica leads.
@@ -68,13 +62,48 @@ struct Round {
     cut_off_ms: Option<u64>,
     /// Why the clock group gave no timestamp.
     clock: Option<String>,
+    /// Set if the round has left out a majority that ignores pings.
+    lost_contact: Option<LostContact>,
 }
 
 impl Round {
+    /// If this node has lost contact with the shard and a majority ignores pings, a round in which those nodes are silent.
+    async fn of_minority(router: &Router, shard: ShardId, prober: &dyn Prober) -> Option<Self> {
+        if router.has_just_answered(shard) {
+            return None;
+        }
+        let is_cut_off = prober.lost_contact(shard)?.is_cut_off;
+        let silent = silent_majority(router, shard, prober, is_cut_off).await?;
+        // Heartbeats may have resumed while the pings were waiting.
+        let mut round = Self { lost_contact: Some(prober.lost_contact(shard)?), ..Self::default() };
+        for node in router.candidates(shard) {
+            let is_silent = silent.contains(&node.name);
+            if is_silent {
+                round.tried.push(format!("{}: not responding", node.name));
+            }
+            let group = if is_silent { &mut round.silent } else { &mut round.answering };
+            group.insert(node.name.to_string());
+        }
+        Some(round)
+    }
+
+    /// Whether the request is sent to a node in this round.
+    fn includes(&self, router: &Router, node: &NodeName) -> bool {
+        // A local leader that is not yet aware of being cut off would append the write to its log.
+        let is_doubtful = self.lost_contact.is_some() && node == router.own();
+        !is_doubtful && !self.silent.contains(node.as_str())
+    }
+
+    /// Whether a replica has been without its group for longer than an election takes.
+    fn is_cut_off(&self) -> bool {
+        self.cut_off_ms.is_some() || self.lost_contact.is_some_and(|lost| lost.is_cut_off)
+    }
+
     /// Records a failed attempt. Error: asking again cannot help.
     fn record(&mut self, node: &str, error: TransportError) -> Result<(), CoordinatorError> {
         self.tried.push(format!("{node}: {error}"));
         let answered = !matches!(error, TransportError::Unreachable(_) | TransportError::Lost(_));
+        self.answering.remove(node);
         let group = if answered { &mut self.answering } else { &mut self.silent };
         group.insert(node.to_owned());
         match error {
@@ -109,7 +138,8 @@ impl Round {
     /// Why no replica served the request.
     fn into_error(self, router: &Router, shard: ShardId) -> CoordinatorError {
         // With a majority there is a quorum, even if every replica says that it has lost its leader.
-        match (self.cut_off_ms.filter(|_| !self.has_majority()), self.clock) {
+        let since_ms = self.cut_off_ms.or(self.lost_contact.map(|lost| lost.since_ms));
+        match (since_ms.filter(|_| !self.has_majority()), self.clock) {
             (None, Some(reason)) => CoordinatorError::ClockUnavailable { reason },
             (Some(since_ms), _) => CoordinatorError::NoQuorum {
                 shard,
@@ -123,28 +153,44 @@ impl Round {
     }
 }
 
-/// Asks one replica after another until one answers as the shard's leader. `standing` asks a replica only whether it leads.
-pub(crate) async fn ask_leader<T, F, Fut, S, Said>(
+/// [`CoordinatorError::NoQuorum`] for one of the shards with a replica on this node, if the node is on the minority side of
+/// that shard. Sends only pings.
+pub(crate) async fn lost_quorum(router: &Router, prober: &dyn Prober) -> Option<CoordinatorError> {
+    let map = router.map().ok()?;
+    let shard = map.shards.shards.iter().find(|shard| {
+        shard.replicas.iter().any(|replica| replica.node == *router.own()) && prober.lost_contact(shard.id).is_some()
+    })?;
+    Some(Round::of_minority(router, shard.id, prober).await?.into_error(router, shard.id))
+}
+
+/// Asks one replica after another until one answers as the shard's leader.
+pub(crate) async fn ask_leader<T, F, Fut>(
     router: &Router,
     shard: ShardId,
     deadline: Instant,
     kind: RequestKind,
     wait: LeaderWait,
-    standing: S,
+    prober: &dyn Prober,
     ask: F,
 ) -> Result<T, CoordinatorError>
 where
     F: Fn(MapNode, Duration) -> Fut,
     Fut: Future<Output = Result<T, TransportError>>,
-    S: Fn(MapNode, Duration) -> Said,
-    Said: Future<Output = Standing>,
 {
     let started = Instant::now();
     // The answer to an attempt to write was lost.
     let mut may_have_happened = false;
     loop {
-        let (mut round, begun) = (Round::default(), Instant::now());
+        let begun = Instant::now();
+        let mut round = match kind {
+            RequestKind::Read => Round::default(),
+            RequestKind::IdempotentWrite | RequestKind::PlainWrite => {
+                let pinged = tokio::time::timeout_at(deadline, Round::of_minority(router, shard, prober)).await;
+                pinged.ok().flatten().unwrap_or_default()
+            }
+        };
         let mut candidates = router.candidates(shard);
+        candidates.retain(|node| round.includes(router, &node.name));
         candidates.reverse();
         let mut redirects = 0;
         while let Some(node) = candidates.pop() {
@@ -154,15 +200,16 @@ where
             }
             let name = node.name.clone();
             let answer = tokio::select! {
+                biased;
                 answer = ask(node, left) => answer,
-                found = other_leader(router, shard, &name, kind, &standing) => match found {
-                    Some(leader) => Err(TransportError::Lost(format!("no response, and {leader} is now the leader"))),
-                    None => {
-                        let others = candidates.extract_if(.., |node| node.name != *router.own());
-                        round.silent.extend(others.map(|node| node.name.to_string()));
-                        Err(TransportError::Lost("no response from this or any other node".to_owned()))
+                reason = reason_to_leave(router, shard, &name, kind, prober) => Err(TransportError::Lost(match reason {
+                    Departure::OtherLeader(leader) => format!("no response, and {leader} is now the leader"),
+                    Departure::SilentMajority(silent) => {
+                        candidates.retain(|node| !silent.contains(&node.name));
+                        round.silent.extend(silent.iter().map(ToString::to_string));
+                        "no response from this node or from a majority of the replicas".to_owned()
                     }
-                }
+                })),
             };
             match answer {
                 Ok(answer) => {
@@ -177,7 +224,7 @@ where
                     // Ask the named leader next, unless it was silent in this round.
                     let named = router.candidates(shard).into_iter().find(|node| node.name == leader);
                     candidates.retain(|node| node.name != leader);
-                    candidates.extend(named.filter(|node| !round.silent.contains(node.name.as_str())));
+                    candidates.extend(named.filter(|node| round.includes(router, &node.name)));
                 }
                 Err(error) => {
                     if router.leader(shard).as_ref() == Some(&name) {
@@ -201,10 +248,10 @@ where
             (started.checked_add(wait.election).unwrap_or(deadline), now)
         } else {
             // The next round may take as long as this one, and has to end in time as well.
-            let since = router.record_quorum_loss(shard, begun, round.cut_off_ms.is_some());
+            let since = router.record_quorum_loss(shard, begun, round.is_cut_off());
             (since + wait.quorum, now + (now - begun))
         };
-        let pause = pause(now - started);
+        let pause = router.jitter(pause(now - started));
         if next + pause >= give_up || now + pause >= deadline {
             let error =
                 if may_have_happened { may_still_happen(shard, &round) } else { round.into_error(router, shard) };
@@ -220,42 +267,42 @@ fn pause(waited: Duration) -> Duration {
     (waited / 16).clamp(Duration::from_millis(LEADER_POLL_MS), Duration::from_millis(LEADER_POLL_MS_MAX))
 }
 
-/// Waits until another replica leads the shard instead of `asked`, which has not answered yet. Needed because the
-/// connection to a machine that has vanished stays open. `None`: no other node answers, `asked` included, so that this one is
-/// cut off.
-async fn other_leader<S, Said>(
+/// Why a request stops waiting for a node that has not answered.
+enum Departure {
+    OtherLeader(NodeName),
+    /// These nodes ignore pings, including the one that was asked.
+    SilentMajority(BTreeSet<NodeName>),
+}
+
+/// Returns when there is no point in waiting for `asked` any longer. Needed because the connection to a machine that has
+/// vanished stays open. Never returns while the node is only slow.
+async fn reason_to_leave(
     router: &Router,
     shard: ShardId,
     asked: &NodeName,
     kind: RequestKind,
-    standing: &S,
-) -> Option<NodeName>
-where
-    S: Fn(MapNode, Duration) -> Said,
-    Said: Future<Output = Standing>,
-{
-    let limit = Duration::from_millis(LEADER_PROBE_MS_MAX);
+    prober: &dyn Prober,
+) -> Departure {
     let mut pause = Duration::from_millis(SILENT_LEADER_MS);
     loop {
         tokio::time::sleep(pause).await;
-        // The asked node may just be busy, so the replicas are asked less and less often.
-        pause *= 2;
-        let said = router.candidates(shard).into_iter().map(|node| async move {
-            let name = node.name.clone();
-            (name, tokio::time::timeout(limit, standing(node, limit)).await.unwrap_or(Standing::Silent))
-        });
-        let mut said: FuturesUnordered<_> = said.collect();
-        let (own, mut is_cut_off) = (router.own(), true);
-        while let Some((name, said)) = said.next().await {
-            if said == Standing::Leads && name != *asked {
-                router.set_leader(shard, Some(name.clone()));
-                return Some(name);
+        pause = Duration::from_millis(LEADER_POLL_MS_MAX);
+        let replaced = async { find_leader(router, shard, prober).await.filter(|leader| leader != asked) };
+        let cut_off = async {
+            // What must not be sent again waits for its answer, unless the local replicas confirm the partition.
+            if asked == router.own() || (kind == RequestKind::PlainWrite && prober.lost_contact(shard).is_none()) {
+                return None;
             }
-            is_cut_off &= said == Standing::Silent || name == *own;
-        }
-        // What must not be sent again waits for its answer.
-        if is_cut_off && kind != RequestKind::PlainWrite && asked != own {
-            return None;
+            silent_majority(router, shard, prober, false).await.filter(|silent| silent.contains(asked))
+        };
+        tokio::select! {
+            biased;
+            Some(leader) = replaced => {
+                router.set_leader(shard, Some(leader.clone()));
+                return Departure::OtherLeader(leader);
+            }
+            Some(silent) = cut_off => return Departure::SilentMajority(silent),
+            else => {}
         }
     }
 }
@@ -339,6 +386,41 @@ mod tests {
     const WRITE: LeaderWait = LeaderWait { quorum: Duration::from_millis(LEADER_WAIT_MS), election: Duration::MAX };
     const MINUTE: Duration = Duration::from_secs(60);
 
+    /// The nodes as probes find them.
+    #[derive(Default)]
+    struct Nodes<'a> {
+        leaders: &'a [&'a str],
+        /// Packets to these nodes are dropped.
+        silent: &'a [&'a str],
+        /// The nodes are too busy to say in time whether they lead.
+        are_busy: bool,
+        lost_contact: Option<LostContact>,
+        probes: AtomicUsize,
+    }
+
+    #[async_trait::async_trait]
+    impl Prober for Nodes<'_> {
+        fn lost_contact(&self, _: ShardId) -> Option<LostContact> {
+            self.lost_contact
+        }
+
+        async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
+            let is_silent = self.silent.contains(&node.name.as_str());
+            if is_silent {
+                tokio::time::sleep(limit).await;
+            }
+            !is_silent
+        }
+
+        async fn leads(&self, node: &MapNode, _: ShardId, _: Duration) -> bool {
+            self.probes.fetch_add(1, Ordering::Relaxed);
+            if self.are_busy || self.silent.contains(&node.name.as_str()) {
+                std::future::pending::<()>().await;
+            }
+            self.leaders.contains(&node.name.as_str())
+        }
+    }
+
     /// Sends a request. `answer` gives the answer of a node after the time that has passed; the nodes in `leaders` say
     /// that they lead when they are asked only that. Returns the result and how long it took.
     async fn ask_each<Fut: Future<Output = Result<u32, TransportError>>>(
@@ -348,12 +430,9 @@ mod tests {
         answer: impl Fn(String, Duration) -> Fut,
     ) -> (Result<u32, CoordinatorError>, Duration) {
         let started = Instant::now();
-        let standing = |node: MapNode, _| {
-            let leads = leaders.contains(&node.name.as_str());
-            std::future::ready(if leads { Standing::Leads } else { Standing::Follows })
-        };
+        let nodes = Nodes { leaders, ..Nodes::default() };
         let ask = |node: MapNode, _| answer(node.name.to_string(), started.elapsed());
-        let answer = ask_leader(router, ShardId(0), started + MINUTE, kind, WRITE, standing, ask).await;
+        let answer = ask_leader(router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
         (answer, started.elapsed())
     }
 
@@ -375,12 +454,10 @@ mod tests {
         }
         // A read with a stale fallback waits less. Its error is not a lost quorum, because all replicas have answered.
         let (router, wait) = (router(3), LeaderWait { election: Duration::from_secs(3), ..WRITE });
-        let (standing, none) = (
-            |_, _| std::future::ready(Standing::Follows),
-            |_, _| async { Err(TransportError::NoQuorum { since_ms: 1 }) },
-        );
+        let nodes = Nodes::default();
+        let none = |_, _| async { Err(TransportError::NoQuorum { since_ms: 1 }) };
         let (started, kind) = (Instant::now(), RequestKind::Read);
-        let asked = ask_leader::<(), _, _, _, _>(&router, ShardId(0), started + MINUTE, kind, wait, standing, none);
+        let asked = ask_leader::<(), _, _>(&router, ShardId(0), started + MINUTE, kind, wait, &nodes, none);
         let refused = asked.await.unwrap_err();
         assert!(matches!(refused, CoordinatorError::ShardUnavailable { .. }), "{refused}");
         assert!((2_500..3_500).contains(&started.elapsed().as_millis()), "{:?}", started.elapsed());
@@ -444,9 +521,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_cut_off_does_not_wait_for_its_open_connections() {
         // Nobody answers, and no connection breaks. The replica here follows a leader that it no longer hears.
-        let standing = |node: MapNode, _| async move {
-            if node.name.as_str() == "node1" { Standing::Follows } else { std::future::pending().await }
-        };
+        let nodes = Nodes { silent: &["node2", "node3"], ..Nodes::default() };
         for (kind, most_ms) in
             [(RequestKind::IdempotentWrite, 1_500), (RequestKind::Read, 1_500), (RequestKind::PlainWrite, 9_500)]
         {
@@ -460,7 +535,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_secs(6)).await;
                 Err::<(), _>(TransportError::Lost("the connection broke".to_owned()))
             };
-            let answer = ask_leader(&router, ShardId(0), started + MINUTE, kind, WRITE, standing, ask).await;
+            let answer = ask_leader(&router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
             let (refused, took_ms) = (answer.unwrap_err().to_string(), started.elapsed().as_millis());
             assert_eq!(refused.contains(MAY_STILL_HAPPEN), kind != RequestKind::Read, "{refused}");
             assert!(
@@ -468,6 +543,68 @@ mod tests {
                 "{kind:?}: {took_ms} ms"
             );
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_minority_rejects_a_write_without_sending_it() {
+        // With three replicas this node is one of them. Before it counts as cut off, its own replica may still lead.
+        for is_cut_off in [false, true] {
+            for kind in [RequestKind::IdempotentWrite, RequestKind::PlainWrite] {
+                let router = router(3);
+                let lost_contact = Some(LostContact { since_ms: 7, is_cut_off });
+                let nodes = Nodes { silent: &["node2", "node3"], lost_contact, ..Nodes::default() };
+                let sent = AtomicUsize::new(0);
+                let ask = |_, _| {
+                    sent.fetch_add(1, Ordering::Relaxed);
+                    std::future::pending::<Result<(), TransportError>>()
+                };
+                let started = Instant::now();
+                let answer = ask_leader(&router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
+                let error = answer.unwrap_err();
+                let CoordinatorError::NoQuorum { silent, since_ms: 7, .. } = &error else { panic!("{error}") };
+                assert_eq!(*silent, ["node2", "node3"]);
+                assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+                assert_eq!(sent.load(Ordering::Relaxed), 0);
+                assert!(matches!(lost_quorum(&router, &nodes).await, Some(CoordinatorError::NoQuorum { .. })));
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn missed_heartbeats_do_not_delay_a_write_that_a_majority_can_take() {
+        let router = router(3);
+        let lost_contact = Some(LostContact { since_ms: 7, is_cut_off: true });
+        let nodes = Nodes { silent: &["node3"], lost_contact, ..Nodes::default() };
+        let started = Instant::now();
+        let ask = |_, _| async { Ok(()) };
+        ask_leader(&router, ShardId(0), started + MINUTE, RequestKind::PlainWrite, WRITE, &nodes, ask).await.unwrap();
+        assert_eq!(started.elapsed(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_to_a_congested_leader_are_sent_once_and_share_probes() {
+        const WRITES: usize = 100;
+        let router = router(3);
+        router.set_leader(ShardId(0), NodeName::parse("node2").ok());
+        let nodes = Nodes { are_busy: true, ..Nodes::default() };
+        let sent = AtomicUsize::new(0);
+        let ask = |_, _| async {
+            sent.fetch_add(1, Ordering::Relaxed);
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            Ok(())
+        };
+        let deadline = Instant::now() + MINUTE;
+        let write = |_| ask_leader(&router, ShardId(0), deadline, RequestKind::IdempotentWrite, WRITE, &nodes, ask);
+        futures::future::try_join_all((0..WRITES).map(write)).await.unwrap();
+        assert_eq!(sent.load(Ordering::Relaxed), WRITES);
+        assert!(nodes.probes.load(Ordering::Relaxed) < WRITES, "{:?}", nodes.probes);
+    }
+
+    #[test]
+    fn pauses_vary_and_never_exceed_their_nominal_length() {
+        let router = router(3);
+        let pauses: BTreeSet<Duration> = (0..20).map(|_| router.jitter(Duration::from_millis(100))).collect();
+        assert!(pauses.len() > 10 && pauses.iter().all(|pause| (75..=100).contains(&pause.as_millis())), "{pauses:?}");
     }
 
     /// Sends a request that gets these answers, one after the other, and returns its error.

@@ -4,24 +4,36 @@
 //! election's result before the control plane does, and still know it while the control plane is down.
 
 use crate::error::CoordinatorError;
-use crate::limits::QUORUM_LOSS_REMEMBERED_MS;
+use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS};
+use crate::shards::shared_probe::SharedProbe;
 use parking_lot::Mutex;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Shard, document_hash};
 use phoenixmldb_types::{
     ClusterMap, ContainerId, ContainerName, DocumentName, Epoch, MapContainer, MapNode, NodeName, ShardId,
 };
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub struct Router {
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
-    leaders: Mutex<HashMap<ShardId, NodeName>>,
+    leaders: Mutex<HashMap<ShardId, Leader>>,
     quorum_losses: Mutex<HashMap<ShardId, QuorumLoss>>,
+    leader_probe: SharedProbe<Option<NodeName>>,
+    majority_probe: SharedProbe<Option<BTreeSet<NodeName>>>,
+    /// The state of [`Router::jitter`].
+    jitter: AtomicU64,
     own: NodeName,
+}
+
+struct Leader {
+    name: NodeName,
+    /// When it last served a request. `None`: another replica has named it.
+    answered_at: Option<Instant>,
 }
 
 /// A majority of a shard's replicas does not answer.
@@ -35,7 +47,32 @@ impl Router {
     /// A router that follows the node's copy of the cluster map.
     #[must_use]
     pub fn new(own: NodeName, map: watch::Receiver<Option<Arc<ClusterMap>>>) -> Self {
-        Self { map, leaders: Mutex::default(), quorum_losses: Mutex::default(), own }
+        let seed = own.as_str().bytes().fold(0, |seed: u64, byte| seed.wrapping_mul(31).wrapping_add(u64::from(byte)));
+        Self {
+            map,
+            leaders: Mutex::default(),
+            quorum_losses: Mutex::default(),
+            leader_probe: SharedProbe::default(),
+            majority_probe: SharedProbe::default(),
+            jitter: AtomicU64::new(seed),
+            own,
+        }
+    }
+
+    pub(crate) fn leader_probe(&self) -> &SharedProbe<Option<NodeName>> {
+        &self.leader_probe
+    }
+
+    pub(crate) fn majority_probe(&self) -> &SharedProbe<Option<BTreeSet<NodeName>>> {
+        &self.majority_probe
+    }
+
+    /// Shortens a pause by up to a quarter, so that requests that fail together do not retry together. The sequence is
+    /// deterministic, as the simulation requires.
+    pub(crate) fn jitter(&self, pause: Duration) -> Duration {
+        // Knuth, TAOCP vol. 3, 6.4: the golden ratio spreads consecutive numbers over the whole range.
+        let spread = self.jitter.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        pause - pause * u32::from(spread.to_be_bytes()[0]) / 1_024
     }
 
     /// The name of this node.
@@ -97,7 +134,7 @@ impl Router {
     pub fn candidates(&self, shard: ShardId) -> Vec<MapNode> {
         let Ok(map) = self.map() else { return Vec::new() };
         let Some(placed) = map.shards.shard(shard) else { return Vec::new() };
-        let leader = self.leaders.lock().get(&shard).cloned();
+        let leader = self.leader(shard);
         let mut nodes: Vec<MapNode> =
             placed.replicas.iter().filter_map(|replica| map.node(&replica.node).cloned()).collect();
         nodes.sort_by_key(|node| (Some(&node.name) != leader.as_ref(), node.name != self.own));
@@ -108,7 +145,7 @@ impl Router {
     pub fn set_leader(&self, shard: ShardId, leader: Option<NodeName>) {
         let mut leaders = self.leaders.lock();
         match leader {
-            Some(leader) => drop(leaders.insert(shard, leader)),
+            Some(name) => drop(leaders.insert(shard, Leader { name, answered_at: None })),
             None => drop(leaders.remove(&shard)),
         }
     }
@@ -116,12 +153,18 @@ impl Router {
     /// The shard's leader, as far as this node knows.
     #[must_use]
     pub fn leader(&self, shard: ShardId) -> Option<NodeName> {
-        self.leaders.lock().get(&shard).cloned()
+        self.leaders.lock().get(&shard).map(|leader| leader.name.clone())
+    }
+
+    /// Whether the shard's leader has served a request so recently that a probe would add nothing.
+    pub(crate) fn has_just_answered(&self, shard: ShardId) -> bool {
+        let answered_at = self.leaders.lock().get(&shard).and_then(|leader| leader.answered_at);
+        answered_at.is_some_and(|at| at.elapsed() < Duration::from_millis(PROBE_REUSE_MS))
     }
 
     /// Remembers that a replica has answered as the shard's leader.
     pub(crate) fn record_leader_answer(&self, shard: ShardId, leader: NodeName) {
-        self.set_leader(shard, Some(leader));
+        self.leaders.lock().insert(shard, Leader { name: leader, answered_at: Some(Instant::now()) });
         self.record_quorum(shard);
     }
 

@@ -58,7 +58,8 @@ pub enum TransportError {
     },
     #[error("overloaded: {0}")]
     Overloaded(String),
-    /// The disk of the shard's leader is full, and nobody else can lead. Nothing has happened.
+    /// The disk of the shard's leader is full and nobody else can lead, or full disks leave it without a majority. Nothing has
+    /// happened.
     #[error("read-only: {0}")]
     ReadOnly(String),
     #[error("failed: {0}")]
@@ -365,6 +366,15 @@ pub struct Unfinished {
     pub deadline: Option<Timestamp>,
 }
 
+/// A replica on this node is missing the heartbeats of its group, so the node may be on the minority side of a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LostContact {
+    /// The last contact, in milliseconds since 1970.
+    pub since_ms: u64,
+    /// The silence has lasted for longer than an election takes.
+    pub is_cut_off: bool,
+}
+
 /// Reaches replicas in this process or on other nodes. Each call is one attempt; `retry.rs` repeats it.
 #[async_trait]
 pub trait ShardTransport: Send + Sync + 'static {
@@ -482,6 +492,12 @@ pub trait ShardTransport: Send + Sync + 'static {
 
     /// Ends a query that another node coordinates. False: it does not run.
     async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError>;
+
+    /// Local evidence that this node may be partitioned from a shard. Sends nothing.
+    fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
+
+    /// Whether another node responds within `limit`, however busy it is with requests.
+    async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
 
     /// A timestamp that is larger than every timestamp given out before the call.
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String>;

@@ -53,7 +53,7 @@ impl ClockGroup {
             from: self.own.to_string(),
             remaining_ms: CONNECT_TIMEOUT_MS * 2,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers.urgent_client(&node.peer_address)?;
         with_limit(limit, async move {
             let request = GrantRequest { context: Some(context), count };
             let answer = client.grant(request).await.map_err(|status| error_from_wire(&status))?;

@@ -28,8 +28,8 @@ use crate::timestamps::Timestamps;
 use async_trait::async_trait;
 use futures::StreamExt;
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, OLDER_RELEASE, PageRequest, Read,
-    ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, LostContact, OLDER_RELEASE,
+    PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction, QueryInfo};
 use phoenixmldb_proto::internal::{
@@ -116,7 +116,8 @@ impl ShardTransport for NodeTransport {
         let request =
             ShardWriteRequest { context: self.context(limit), shard: shard.0, command: command.to_bytes().into() };
         let mut client = self.peers.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
+        // The coordinator decides when to abandon a write. It first checks that the node is unreachable and not just slow.
+        with_limit(limit, async move {
             let answer = client.write(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Outcome::from_bytes(&answer.outcome).map_err(|error| failed(&error))
         })
@@ -360,7 +361,7 @@ impl ShardTransport for NodeTransport {
             anchor: txn.anchor.0,
             start_timestamp: txn.start_ts.0,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers.urgent_client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.transaction(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             match Outcome::from_bytes(&answer.outcome) {
@@ -444,6 +445,14 @@ impl ShardTransport for NodeTransport {
             Ok(answer.into_inner().killed)
         })
         .await
+    }
+
+    fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
+        self.replicas.lost_contact(shard)
+    }
+
+    async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
+        self.replicas.ping(node, limit).await
     }
 
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {

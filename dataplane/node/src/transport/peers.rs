@@ -1,5 +1,6 @@
-//! Connections to the peer ports of other nodes. Each node has one connection for short calls (writes, reads,
-//! transactions, timestamps) and several for fragments and scans.
+//! Connections to the peer ports of other nodes. Each node has one connection for calls that carry documents (writes and
+//! reads), one for calls that must not queue behind them (timestamps, transaction records and leader probes), and several
+//! for fragments and scans.
 //!
 //! A connection takes a limited number of calls at the same time, and it breaks, with all its calls, if too many are
 //! cancelled at once. Fragments and scans stay open as long as their readers want, and are cancelled with them. On
@@ -24,7 +25,8 @@ use tonic::transport::{Channel, Endpoint};
 /// Opens a connection when it is first used, and again after it has broken.
 #[derive(Default)]
 pub struct Peers {
-    /// With the generation of encryption that they were opened in, by address and number. Number 0 is for short calls, the others are for fragments and scans.
+    /// With the generation of encryption that they were opened in, by address and number. Number 0 is for writes and
+    /// reads, number 1 for urgent calls, and the others are for fragments and scans.
     channels: Mutex<HashMap<(String, usize), (Channel, u64)>>,
     next_query: AtomicUsize,
 }
@@ -34,10 +36,15 @@ impl Peers {
         self.connection(address, 0)
     }
 
+    /// For small calls with short time limits.
+    pub(super) fn urgent_client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
+        self.connection(address, 1)
+    }
+
     /// For fragments and scans, which are spread over their connections in turn.
     pub(super) fn query_client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
         let number = self.next_query.fetch_add(1, Ordering::Relaxed) % QUERY_CONNECTIONS_MAX;
-        self.connection(address, 1 + number)
+        self.connection(address, 2 + number)
     }
 
     fn connection(&self, address: &str, number: usize) -> Result<ShardServiceClient<Channel>, TransportError> {
