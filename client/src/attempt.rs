@@ -6,14 +6,19 @@
 //! ```
 //!
 //! A node that answers the health check is working on the call, and is waited for.
+//!
+//! A silent node may have received a write. So another node's rejection of that write is definite only if the connection to the
+//! silent node turns out never to have opened.
 
 use crate::error::is_transport;
 use crate::pool::{Picked, Pool};
+use crate::retry;
 use crate::sign_in::Channel;
 use futures::StreamExt;
+use futures::future::select;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::call_outcome::never_sent;
+use phoenixmldb_proto::call_outcome::{may_have_happened, never_sent};
 use phoenixmldb_types::Code;
 use std::future::Future;
 use std::pin::pin;
@@ -39,6 +44,24 @@ pub(crate) struct Answer<T> {
     pub(crate) result: Result<T, Status>,
     /// The node accepted the call and was silent, as opposed to a refused connection.
     pub(crate) is_mute: bool,
+    /// The call was also sent to another node, which may have carried it out or may still do so.
+    pub(crate) is_open_elsewhere: bool,
+}
+
+/// Whether a call is also sent to other nodes while the first one is silent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hedging {
+    Never,
+    /// The call changes nothing.
+    Read,
+    /// The cluster applies the call once, however many nodes receive it.
+    Write,
+}
+
+/// Whether the client may end up reporting this status as proof that a write was not applied.
+fn claims_rejection(status: &Status) -> bool {
+    let error = PublicError::from(status);
+    !may_have_happened(status) && !retry::settles(error.code) && !retry::passes(&error)
 }
 
 impl Pool {
@@ -50,8 +73,20 @@ impl Pool {
             let since = Instant::now();
             tokio::time::sleep(pause).await;
             if !self.heard_since(node, since) {
-                let check = health.check(HealthCheckRequest::default());
-                if tokio::time::timeout(REPLY_LIMIT, check).await.is_err() {
+                // The connection of the call may be congested, and the second one may have to be opened first.
+                let second = async {
+                    if let Some(channel) = self.probe_channel(node)
+                        && !HealthClient::new(channel)
+                            .check(HealthCheckRequest::default())
+                            .await
+                            .is_err_and(|status| is_transport(&status))
+                    {
+                        return;
+                    }
+                    std::future::pending::<()>().await;
+                };
+                let either = select(Box::pin(health.check(HealthCheckRequest::default())), Box::pin(second));
+                if tokio::time::timeout(REPLY_LIMIT, either).await.is_err() {
                     return;
                 }
             }
@@ -59,8 +94,8 @@ impl Pool {
         }
     }
 
-    /// Sends a call to a node. While the node is silent, the call is also sent to others if it `is_safe` to send twice.
-    pub(crate) async fn ask<T, F, Fut>(&self, node: Picked, is_safe: bool, call: &F) -> Answer<T>
+    /// Sends a call to a node. While the node is silent, the call is also sent to others as `hedging` allows.
+    pub(crate) async fn ask<T, F, Fut>(&self, node: Picked, hedging: Hedging, call: &F) -> Answer<T>
     where
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
@@ -73,6 +108,7 @@ impl Pool {
         let mut asked = vec![(node.address.clone(), String::new())];
         let (mut mute, mut newest) = (Vec::new(), Some((node.address.clone(), node.channel.clone())));
         let mut answers = FuturesUnordered::from_iter([send(node)]);
+        let mut is_open_elsewhere = false;
         loop {
             let answer = {
                 let silence = pin!(async {
@@ -94,8 +130,24 @@ impl Pool {
                     result.as_ref().err().map(PublicError::from).filter(|error| error.code == Code::NotLeader);
                 if answers.is_empty() || (lost.is_none() && elsewhere.is_none()) {
                     let is_mute = mute.contains(&node.address) && lost.is_some_and(|status| !never_sent(status));
-                    return Answer { node, result, is_mute };
+                    if hedging == Hedging::Write && !answers.is_empty() && result.as_ref().is_err_and(claims_rejection)
+                    {
+                        // A connection that is still being opened fails within this time, and proves that nothing was sent.
+                        let until = Instant::now() + self.connect_timeout();
+                        while let Ok(Some((other, late))) = tokio::time::timeout_at(until, answers.next()).await {
+                            let Err(status) = &late else {
+                                return Answer { node: other, result: late, is_mute: false, is_open_elsewhere };
+                            };
+                            is_open_elsewhere |= may_have_happened(status);
+                            if is_transport(status) {
+                                self.failed(&other.address);
+                            }
+                        }
+                    }
+                    is_open_elsewhere |= hedging == Hedging::Write && !answers.is_empty();
+                    return Answer { node, result, is_mute, is_open_elsewhere };
                 }
+                is_open_elsewhere |= hedging == Hedging::Write && result.as_ref().is_err_and(may_have_happened);
                 // This node cannot answer, but another one that was asked still may, such as the node of a transaction.
                 if lost.is_some() {
                     self.failed(&node.address);
@@ -109,7 +161,7 @@ impl Pool {
                 mute.push(address);
             }
             let other = self.pick(hint.as_deref(), &asked);
-            if is_safe && !asked.iter().any(|(address, _)| *address == other.address) {
+            if hedging != Hedging::Never && !asked.iter().any(|(address, _)| *address == other.address) {
                 asked.push((other.address.clone(), String::new()));
                 newest = Some((other.address.clone(), other.channel.clone()));
                 answers.push(send(other));

@@ -319,6 +319,39 @@ async fn mute() -> (String, tokio::net::TcpListener) {
 }
 
 #[tokio::test]
+async fn a_write_that_a_silent_node_may_have_received_is_not_rejected() {
+    let (hangs, _listener) = mute().await;
+    let (rejects, _) = Node::start([refusal(Code::NoQuorum)]).await;
+    let options = client(&[&hangs, &rejects], LoadBalancing::RoundRobin).options().clone();
+    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
+    let of = Client::new(ClusterClientOptions { retry_policy, ..options }).unwrap();
+    let error = of.put_document("c", "d", "<a/>").await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::OutcomeUnknown), "{error}");
+}
+
+#[tokio::test]
+async fn a_connection_that_times_out_has_sent_nothing() {
+    type Stream = hyper_util::rt::TokioIo<tokio::net::TcpStream>;
+    let never = tower::service_fn(|_: tonic::transport::Uri| std::future::pending::<std::io::Result<Stream>>());
+    let endpoint = tonic::transport::Endpoint::from_static("http://127.0.0.1:1");
+    let channel = endpoint.connect_timeout(Duration::from_millis(10)).connect_with_connector_lazy(never);
+    let status = HealthClient::new(channel).check(HealthCheckRequest::default()).await.unwrap_err();
+    assert!(phoenixmldb_proto::call_outcome::never_sent(&status), "{status:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_is_reported_when_the_deadline_ends_the_retries() {
+    for code in [Code::NoQuorum, Code::ReadOnly] {
+        let options = client(&["127.0.0.1:1"], LoadBalancing::RoundRobin).options().clone();
+        let retry_policy = RetryPolicy { max_retries: u32::MAX, ..RetryPolicy::default() };
+        let of = Client::new(ClusterClientOptions { retry_policy, ..options }).unwrap();
+        let rejected = |_| std::future::ready(Err::<(), _>(Status::from(refusal(code))));
+        let error = of.run_write(None, rejected).await.unwrap_err();
+        assert_eq!((error.code(), error.leaves_open()), (Some(code), false), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_node_that_hangs_does_not_delay_the_call() {
     let (hangs, _listener) = mute().await;
     let (serves, node) = Node::start([]).await;

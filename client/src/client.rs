@@ -1,6 +1,6 @@
 //! The client itself: what it holds, and how a call becomes attempts on one node after another.
 
-use crate::attempt::Answer;
+use crate::attempt::{Answer, Hedging};
 use crate::encryption::connector;
 use crate::error::{self, ClientError};
 use crate::leader_cache::{LeaderCache, topology};
@@ -197,7 +197,12 @@ impl Client {
         let begun = Instant::now();
         let timeout =
             if effect == Effect::OnceAsStream { Self::stream_timeout() } else { self.inner.options.request_timeout };
-        let (deadline, asks_others) = (begun + timeout, !matches!(effect, Effect::Unknown | Effect::OnceAsStream));
+        let deadline = begun + timeout;
+        let hedging = match effect {
+            Effect::None => Hedging::Read,
+            Effect::Once | Effect::OnceToContainer => Hedging::Write,
+            Effect::Unknown | Effect::OnceAsStream => Hedging::Never,
+        };
         let mut backoff = Backoff::new(&self.inner.options.retry_policy);
         let mut tried: Vec<(String, String)> = Vec::new();
         let mut hint = preferred.map(str::to_owned);
@@ -206,8 +211,8 @@ impl Client {
         let mut outage: Option<(PublicError, String)> = None;
         loop {
             let node = pool.pick(hint.take().as_deref(), &tried);
-            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, asks_others, &call)).await;
-            let Ok(Answer { node, result, is_mute }) = attempt else {
+            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, hedging, &call)).await;
+            let Ok(Answer { node, result, is_mute, is_open_elsewhere }) = attempt else {
                 return Err(ClientError::Timeout { after: timeout, tried });
             };
             let status = match result {
@@ -219,7 +224,7 @@ impl Client {
                 Err(status) => status,
             };
             mute |= is_mute;
-            open |= may_have_happened(&status);
+            open |= is_open_elsewhere || may_have_happened(&status);
             let error = PublicError::from(&status);
             let unreachable = error::is_transport(&status);
             if unreachable {
@@ -281,7 +286,11 @@ impl Client {
             };
             let wait = wait.max(retry::server_wait(&error).min(wait * 4));
             if Instant::now() + wait >= deadline {
-                return Err(ClientError::Timeout { after: timeout, tried });
+                // A timeout would hide both the reason and the fact that nothing was applied.
+                return Err(match outage.filter(|_| !open) {
+                    Some((error, node)) => ClientError::Refused { error: Box::new(error), node, attempts: tried.len() },
+                    None => ClientError::Timeout { after: timeout, tried },
+                });
             }
             tokio::time::sleep(wait).await;
         }

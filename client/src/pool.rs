@@ -38,6 +38,8 @@ pub(crate) struct Picked {
 struct Node {
     address: String,
     channel: Channel,
+    /// A second connection, for health checks that must not queue behind uploads. It opens at its first use.
+    probe_channel: Channel,
     failed_at: Option<Instant>,
     /// Failures of a node that has never answered. `None`: it has, or it stands in the options.
     never_answered: Option<u32>,
@@ -122,9 +124,12 @@ impl Pool {
                 .initial_stream_window_size(STREAM_WINDOW_BYTES)
                 .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
             let channel = encryption::channel(&endpoint, self.connector.as_ref());
+            let probe_channel = encryption::channel(&endpoint, self.connector.as_ref());
+            let probe_channel = Login::new(self.credentials.as_ref(), &address, may_send).on(probe_channel);
             nodes.push(Node {
                 address,
                 channel: login.on(channel),
+                probe_channel,
                 failed_at: None,
                 never_answered: Some(0),
                 picked_at: None,
@@ -137,6 +142,14 @@ impl Pool {
 
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.nodes.lock().iter().map(|node| node.address.clone()).collect()
+    }
+
+    pub(crate) fn probe_channel(&self, address: &str) -> Option<Channel> {
+        self.nodes.lock().iter().find(|node| node.address == address).map(|node| node.probe_channel.clone())
+    }
+
+    pub(crate) fn connect_timeout(&self) -> Duration {
+        self.connect_timeout
     }
 
     /// Whether the node stands in the options or has answered before, and does not hang.

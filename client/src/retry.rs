@@ -19,6 +19,9 @@ const JITTER_PERCENT: u32 = 20;
 const PASSING_WAIT: Duration = Duration::from_millis(20);
 const PASSING_WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// Longest wait of a policy that retries until the deadline. Without a limit, doubling would soon skip most of that time.
+const UNLIMITED_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// First and longest wait after a conflict with another transaction. A commit takes a few milliseconds.
 const CONFLICT_WAIT: Duration = Duration::from_millis(10);
 const CONFLICT_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -43,7 +46,8 @@ impl Backoff {
     pub(crate) fn new(policy: &RetryPolicy) -> Self {
         let factor = if policy.exponential_backoff { 2 } else { 1 };
         let (left, repeats) = (policy.max_retries, policy.max_retries > 0);
-        Self { left, next: policy.retry_delay, factor, max: Duration::MAX, repeats }
+        let max = if left == u32::MAX { UNLIMITED_WAIT_MAX.max(policy.retry_delay) } else { Duration::MAX };
+        Self { left, next: policy.retry_delay, factor, max, repeats }
     }
 
     /// The waits of a transaction after conflicts.
@@ -87,7 +91,10 @@ pub(crate) fn passes(error: &PublicError) -> bool {
 
 /// Whether a refusal is about a part of the cluster that does not work, and not about the node that was asked.
 pub(crate) const fn is_outage(code: Code) -> bool {
-    matches!(code, Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable)
+    matches!(
+        code,
+        Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable | Code::ReadOnly
+    )
 }
 
 /// Returns whether the same request may succeed if it is retried, on any node. Aborted transactions and writes with an
@@ -121,6 +128,8 @@ pub(crate) const fn settles(code: Code) -> bool {
 /// The shortest wait that the server asks for.
 pub(crate) fn server_wait(error: &PublicError) -> Duration {
     match error.code.retry() {
+        // A full disk needs an operator, so longer waits would only delay the rejection.
+        Retry::After { .. } if error.code == Code::ReadOnly => Duration::ZERO,
         Retry::After { ms } => Duration::from_millis(ms),
         Retry::Never | Retry::Elsewhere | Retry::WholeTransaction | Retry::AskOutcome => Duration::ZERO,
     }
@@ -156,6 +165,13 @@ mod tests {
         assert!(waits(&RetryPolicy { max_retries: 0, ..RetryPolicy::default() }).is_empty());
         let at_once = RetryPolicy { retry_delay: Duration::ZERO, ..RetryPolicy::default() };
         assert_eq!(waits(&at_once), [0, 0, 0]);
+    }
+
+    #[test]
+    fn unlimited_retries_back_off_up_to_a_limit() {
+        let mut backoff = Backoff::new(&RetryPolicy { max_retries: u32::MAX, ..RetryPolicy::default() });
+        let waits: Vec<u128> = (0..20).map(|_| backoff.next_wait().unwrap().as_millis()).collect();
+        assert!(waits[0] <= 120 && waits[5..].iter().all(|wait| (1_600..=2_400).contains(wait)), "{waits:?}");
     }
 
     #[test]
