@@ -189,7 +189,7 @@ impl ControlClient {
     }
 
     /// Calls the leader, and looks for it for up to `limit`. The call may be sent more than once, so it has to be
-    /// idempotent.
+    /// idempotent. Gives up at once if no controller accepts connections and the outage has already outlasted a search.
     async fn ask<T, F, Fut>(&self, limit: Duration, call: F) -> Result<T, PublicError>
     where
         F: Fn(ControlServiceClient<Channel>) -> Fut,
@@ -198,12 +198,14 @@ impl ControlClient {
         let deadline = Instant::now() + limit;
         loop {
             let mut tried: Vec<String> = Vec::new();
+            let mut is_unreachable = true;
             let mut todo = self.addresses();
             todo.reverse();
             while let Some(address) = todo.pop() {
                 let left = deadline.saturating_duration_since(Instant::now());
                 let attempt = left.min(Duration::from_millis(CALL_TIMEOUT_MS));
                 let answer = tokio::time::timeout(attempt, call(self.channels.client(&address)?)).await;
+                is_unreachable &= matches!(&answer, Ok(Err(status)) if never_sent(status));
                 let error = match answer {
                     Ok(Ok(answer)) => {
                         *self.leader.lock() = Some(address);
@@ -232,7 +234,11 @@ impl ControlClient {
             if Instant::now() + Duration::from_millis(50) >= deadline {
                 return Err(unavailable(format!("the control group has no leader: {}", tried.join("; "))));
             }
+            // The pause comes first, so that callers that retry in a loop do not spin.
             tokio::time::sleep(Duration::from_millis(50)).await;
+            if is_unreachable && self.silent_ms() >= LEADER_SEARCH_MS {
+                return Err(unavailable(format!("the control group has no leader: {}", tried.join("; "))));
+            }
         }
     }
 
@@ -639,6 +645,15 @@ fn decode_container(bytes: &[u8]) -> Result<MapContainer, PublicError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_lasting_outage_of_all_controllers_is_not_waited_out_again() {
+        let closed = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        let client = ControlClient::new("c".to_owned(), String::new(), vec![closed.to_string()], Vec::new());
+        *client.last_answer.lock() -= Duration::from_millis(LEADER_SEARCH_MS);
+        let asked = tokio::time::timeout(Duration::from_secs(20), client.snapshot(Duration::from_secs(600)));
+        assert_eq!(asked.await.unwrap().unwrap_err().code, Code::ControlUnavailable);
+    }
 
     #[test]
     fn a_controller_without_a_known_address_is_not_asked() {
