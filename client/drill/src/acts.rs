@@ -5,6 +5,7 @@ use crate::compare;
 use crate::error::DrillError;
 use crate::guest::Guest;
 use crate::limits::{HOLD_MS, SLOW_WRITE_MS, WITHOUT_CONTROLLERS_MS};
+use crate::minority;
 use crate::safety::trouble;
 use crate::stage::{Stage, Undo, ms};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
@@ -34,7 +35,8 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
         Drill::Partition => {
             let one_way = Faults { cuts_outgoing: true, ..Faults::default() };
             disturb(stage, one_way, "outgoing traffic to other nodes is blocked").await?;
-            disturb(stage, Faults { cuts_incoming: true, ..one_way }, "traffic is blocked in both directions").await
+            disturb(stage, Faults { cuts_incoming: true, ..one_way }, "traffic is blocked in both directions").await?;
+            Box::pin(minority::check(stage, &stage.plan.nodes[0])).await
         }
         Drill::SlowDisk => {
             let slow = Faults { write_delay_ms: SLOW_WRITE_MS, ..Faults::default() };

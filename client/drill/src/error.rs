@@ -24,6 +24,9 @@ pub enum DrillError {
     /// The restored container is not equal to its original.
     #[error("the restored container differs: {0}")]
     Differs(String),
+    /// The cluster has broken a guarantee that the drill checks.
+    #[error("{0}")]
+    Violation(String),
 }
 
 impl DrillError {

@@ -10,6 +10,7 @@
 //! | [`report`] | what a drill has found, and the verdict; pure |
 //! | [`mod@run`] | one drill, from the first write to the report |
 //! | `acts`, `compare` | what each drill breaks, step by step |
+//! | `minority` | checks what a partitioned node does with writes and reads |
 //! | `stage`, `mending` | what the steps share; how everything is undone |
 //! | `watcher` | looks at the cluster meanwhile |
 //! | [`load`] | writers and readers; also for `demo` and for tests |
@@ -31,6 +32,7 @@ pub mod ledger;
 pub mod limits;
 pub mod load;
 mod mending;
+mod minority;
 pub mod plan;
 pub mod program;
 pub mod report;

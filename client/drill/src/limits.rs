@@ -26,6 +26,12 @@ pub const BEFORE_MS: u64 = 1_000;
 /// Load after other nodes have taken over, in milliseconds.
 pub const HOLD_MS: u64 = 2_000;
 
+/// Documents written through a partitioned node, in documents: enough to reach shards with and without a replica on it.
+pub const MINORITY_DOCUMENTS: u32 = 8;
+
+/// Longest time in which a partitioned node has to reject a write, in milliseconds: the manual promises a second.
+pub const REJECTION_MS_MAX: u64 = 1_000;
+
 /// Time without controllers, in milliseconds: longer than any wait of a node for a control leader.
 pub const WITHOUT_CONTROLLERS_MS: u64 = 5_000;
 

@@ -9,7 +9,7 @@ use std::fmt::Write;
 pub enum Verdict {
     /// Nothing was lost, no strong read was stale, and the cluster is as well as before.
     Passed,
-    /// Writes were lost, or strong reads were stale.
+    /// Writes were lost, strong reads were stale, or another guarantee was broken.
     Failed,
     /// The cluster is not as well as before.
     Unhealthy,
@@ -25,6 +25,8 @@ pub enum End {
     Done,
     /// Why it was ended early.
     Aborted(String),
+    /// The guarantee that the cluster has broken.
+    Failed(String),
     Interrupted,
 }
 
@@ -71,6 +73,7 @@ impl Report {
         let (verdict, why) = match end {
             _ if lost > 0 => (Verdict::Failed, format!("acknowledged writes lost: {lost}")),
             _ if self.stale_reads > 0 => (Verdict::Failed, format!("stale linearizable reads: {}", self.stale_reads)),
+            End::Failed(why) => (Verdict::Failed, why),
             _ if !self.left.is_empty() => (Verdict::Unhealthy, "manual cleanup is required".to_owned()),
             End::Interrupted => {
                 (Verdict::Interrupted, "stopped by the user; all injected faults were reverted".to_owned())

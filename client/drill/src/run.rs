@@ -6,10 +6,12 @@
 //! ```
 
 use crate::acts::act;
+use crate::catalogue::Drill;
 use crate::error::DrillError;
 use crate::limits::{BEFORE_MS, ERRORS_MAX, HOLD_MS, POLL_MS};
 use crate::load::{Load, Shape, lost};
 use crate::mending::{mend, recovered};
+use crate::minority::check_not_applied;
 use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::{End, Report, Verdict};
@@ -99,13 +101,13 @@ pub async fn run(
     };
     let late = || format!("timed out after {} s", limit.as_secs());
     let mut end = tokio::select! {
-        done = Box::pin(breaking) => done.map_or_else(|error| End::Aborted(error.to_string()), |()| End::Done),
+        done = Box::pin(breaking) => end_of(done),
         why = watcher.alarm() => End::Aborted(why),
         why = errors(&load) => End::Aborted(why),
         () = sleep(limit) => End::Aborted(late()),
         () = &mut interrupted => End::Interrupted,
     };
-    if let End::Aborted(why) = &end {
+    if let End::Aborted(why) | End::Failed(why) = &end {
         tell(&format!("aborting: {why}"));
     }
 
@@ -126,16 +128,22 @@ pub async fn run(
     let observed = watcher.observed();
     drop(stage);
     let seen = load.stop().await;
+    if plan.drill == Drill::Partition && end == End::Done {
+        let checked = timeout(limit, Box::pin(check_not_applied(client, &container))).await;
+        end = checked.map_or_else(|_| End::Aborted(late()), end_of);
+    }
     let unread = |why: String| {
         tell(&format!("the documents cannot be read: {why}"));
         None
     };
     let lost = match end {
         End::Interrupted => None,
-        End::Done | End::Aborted(_) => match timeout(limit, lost(client, &container, &seen.acknowledged)).await {
-            Ok(lost) => lost.map_or_else(unread, Some),
-            Err(_) => unread(late()),
-        },
+        End::Done | End::Aborted(_) | End::Failed(_) => {
+            match timeout(limit, lost(client, &container, &seen.acknowledged)).await {
+                Ok(lost) => lost.map_or_else(unread, Some),
+                Err(_) => unread(late()),
+            }
+        }
     };
     if let Err(error) = client.delete_container(&container, true).await {
         left.push(format!(
@@ -165,6 +173,14 @@ pub async fn run(
         left,
     };
     Ok(report.judged(end))
+}
+
+fn end_of(result: Result<(), DrillError>) -> End {
+    match result {
+        Ok(()) => End::Done,
+        Err(DrillError::Violation(why)) => End::Failed(why),
+        Err(error) => End::Aborted(error.to_string()),
+    }
 }
 
 fn whole_ms(time: Duration) -> u64 {

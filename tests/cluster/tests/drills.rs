@@ -69,6 +69,10 @@ async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
     assert!(report["leaderChanges"].as_u64().unwrap() > 0, "{report}");
     assert_eq!(ok(&demo.run(&["container", "ls", "-q"])).matches("drill").count(), 0);
 
+    let partition = demo.run(&["drill", "run", "partition", "--yes", "--reports", "reports"]);
+    assert!(ok(&partition).contains("Drill partition on demo: passed\n"));
+    assert!(String::from_utf8_lossy(&partition.stderr).contains("rejects writes with NO_QUORUM"));
+
     // Ctrl-C while a node stands still: it goes on.
     let mut drill = demo.command("phoenixmldb-cluster".as_ref());
     drill.args(["drill", "run", "pause", "--yes"]).stdout(Stdio::null()).stderr(Stdio::piped());
