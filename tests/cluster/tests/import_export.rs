@@ -151,6 +151,39 @@ async fn an_imported_container_equals_the_exported_one() {
     }
 }
 
+/// Runs a shell script in which `import ARGUMENTS` imports standard input into the container `piped`.
+fn piped(address: &str, script: &str) -> String {
+    let program = sibling("phoenixmldb-cluster").unwrap();
+    let import = format!("import() {{ {} --endpoint {address} import piped - \"$@\"; }}", program.display());
+    let output = Command::new("sh").arg("-c").arg(format!("{import}; {script}")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_from_standard_input_overwrites_no_earlier_one() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, client) = single(folder.path()).await;
+    client.create_container("piped", ContainerOptions::default(), false).await.unwrap();
+    piped(&node.client, r"printf '[1]\n[2]\n[3]\n' | import");
+    let first = content_of(&client, "piped").await.0;
+    assert_eq!(Vec::from_iter(first.keys()), ["1.json", "2.json", "3.json"]);
+
+    // The gap must not make the names look free.
+    client.delete_document("piped", "1.json", false).await.unwrap();
+    let second = piped(&node.client, r"printf '[4]\n[5]\n' | import --json");
+    let second: serde_json::Value = serde_json::from_str(&second).unwrap();
+    let prefix = second["inputPrefix"].as_str().unwrap();
+    let resumed = piped(&node.client, &format!(r"printf '[4]\n[5]\n[6]\n' | import --prefix {prefix} --resume"));
+    assert!(resumed.starts_with("1 document stored") && resumed.contains("2 already present"), "{resumed}");
+
+    piped(&node.client, r"for n in 7 8 9; do printf '[%s]\n[%s]\n' $n $n | import --prefix new/ & done; wait");
+    let mut texts: Vec<String> = content_of(&client, "piped").await.0.into_values().map(|(text, _)| text).collect();
+    texts.sort();
+    assert_eq!(texts.concat(), "[2][3][4][5][6][7][7][8][8][9][9]");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_terminal_shows_the_progress_of_an_import() {
     let _turn = turn().await;

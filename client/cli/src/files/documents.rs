@@ -25,6 +25,8 @@ pub struct Source {
     pub content: Bytes,
     /// `None` leaves the metadata of an existing document as it is.
     pub metadata: Option<Metadata>,
+    /// The name is the document's position in standard input, and so identifies nothing.
+    pub is_numbered_input: bool,
 }
 
 /// Receives a document, or the reason why there is none.
@@ -53,10 +55,17 @@ pub fn documents(
     take: &mut Take<'_>,
 ) -> ControlFlow<()> {
     let has_template = naming.template.is_some();
+    let is_numbered_input = found.is_numbered_input() && !has_template;
     let mut made = |name: String, content: Result<(Vec<u8>, Option<Metadata>), String>| {
         let named = content.and_then(|(content, metadata)| {
             let name = naming.by_content(&content)?.unwrap_or_else(|| name.clone());
-            Ok(Source { what: format!("{} as {name}", found.path), name, content: content.into(), metadata })
+            Ok(Source {
+                what: format!("{} as {name}", found.path),
+                name,
+                content: content.into(),
+                metadata,
+                is_numbered_input,
+            })
         });
         // Without a name of its own, a file is all that can be said.
         let what = if name.is_empty() || (has_template && found.kind == Kind::Whole) {

@@ -59,6 +59,17 @@ pub struct Found {
     pub bytes: u64,
 }
 
+/// What messages call the path `-`.
+const STANDARD_INPUT: &str = "standard input";
+
+impl Found {
+    /// Whether this is standard input with several documents, whose default names are nothing but their positions.
+    #[must_use]
+    pub fn is_numbered_input(&self) -> bool {
+        self.path == STANDARD_INPUT && matches!(self.place, Place::Once(_)) && self.kind != Kind::Whole
+    }
+}
+
 /// A document that was not stored or written, or a file that is none.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Refusal {
@@ -163,7 +174,7 @@ impl Listing {
             let shown = path.display().to_string();
             if path == Path::new("-") {
                 listing.is_endless = true;
-                listing.stream("standard input", "", Box::new(looking.counter.count(std::io::stdin())), looking)?;
+                listing.stream(STANDARD_INPUT, "", Box::new(looking.counter.count(std::io::stdin())), looking)?;
             } else if path.is_dir() {
                 listing.settings.extend(Settings::read(&path.join(CONTAINER))?);
                 listing.below(path, path, looking);

@@ -3,6 +3,7 @@
 use crate::files::from_json;
 use phoenixmldb_client::v1::ContainerOptions;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Version of the file format.
@@ -35,6 +36,14 @@ impl Settings {
     #[must_use]
     pub fn is_default(&self) -> bool {
         !self.strip_whitespace && self.shard_key_path.is_none() && self.indexes.is_empty()
+    }
+
+    /// Whether both describe the same container. The order of indexes makes no difference.
+    #[must_use]
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        self.strip_whitespace == other.strip_whitespace
+            && self.shard_key_path == other.shard_key_path
+            && BTreeSet::from_iter(&self.indexes) == BTreeSet::from_iter(&other.indexes)
     }
 
     /// The options that create such a container.

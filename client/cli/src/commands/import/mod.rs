@@ -1,5 +1,6 @@
 //! `import`: stores files as documents. A folder becomes a prefix of document names.
 
+mod numbering;
 mod progress;
 mod store;
 mod tell;
@@ -16,6 +17,7 @@ use crate::files::template::Template;
 use crate::global::Global;
 use crate::output::{Out, quoted};
 use crate::values::now;
+use numbering::Numbering;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy};
 use progress::Progress;
 use std::path::{Path, PathBuf};
@@ -78,19 +80,28 @@ impl Command for Import {
             create(&out, &client, &self.container, settings).await?;
         }
         let found = std::mem::take(&mut listing.found);
+        // An import that resumes looks for its own documents under their original names.
+        let is_numbered = self.name.is_none() && !self.resume;
+        let numbering = match found.iter().find(|found| is_numbered && found.is_numbered_input()) {
+            Some(input) => Some(Box::pin(Numbering::begin(&out, &client, &self.container, &input.name)).await?),
+            None => None,
+        };
         let bytes = found.iter().map(|found| found.bytes).sum();
         let progress = Progress::new(&out, counter.clone(), Some(bytes).filter(|_| !listing.is_endless));
         let sources = read(found, self.split.clone(), naming, counter);
-        let store = Store::new(&client, &self.container, self.resume);
+        let store = Store::new(&client, &self.container, self.resume, numbering.as_ref());
         let mut done = store.all(sources, std::mem::take(&mut listing.refused), &progress).await;
         progress.end();
         // Nothing was stored: the error is all there is to tell.
         if let Some(error) = done.ended.take_if(|_| done.documents == 0) {
             return Err(error);
         }
-        Told { done: &done, listing: &listing, took: begun.elapsed() }.tell(&out)?;
+        let input_prefix = numbering.as_ref().and_then(Numbering::moved_to);
+        Told { done: &done, listing: &listing, took: begun.elapsed(), input_prefix }.tell(&out)?;
         if let Some(error) = done.ended {
-            return Err(CliError::new(Exit::Partial, error.why).next(format!("resume with: {}", self.again())));
+            return Err(
+                CliError::new(Exit::Partial, error.why).next(format!("resume with: {}", self.again(input_prefix)))
+            );
         }
         Ok(match (done.refused.is_empty(), done.documents + done.there == 0) {
             (true, _) => Exit::Ok,
@@ -134,12 +145,20 @@ impl Import {
         Err(CliError::new(Exit::Refused, shortened(&pairs)).next(next))
     }
 
-    /// The command line that goes on with this import.
-    fn again(&self) -> String {
+    /// The command line that goes on with this import. `input_prefix` is where standard input was stored, if it moved.
+    fn again(&self, input_prefix: Option<&str>) -> String {
+        let Some(input_prefix) = input_prefix else { return self.resume_command(&self.paths, &self.prefix) };
+        let (input, files): (Vec<PathBuf>, Vec<PathBuf>) =
+            self.paths.iter().cloned().partition(|path| path == Path::new("-"));
+        let first = self.resume_command(&input, input_prefix);
+        if files.is_empty() { first } else { format!("{first}; {}", self.resume_command(&files, &self.prefix)) }
+    }
+
+    fn resume_command(&self, paths: &[PathBuf], prefix: &str) -> String {
         let mut words = vec!["phoenixmldb-cluster".to_owned(), "import".to_owned(), self.container.clone()];
-        words.extend(self.paths.iter().map(|path| path.display().to_string()));
+        words.extend(paths.iter().map(|path| path.display().to_string()));
         let split = self.split.as_ref().map(SplitPath::text);
-        let prefix = Some(self.prefix.clone()).filter(|prefix| !prefix.is_empty());
+        let prefix = Some(prefix.to_owned()).filter(|prefix| !prefix.is_empty());
         for (flag, value) in [("--prefix", prefix), ("--name", self.name.clone()), ("--split", split)] {
             words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
@@ -164,6 +183,17 @@ pub(crate) async fn patient(client: &Client) -> Result<Client, CliError> {
 
 /// Creates the container with the settings of the exported one, if there is none yet.
 async fn create(out: &Out, client: &Client, container: &str, settings: &Settings) -> Result<(), CliError> {
+    let note_difference = || {
+        let look = format!("phoenixmldb-cluster container info {}", quoted(container));
+        out.note(&format!("container {container} keeps its settings, which differ from the exported ones: {look}"));
+    };
+    // Creating needs the container permission even if the container exists. If the lookup fails, creating tells why.
+    if let Ok(existing) = client.get_container(container).await {
+        if !settings.is_equivalent(&Settings::of(existing.options.unwrap_or_default())) {
+            note_difference();
+        }
+        return Ok(());
+    }
     match client.create_container(container, settings.options(), true).await {
         Ok(answer) => {
             if answer.created {
@@ -172,8 +202,7 @@ async fn create(out: &Out, client: &Client, container: &str, settings: &Settings
             Ok(())
         }
         Err(error) if error.code() == Some(Code::ContainerExists) => {
-            let look = format!("phoenixmldb-cluster container info {}", quoted(container));
-            out.note(&format!("container {container} keeps its settings, which differ from the exported ones: {look}"));
+            note_difference();
             Ok(())
         }
         Err(error) => Err(error.into()),

@@ -1,6 +1,7 @@
 //! Reads documents on a thread of its own, and stores many at once.
 
 use crate::commands::import::CALLS_MAX;
+use crate::commands::import::numbering::Numbering;
 use crate::commands::import::progress::Progress;
 use crate::error::CliError;
 use crate::files::documents::{Source, documents};
@@ -32,8 +33,11 @@ const BATCHES_MAX: usize = 4;
 /// A document with its share of the memory, or the reason why there is none.
 type Next = Result<(Source, Option<OwnedSemaphorePermit>), Refusal>;
 
+/// A document that is still to be stored, or the outcome of one that needs no further call.
+type Pending = Result<(Source, Option<OwnedSemaphorePermit>), Outcome>;
+
 /// Divides what was read together into calls.
-fn batches(all: Vec<Next>) -> Vec<Vec<Next>> {
+fn batches(all: Vec<Pending>) -> Vec<Vec<Pending>> {
     let (mut batches, mut bytes) = (vec![Vec::new()], 0);
     for next in all {
         let more = next.as_ref().map_or(0, |(document, _)| document.content.len());
@@ -109,7 +113,8 @@ pub(super) struct Store<'a> {
     client: &'a Client,
     container: &'a str,
     resumes: bool,
-    /// The cluster does not take many documents in one call: the container has a shard key, or a node an older release.
+    numbering: Option<&'a Numbering<'a>>,
+    /// The cluster does not take many documents in one call, because a node runs an older release.
     one_by_one: Cell<bool>,
     /// How many documents the cluster has accepted: as long as it accepts some, it is busy and not gone.
     accepted: Cell<u64>,
@@ -140,21 +145,38 @@ fn passes(code: Code) -> bool {
 }
 
 impl<'a> Store<'a> {
-    pub(super) fn new(client: &'a Client, container: &'a str, resumes: bool) -> Self {
-        Self { client, container, resumes, one_by_one: Cell::new(resumes), accepted: Cell::new(0) }
+    pub(super) fn new(
+        client: &'a Client,
+        container: &'a str,
+        resumes: bool,
+        numbering: Option<&'a Numbering<'a>>,
+    ) -> Self {
+        Self { client, container, resumes, numbering, one_by_one: Cell::new(resumes), accepted: Cell::new(0) }
     }
 
-    async fn one(&self, next: Next) -> Outcome {
-        let (source, _share) = match next {
-            Ok(next) => next,
-            Err(refusal) => return Outcome::Refused(refusal),
-        };
-        let Source { what, name, content, metadata } = source;
+    /// Gives a document its final name. The first one from standard input is stored here, to claim the numbered names.
+    async fn named(&self, next: Next) -> Pending {
+        let (source, share) = next.map_err(Outcome::Refused)?;
+        let Some(numbering) = self.numbering.filter(|_| source.is_numbered_input) else { return Ok((source, share)) };
+        if numbering.needs_claim() {
+            match Box::pin(self.one(source.clone(), true)).await {
+                Outcome::There => numbering.move_to_unique_prefix(),
+                stored @ Outcome::Stored { .. } => {
+                    numbering.mark_claimed();
+                    return Err(stored);
+                }
+                failed @ (Outcome::Refused(_) | Outcome::Late(..) | Outcome::Ended(_)) => return Err(failed),
+            }
+        }
+        Ok((numbering.renamed(source), share))
+    }
+
+    async fn one(&self, source: Source, no_overwrite: bool) -> Outcome {
+        let Source { what, name, content, metadata, .. } = source;
         let bytes = content.len() as u64;
         loop {
             let before = self.accepted.get();
-            let options =
-                PutOptions { metadata: metadata.clone(), no_overwrite: self.resumes, ..PutOptions::default() };
+            let options = PutOptions { metadata: metadata.clone(), no_overwrite, ..PutOptions::default() };
             let error = match self.client.put_document_with(self.container, &name, content.clone(), options).await {
                 Ok(answer) => {
                     self.accepted.set(before.max(self.accepted.get()) + 1);
@@ -163,7 +185,7 @@ impl<'a> Store<'a> {
                 Err(error) => error,
             };
             let late = match &error {
-                ClientError::Refused { error, .. } if error.code == Code::DocumentExists && self.resumes => {
+                ClientError::Refused { error, .. } if error.code == Code::DocumentExists && no_overwrite => {
                     self.accepted.set(self.accepted.get() + 1);
                     return Outcome::There;
                 }
@@ -204,7 +226,7 @@ impl<'a> Store<'a> {
         }
     }
 
-    async fn many(&self, batch: Vec<Next>) -> Vec<Outcome> {
+    async fn many(&self, batch: Vec<Pending>) -> Vec<Outcome> {
         let (mut outcomes, mut documents, mut shares) = (Vec::new(), Vec::new(), Vec::new());
         for next in batch {
             match next {
@@ -212,7 +234,7 @@ impl<'a> Store<'a> {
                     documents.push(document);
                     shares.push(share);
                 }
-                Err(refusal) => outcomes.push(Outcome::Refused(refusal)),
+                Err(outcome) => outcomes.push(outcome),
             }
         }
         let results = self.in_one_call(&documents).await;
@@ -231,7 +253,7 @@ impl<'a> Store<'a> {
                 Some(Err(_)) | None => left.push(document),
             }
         }
-        let single = futures::stream::iter(left).map(|document| self.one(Ok((document, None))));
+        let single = futures::stream::iter(left).map(|document| self.one(document, self.resumes));
         outcomes.extend(single.buffer_unordered(CALLS_MAX / BATCHES_MAX).collect::<Vec<_>>().await);
         outcomes
     }
@@ -242,6 +264,7 @@ impl<'a> Store<'a> {
         refused: Vec<Refusal>,
         progress: &Progress,
     ) -> Done {
+        let sources = sources.then(|next| self.named(next));
         let batches = sources.ready_chunks(BATCH_MAX).flat_map(|all| futures::stream::iter(batches(all)));
         let outcomes = batches.map(|batch| self.many(batch)).buffer_unordered(BATCHES_MAX);
         let mut outcomes = std::pin::pin!(outcomes.flat_map(futures::stream::iter));

@@ -23,6 +23,8 @@ pub(super) struct Told<'a> {
     pub(super) done: &'a Done,
     pub(super) listing: &'a Listing,
     pub(super) took: Duration,
+    /// The unique prefix under which standard input was stored, if it needed one.
+    pub(super) input_prefix: Option<&'a str>,
 }
 
 /// A line for each reason, with the first files that it holds for.
@@ -37,7 +39,7 @@ fn by_reason(passed_over: &[Refusal]) -> Vec<String> {
 
 impl Told<'_> {
     pub(super) fn tell(&self, out: &Out) -> Result<(), CliError> {
-        let Self { done: Done { documents, bytes, replaced, there, refused, .. }, listing, took } = self;
+        let Self { done: Done { documents, bytes, replaced, there, refused, .. }, listing, took, input_prefix } = self;
         let Listing { passed_over, renamed, composed, .. } = listing;
         if out.json() {
             let list: Vec<_> =
@@ -45,7 +47,10 @@ impl Told<'_> {
             let passed: Vec<_> = passed_over.iter().map(|file| &file.what).collect();
             let reasons: Vec<_> = passed_over.iter().map(|file| &file.why).collect();
             let renamed: BTreeMap<_, _> = renamed.iter().cloned().collect();
-            let value = json!({ "documents": documents, "bytes": bytes, "refused": list, "passedOver": passed, "passedOverWhy": reasons, "existing": there, "renamed": renamed, "replaced": replaced });
+            let mut value = json!({ "documents": documents, "bytes": bytes, "refused": list, "passedOver": passed, "passedOverWhy": reasons, "existing": there, "renamed": renamed, "replaced": replaced });
+            if let Some(prefix) = input_prefix {
+                value["inputPrefix"] = json!(prefix);
+            }
             return out.value("Import", &value);
         }
         // Names of files may have line ends, and each file is to be one line.
