@@ -16,6 +16,46 @@ async fn count(client: &Client, container: &str) -> String {
     client.query(&format!("count(collection('{container}'))")).await.unwrap().items[0].text.clone()
 }
 
+/// `address` is that of any node.
+async fn check_keyed_batches(client: &Client, address: &str) {
+    let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
+    client.create_container("keyed", keyed, false).await.unwrap();
+    let mut all: Vec<NewDocument> =
+        (0..40).map(|number| new(&number.to_string(), &format!("<a k='{number}'/>"))).collect();
+    all[7].metadata = Some([("status".to_owned(), "new".to_owned())].into());
+    all.insert(0, new("no-key", "<a/>"));
+    let results = client.put_documents("keyed", all).await.unwrap();
+    assert!(results[0].as_ref().is_err_and(|error| error.code.concerns_one_document()), "{:?}", results[0]);
+    let created: Vec<_> = results[1..].iter().map(|result| result.as_ref().unwrap()).collect();
+    assert!(created.iter().all(|info| info.version == created[0].version), "the batch commits once");
+
+    // Odd documents get another key and move, even ones stay, and the last twenty are new.
+    let content = |number: usize| format!("<a k=\"{}\">second</a>", number + number % 2 * 100);
+    let documents = (0..60_usize).map(|number| v1::NewDocument {
+        name: number.to_string(),
+        content: content(number).into(),
+        ..v1::NewDocument::default()
+    });
+    let write_id = Some(WriteId { session: vec![8; 16].into(), sequence: 1, ..WriteId::default() });
+    let call = PutDocumentsRequest { container: "keyed".into(), documents: documents.collect(), write_id };
+    let mut node = DocumentServiceClient::connect(format!("http://{address}")).await.unwrap();
+    let first = node.put_documents(call.clone()).await.unwrap().into_inner();
+    for (number, result) in first.results.iter().enumerate() {
+        let read = client.get_document("keyed", &number.to_string(), Consistency::Strong).await.unwrap();
+        assert_eq!(&read.content[..], content(number).as_bytes());
+        assert_eq!(read.document, result.document);
+        assert_eq!(read.metadata.unwrap_or_default().values.len(), usize::from(number == 7));
+    }
+    assert_eq!(count(client, "keyed").await, "60", "no document remains on its old shard");
+
+    client.put_document("keyed", "3", "<a k='3'>later</a>").await.unwrap();
+    client.delete_document("keyed", "0", false).await.unwrap();
+    assert_eq!(node.put_documents(call).await.unwrap().into_inner(), first);
+    let read = client.get_document("keyed", "3", Consistency::Strong).await.unwrap();
+    assert!(read.content.ends_with(b"later</a>"));
+    assert_eq!(count(client, "keyed").await, "59");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_documents_are_put_in_one_call() {
     let _turn = turn().await;
@@ -52,10 +92,8 @@ async fn many_documents_are_put_in_one_call() {
     let read = client.get_document("c", "3.xml", Consistency::Strong).await.unwrap();
     assert_eq!(&read.content[..], b"<later/>");
 
-    let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
-    client.create_container("keyed", keyed, false).await.unwrap();
-    let refused = client.put_documents("keyed", vec![new("a", "<a k='1'/>")]).await.unwrap_err();
-    assert_eq!(refused.code(), Some(Code::InvalidArgument));
+    Box::pin(check_keyed_batches(&client, &cluster.nodes[1].client)).await;
+
     let many = (0..1_001).map(|number| new(&number.to_string(), "<a/>")).collect();
     let too_many = refusal(client.put_documents("c", many).await);
     assert!(too_many.code == Code::TooLarge && too_many.message.contains("1001 documents"), "{too_many:?}");

@@ -1,4 +1,5 @@
-//! Puts many documents in one call. Each shard gets all of its documents in one log entry.
+//! Puts many documents in one call. Each shard gets all of its documents in one log entry. In a container with a shard
+//! key, the batch is one transaction, which also changes the name directory.
 
 use crate::coordinator::Coordinator;
 use crate::documents::encode::encode_document;
@@ -10,7 +11,7 @@ use crate::shards::transport::Stored;
 use futures::future::try_join_all;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
+use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId, Timestamp, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub type PutResult = Result<DocumentInfo, CoordinatorError>;
 /// A document that can be stored, and its place in the batch.
 struct Prepared {
     place: usize,
+    shard: ShardId,
     name: DocumentName,
     encoded: EncodedDocument,
 }
@@ -40,7 +42,7 @@ impl Coordinator {
     /// Puts documents, and returns what has become of each, in their order. A repetition with the same stamp changes nothing on the
     /// shards that have carried it out.
     ///
-    /// Errors: the batch is too large, the container has a shard key, or a shard cannot be reached; then others may have been put.
+    /// Errors: the batch is too large, or a shard cannot be reached; then others may have been put.
     #[boxed]
     pub async fn put_documents(
         &self,
@@ -57,13 +59,7 @@ impl Coordinator {
         if bytes > BATCH_BYTES_MAX {
             return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
         }
-        let put = |container: MapContainer| async move {
-            if container.is_keyed() {
-                let rule = "the container has a shard key, so its documents must be written individually".to_owned();
-                return Err(CoordinatorError::Field { field: "container", rule });
-            }
-            self.put_batch(&container, documents, stamp, deadline).await
-        };
+        let put = |container: MapContainer| async move { self.put_batch(&container, documents, stamp, deadline).await };
         self.with_container(&ContainerName::parse(container)?, put).await
     }
 
@@ -75,7 +71,10 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
-        let (mut seen, mut shards) = (BTreeSet::new(), BTreeMap::<ShardId, Vec<Prepared>>::new());
+        let mut seen = BTreeSet::new();
+        // The documents that commit together: those of one shard, or all of them under `None` if shard keys place them.
+        let mut groups = BTreeMap::<Option<ShardId>, Vec<Prepared>>::new();
+        let bytes_max = if container.is_keyed() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
         let mut encoded_bytes = 0;
         for (place, (document, result)) in documents.iter().zip(&mut results).enumerate() {
             let name = match self.meant_name(container, document.name, deadline).await {
@@ -94,22 +93,19 @@ impl Coordinator {
             match encode_document(placed, document.content, document.metadata.as_ref()) {
                 Ok(encoded) => {
                     encoded_bytes += encoded.encoded_bytes();
-                    if encoded_bytes > BATCH_ENCODED_BYTES_MAX {
+                    if encoded_bytes > bytes_max {
                         let what = "the encoded batch";
-                        return Err(CoordinatorError::TooLarge {
-                            what,
-                            bytes: encoded_bytes,
-                            max: BATCH_ENCODED_BYTES_MAX,
-                        });
+                        return Err(CoordinatorError::TooLarge { what, bytes: encoded_bytes, max: bytes_max });
                     }
-                    let shard = self.router().locate_hash(placed.name_hash())?.id;
-                    shards.entry(shard).or_default().push(Prepared { place, name, encoded });
+                    let shard = self.router().locate_document(&container.name, &name, &encoded)?.id;
+                    let group = encoded.placement.is_none().then_some(shard);
+                    groups.entry(group).or_default().push(Prepared { place, shard, name, encoded });
                 }
                 Err(error) => *result = Some(Err(error)),
             }
         }
         self.check_names(&seen, deadline).await?;
-        let put = shards.into_iter().map(|(shard, all)| self.put_on_shard(container, shard, all, stamp, deadline));
+        let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
         for (place, result) in try_join_all(put).await?.into_iter().flatten() {
             results[place] = Some(result);
         }
@@ -120,47 +116,66 @@ impl Coordinator {
         Ok(results.into_iter().map(|result| result.unwrap_or_else(|| Err(missing()))).collect())
     }
 
-    /// Puts the documents of one shard, all or none.
-    async fn put_on_shard(
+    /// Puts documents that commit together, all or none.
+    async fn put_group(
         &self,
         container: &MapContainer,
-        shard: ShardId,
         all: Vec<Prepared>,
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Vec<(usize, PutResult)>, CoordinatorError> {
-        let (mut ops, mut facts) = (Vec::with_capacity(all.len()), Vec::with_capacity(all.len()));
-        for Prepared { place, name, encoded } in all {
-            facts.push((place, name.clone(), (encoded.text_bytes, encoded.nodes, encoded.content_hash)));
-            ops.push(WriteOp { name, precondition: Precondition::Any, change: Change::Put(encoded) });
+        let first_placement = all.first().and_then(|first| first.encoded.placement);
+        let mut documents = Vec::with_capacity(all.len());
+        let mut infos = Vec::with_capacity(all.len());
+        for Prepared { place, shard, name, encoded } in all {
+            let stored = Stored {
+                name: name.clone(),
+                version: Timestamp::ZERO,
+                created: Timestamp::ZERO,
+                bytes: encoded.text_bytes,
+                nodes: encoded.nodes,
+                content_hash: encoded.content_hash,
+                placed_by: encoded.placement.map(|placement| placement.hash),
+            };
+            infos.push((place, DocumentInfo { container: container.name.clone(), stored, shard }));
+            documents.push((name, encoded));
         }
         let write =
             |name| SingleWrite { document: DocumentRef { container, name }, precondition: Precondition::Any, stamp };
-        let Some((_, first, _)) = facts.first() else { return Ok(Vec::new()) };
-        let command = ShardCommand::Write {
-            epoch: Default::default(),
-            container: container.id,
-            commit_ts: Timestamp::ZERO,
-            session: stamp,
-            ops,
+        let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
+        let first = write(&first.stored.name);
+        let outcome = match first_placement {
+            Some(to) => Box::pin(self.put_keyed_batch(first, to, documents, deadline)).await?,
+            None => {
+                let put =
+                    |(name, encoded)| WriteOp { name, precondition: Precondition::Any, change: Change::Put(encoded) };
+                let command = ShardCommand::Write {
+                    epoch: Default::default(),
+                    container: container.id,
+                    commit_ts: Timestamp::ZERO,
+                    session: stamp,
+                    ops: documents.into_iter().map(put).collect(),
+                };
+                self.carry_out(first, command, deadline).await?
+            }
         };
-        let outcome = self.carry_out(write(first), command, deadline).await?;
-        let Outcome::Written { commit_ts: version, changes } = outcome else {
+        let Outcome::Written { commit_ts, changes } = outcome else {
             // The reason holds for all of them, and each says it of itself.
-            return facts
+            return infos
                 .iter()
-                .map(|(place, name, _)| match write(name).answer(outcome.clone()) {
+                .map(|(place, info)| match write(&info.stored.name).answer(outcome.clone()) {
                     Err(error @ CoordinatorError::ContainerDropped { .. }) => Err(error),
                     Err(error) => Ok((*place, Err(error))),
                     Ok(_) => Err(CoordinatorError::OutcomeForgotten),
                 })
                 .collect();
         };
-        let info = |((place, name, (bytes, nodes, content_hash)), written): ((usize, DocumentName, _), _)| {
-            let phoenixmldb_shard::Written { created_ts: created, .. } = written;
-            let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by: None };
-            (place, Ok(DocumentInfo { container: container.name.clone(), stored, shard }))
-        };
-        Ok(facts.into_iter().zip(changes).map(info).collect())
+        let mut results = Vec::with_capacity(infos.len());
+        for ((place, mut info), written) in infos.into_iter().zip(changes) {
+            info.stored.version = commit_ts;
+            info.stored.created = written.created_ts;
+            results.push((place, Ok(info)));
+        }
+        Ok(results)
     }
 }
