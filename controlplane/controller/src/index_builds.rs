@@ -75,7 +75,8 @@ fn view(
             Some(build) if build.complete => done += documents,
             build => {
                 done += build.map_or(0, |build| build.documents.min(documents));
-                steps.push(OperationStep { group, ..OperationStep::default() });
+                let waits_for = build.map(|build| build.failure.clone()).unwrap_or_default();
+                steps.push(OperationStep { group, waits_for, ..OperationStep::default() });
             }
         }
     }
@@ -136,12 +137,22 @@ mod tests {
     /// Heartbeats of one node that leads all shards, with 10 documents in each, of which so many are looked at. The last
     /// shard is complete or not.
     fn heard(state: &ClusterState, looked_at: u64, last_is_complete: bool) -> Heartbeats {
+        heard_with_failure(state, looked_at, last_is_complete, "")
+    }
+
+    fn heard_with_failure(state: &ClusterState, looked_at: u64, last_is_complete: bool, failure: &str) -> Heartbeats {
         let container = state.containers.values().next().unwrap();
         let (id, version) = (container.id.0, container.index_changes.version);
         let last = state.shards.shards.last().unwrap().id;
         let report = |shard: &phoenixmldb_types::Shard| {
             let complete = shard.id != last || last_is_complete;
-            let build = IndexBuildReport { container: id, version, complete, documents: looked_at };
+            let build = IndexBuildReport {
+                container: id,
+                version,
+                complete,
+                documents: looked_at,
+                failure: failure.to_owned(),
+            };
             let group = GroupId::shard(shard.id).0;
             let report = GroupReport {
                 group,
@@ -202,5 +213,15 @@ mod tests {
         apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: 5, now_ms: 9 });
         assert_eq!(outdated_data_node(&state, &heartbeats, 5), None);
         assert!(outdated_data_node(&state, &heartbeats, 6).is_some(), "definitions of a later release");
+    }
+
+    #[test]
+    fn a_failed_build_waits_and_says_why() {
+        let state = building();
+        let heartbeats = heard_with_failure(&state, 4, false, "the disk is full");
+        let (operation, steps) = views(&state, &heartbeats, Duration::ZERO).remove(0);
+        let operation = crate::operations::with_steps(operation, steps);
+        assert_eq!(operation.state, "waiting");
+        assert!(operation.waits_for.ends_with(": the disk is full"), "{operation:?}");
     }
 }

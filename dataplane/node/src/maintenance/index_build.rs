@@ -6,9 +6,10 @@
 use crate::error::failed;
 use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS};
 use crate::replicas::Replicas;
+use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_coordinator::{ValueCollector, run_at_process_priority};
+use phoenixmldb_coordinator::{ValueCollector, catch_panic_async, run_at_process_priority};
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
@@ -80,21 +81,68 @@ fn next_page(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> R
     Ok(Some(if has_more { page } else { IndexPage { last: None, ..page } }))
 }
 
+/// Why the build of a container stopped before it was complete.
+#[derive(Debug)]
+enum BuildError {
+    /// The shard cannot commit now, so no other container can be built either.
+    Interrupted(TransportError),
+    /// The cause may be specific to this container.
+    Failed(TransportError),
+}
+
+/// Builds the containers in turn. A failure or a panic is recorded for `ops ls`, and does not hold up later containers.
+async fn build_each<Fut>(
+    builds: &IndexBuilds,
+    shard: ShardId,
+    wanted: Vec<MapContainer>,
+    build: impl Fn(ContainerId) -> Fut,
+) where
+    Fut: Future<Output = Result<(), BuildError>>,
+{
+    for container in wanted {
+        let earlier = builds.failure(shard, &container);
+        if earlier.as_ref().is_some_and(|failure| failure.is_permanent) {
+            continue;
+        }
+        let version = container.index_changes.version;
+        let failure = match catch_panic_async("the index build failed", Box::pin(build(container.id))).await {
+            Ok(Ok(())) => {
+                builds.retain_failures(shard, |other| other != container.id);
+                continue;
+            }
+            Ok(Err(BuildError::Interrupted(error))) => {
+                tracing::debug!(%shard, %error, "index build interrupted; will resume in a later round");
+                return;
+            }
+            Ok(Err(BuildError::Failed(error))) => {
+                let reason = format!("the index build failed and is retried automatically: {error}");
+                BuildFailure { version, reason, is_permanent: false }
+            }
+            Err(panic) => {
+                let retry = format!("phoenixmldb-cluster index rebuild {}", container.name);
+                let reason = format!("{panic}; report this bug, then drop the index or retry with: {retry}");
+                BuildFailure { version, reason, is_permanent: true }
+            }
+        };
+        if earlier.as_ref() != Some(&failure) {
+            tracing::warn!(%shard, container = %container.name, "{}", failure.reason);
+        }
+        builds.record_failure(shard, container.id, failure);
+    }
+}
+
 impl Replicas {
     /// Builds what the map wants and the shard lacks, until nothing is left, the map changes, or another replica leads.
     pub(crate) async fn build_indexes(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) {
         let wanted = self.containers_to_index(shard);
+        self.index_builds().retain_failures(shard, |id| wanted.iter().any(|container| container.id == id));
         if wanted.is_empty() {
             return;
         }
         let Some(_building) = self.index_builds().begin(shard) else { return };
         let Ok(_turn) = self.index_builds().turn.acquire().await else { return };
-        for container in wanted {
-            if let Err(error) = self.build_indexes_of(shard, container, group, token).await {
-                tracing::debug!(%shard, %error, "index build interrupted; will resume in a later round");
-                return;
-            }
-        }
+        let build = |container: ContainerId| self.build_indexes_of(shard, container, group, token);
+        build_each(self.index_builds(), shard, wanted, build).await;
     }
 
     async fn build_indexes_of(
@@ -103,37 +151,38 @@ impl Replicas {
         container: ContainerId,
         group: &RaftGroup,
         token: LeaderToken,
-    ) -> Result<(), TransportError> {
+    ) -> Result<(), BuildError> {
         // The present definitions: an operator may have changed them, or cancelled.
         while let Some(container) = self.container_to_index(container) {
             if group.is_disk_full() {
-                return Err(TransportError::ReadOnly("the disk is full".to_owned()));
+                return Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned())));
             }
             let guard = self.state_changes(shard).guard();
             let page = blocking(|| run_at_process_priority(|| next_page(&*self.kv().snapshot(), shard, &container)));
-            guard.check()?;
+            guard.check().map_err(BuildError::Interrupted)?;
             let page = match page {
                 Ok(Some(page)) => page,
                 Ok(None) => return Ok(()),
-                Err(PageError::Failed(error)) => return Err(error),
+                Err(PageError::Failed(error)) => return Err(BuildError::Failed(error)),
                 Err(PageError::Damaged(found)) => {
                     let (name, info, damaged) = *found;
                     let document = keyspace::document(shard, container.id, &name);
                     let read = |view: &dyn Snapshot| blocking(|| postings_of(view, &document, &info, &container));
                     let version = self.stored_version(&guard, (shard, container.id, &name), &info);
-                    Box::pin(version.repair_and_read(damaged, read)).await?;
+                    Box::pin(version.repair_and_read(damaged, read)).await.map_err(BuildError::Failed)?;
                     continue;
                 }
             };
             let command = ShardCommand::IndexDocuments(page);
             let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-            proposed.map_err(|error| self.group_error(group, &error))?;
+            proposed.map_err(|error| BuildError::Interrupted(self.group_error(group, &error)))?;
+            self.index_builds().retain_failures(shard, |other| other != container.id);
         }
         Ok(())
     }
 
     /// The containers whose indexes the shard has to build.
-    fn containers_to_index(&self, shard: ShardId) -> Vec<ContainerId> {
+    fn containers_to_index(&self, shard: ShardId) -> Vec<MapContainer> {
         let Some(map) = self.map() else { return Vec::new() };
         let view = self.kv().snapshot();
         let is_incomplete = |container: &&MapContainer| {
@@ -141,7 +190,7 @@ impl Replicas {
             known.is_some_and(|known| !known.is_complete())
         };
         let wanted = map.containers.iter().filter(|container| is_wanted(container));
-        wanted.filter(is_incomplete).map(|container| container.id).collect()
+        wanted.filter(is_incomplete).cloned().collect()
     }
 
     fn container_to_index(&self, id: ContainerId) -> Option<MapContainer> {
@@ -155,7 +204,9 @@ impl Replicas {
         let report = |container: &MapContainer| {
             let known = index_state::get(&*self.kv().snapshot(), shard, container.id).ok().flatten()?;
             let (version, complete) = (known.version, known.is_complete());
-            Some(IndexBuildReport { container: container.id.0, version, complete, documents: known.documents })
+            let failure =
+                self.index_builds().failure(shard, container).map(|failure| failure.reason).unwrap_or_default();
+            Some(IndexBuildReport { container: container.id.0, version, complete, documents: known.documents, failure })
         };
         building.filter_map(report).collect()
     }
@@ -235,5 +286,43 @@ mod tests {
         let ranges = posting::ranges(&wanted, &keyspace::container(SHARD, container.id), IndexKey(1));
         let found: usize = ranges.into_iter().map(|range| kv.snapshot().scan(Cf::Index, range).count()).sum();
         assert_eq!(found as u64, documents / 10);
+    }
+
+    #[tokio::test]
+    async fn a_failed_build_is_reported_and_holds_up_no_other_container() {
+        let container = |id: u64, version: u64| MapContainer {
+            name: ContainerName::parse(&format!("c{id}")).unwrap(),
+            id: ContainerId(id),
+            created_ms: 0,
+            strip_whitespace: false,
+            shard_key_path: None,
+            indexes: [].into(),
+            index_changes: IndexChanges { version, ..IndexChanges::default() },
+        };
+        let builds = IndexBuilds::default();
+        let attempts = std::cell::RefCell::new(Vec::new());
+        let build = |id: ContainerId| {
+            attempts.borrow_mut().push(id.0);
+            async move {
+                match id.0 {
+                    1 => panic!("no stem"),
+                    2 => Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned()))),
+                    _ => Ok(()),
+                }
+            }
+        };
+        let all = |version: u64| (1..=3).map(|id| container(id, version)).collect::<Vec<_>>();
+        let reason = |id: u64| builds.failure(SHARD, &container(id, 1)).map(|failure| failure.reason);
+
+        build_each(&builds, SHARD, all(1), &build).await;
+        assert_eq!(attempts.take(), [1, 2, 3]);
+        assert!(reason(1).is_some_and(|reason| reason.contains("no stem") && reason.contains("index rebuild c1")));
+        assert!(reason(2).is_some_and(|reason| reason.contains("the disk is full")));
+        assert_eq!(reason(3), None);
+
+        build_each(&builds, SHARD, all(1), &build).await;
+        assert_eq!(attempts.take(), [2, 3], "a panic is not repeated");
+        build_each(&builds, SHARD, all(2), &build).await;
+        assert_eq!(attempts.take(), [1, 2, 3], "a rebuild tries again");
     }
 }
