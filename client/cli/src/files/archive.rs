@@ -4,7 +4,10 @@
 //! Archives come from anywhere. Their paths must not lead out of the folder that an archive stands for, and what they
 //! hold must not grow without bound: see `limits`.
 
-use crate::files::limits::{ARCHIVE_BYTES_FREE, ARCHIVE_ENTRIES_MAX, ARCHIVE_GROWTH_MAX};
+use crate::files::limits::{
+    ARCHIVE_BYTES_FREE, ARCHIVE_ENTRIES_MAX, ARCHIVE_GROWTH_MAX, ARCHIVE_PATHS_BYTES_MAX, TAR_HEADERS_BYTES_MAX,
+};
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{BufReader, Error, ErrorKind, Read, Result, Seek, SeekFrom, Write};
@@ -54,6 +57,41 @@ fn too_large(packed_bytes: u64) -> Error {
 
 fn too_many() -> Error {
     Error::other(format!("the archive contains more than {ARCHIVE_ENTRIES_MAX} files; split it"))
+}
+
+/// Adds the memory that a path takes in a listing, where it is kept three times and in parts. Error: the sum is too large.
+fn count_path(all_bytes: &mut usize, path: &str) -> Result<()> {
+    *all_bytes += 3 * path.len() + 2 * size_of::<String>() * path.matches(['/', '\\']).count();
+    if *all_bytes > ARCHIVE_PATHS_BYTES_MAX {
+        let limit = ARCHIVE_PATHS_BYTES_MAX >> 20;
+        return Err(Error::other(format!("the paths in the archive need more than {limit} MiB of memory; split it")));
+    }
+    Ok(())
+}
+
+/// A tar archive that is being listed. Contents are skipped by seeking, so only headers are read.
+struct Headers<'a> {
+    file: &'a File,
+    /// What was read for the current entry.
+    read_bytes: &'a Cell<u64>,
+}
+
+impl Read for Headers<'_> {
+    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        let read = self.file.read(into)?;
+        self.read_bytes.set(self.read_bytes.get() + read as u64);
+        if self.read_bytes.get() > TAR_HEADERS_BYTES_MAX {
+            let limit = TAR_HEADERS_BYTES_MAX >> 20;
+            return Err(Error::other(format!("the headers of a file exceed {limit} MiB; create the archive again")));
+        }
+        Ok(read)
+    }
+}
+
+impl Seek for Headers<'_> {
+    fn seek(&mut self, to: SeekFrom) -> Result<u64> {
+        self.file.seek(to)
+    }
 }
 
 /// A tar archive ends with two blocks of this length that are filled with zeros.
@@ -114,6 +152,7 @@ impl Archive {
             return Err(too_many());
         }
         let (mut entries, mut all_bytes) = (Vec::new(), 0_u64);
+        let mut path_bytes = 0;
         for number in 0..archive.len() {
             // Raw: nothing is unpacked, and no password is needed.
             let entry = archive.by_index_raw(number)?;
@@ -122,6 +161,8 @@ impl Archive {
             }
             // Many programs write UTF-8 without setting its flag, and the library then decodes code page 437.
             let path = std::str::from_utf8(entry.name_raw()).unwrap_or(entry.name());
+            let files = paths.get(entry.name_raw()).copied().unwrap_or(1);
+            (0..files).try_for_each(|_| count_path(&mut path_bytes, path))?;
             let (path, bytes, is_link) = (path.to_owned(), entry.size(), entry.is_symlink());
             let parts = match parts(&path) {
                 _ if entry.encrypted() => Err("it is encrypted"),
@@ -129,7 +170,6 @@ impl Archive {
                 parts => parts.ok_or(LEADS_OUT),
             };
             all_bytes = all_bytes.saturating_add(bytes);
-            let files = paths.get(entry.name_raw()).copied().unwrap_or(1);
             entries.extend((0..files).map(|_| Entry {
                 path: path.clone(),
                 parts: parts.clone(),
@@ -148,9 +188,12 @@ impl Archive {
     /// Lists the files of a tar archive. Error: it is damaged or truncated.
     pub fn tar(file: File) -> Result<(Self, Vec<Entry>)> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
-        let mut archive = tar::Archive::new(&file);
+        let mut path_bytes = 0;
+        let read_bytes = Cell::new(0);
+        let mut archive = tar::Archive::new(Headers { file: &file, read_bytes: &read_bytes });
         for entry in archive.entries_with_seek()? {
             let entry = entry.map_err(|error| if is_at_end(&file) { truncated() } else { error })?;
+            read_bytes.set(0);
             let kind = entry.header().entry_type();
             // `git archive` records its commit in a global header, which is not a file.
             if kind.is_dir() || kind.is_pax_global_extensions() {
@@ -160,6 +203,7 @@ impl Archive {
                 return Err(too_many());
             }
             let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+            count_path(&mut path_bytes, &path)?;
             let is_link = kind.is_symlink() || kind.is_hard_link();
             let parts = match parts(&path) {
                 _ if is_link => Err("a link"),
@@ -333,5 +377,21 @@ mod tests {
             file.write_all(&bytes).unwrap();
             assert_eq!(Archive::zip(file).unwrap().1[0].path, expected);
         }
+    }
+
+    #[test]
+    fn paths_cannot_exhaust_the_memory() {
+        let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+        let mut header = tar::Header::new_gnu();
+        header.set_size(0);
+        archive.append_data(&mut header, "a".repeat(17 << 20), std::io::empty()).unwrap();
+        let mut file = archive.into_inner().unwrap();
+        file.rewind().unwrap();
+        let refused = Archive::tar(file).map(drop).unwrap_err().to_string();
+        assert!(refused.contains("exceed 16 MiB"), "{refused}");
+
+        let mut all_bytes = ARCHIVE_PATHS_BYTES_MAX - 1_000;
+        assert!(count_path(&mut all_bytes, "2026/o1.xml").is_ok());
+        assert!(count_path(&mut all_bytes, &"a/".repeat(50)).is_err());
     }
 }

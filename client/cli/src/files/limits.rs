@@ -22,3 +22,14 @@ pub const ARCHIVE_GROWTH_MAX: u64 = 250;
 
 /// Most names that are remembered to find two documents of one name, in documents: about half a GiB.
 pub const NAMES_KNOWN_MAX: usize = 30_000_000;
+
+/// Memory for the paths of an archive, in bytes: 250 for each of the most files. Paths compress as well as contents do.
+pub const ARCHIVE_PATHS_BYTES_MAX: usize = 1 << 30;
+
+/// Headers of one file in a tar archive, in bytes: far more than a long path with extended attributes. The library reads
+/// them into memory.
+pub const TAR_HEADERS_BYTES_MAX: u64 = 16 << 20;
+
+/// Memory for the open elements of a file that is split, in bytes: their names and what they pass on. Two of the longest
+/// tags fit, or two million levels.
+pub const OPEN_ELEMENTS_BYTES_MAX: usize = 128 << 20;

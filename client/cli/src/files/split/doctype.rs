@@ -185,12 +185,13 @@ impl Doctype {
                 b'<' => self.attributes.get(name(&text[at + 1..])),
                 _ => None,
             });
-            let mut found: Vec<usize> = uses.flatten().copied().collect();
+            // A name may have many declarations and many uses. Its first declaration stands for all of them.
+            let mut found: HashMap<_, _> = uses.map(|places| (places.first(), places)).collect();
             if !self.named.is_empty() {
                 let words = text.split(|byte| !is_name(*byte));
-                found.extend(words.filter_map(|word| self.named.get(word)).flatten());
+                found.extend(words.filter_map(|word| self.named.get(word)).map(|places| (places.first(), places)));
             }
-            for place in found {
+            for &place in found.into_values().flatten() {
                 if needed.insert(place) {
                     texts.push(replaced(&self.declarations[place]));
                 }

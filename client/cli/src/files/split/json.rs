@@ -51,7 +51,10 @@ pub fn documents(from: &mut dyn Read, path: &SplitPath, take: &mut Take<'_>) -> 
             JsonEvent::ObjectKey(key) => {
                 if let Some(Around::Object(name)) = around.last_mut() {
                     name.clear();
-                    name.push_str(key);
+                    // Every open object keeps its key, and no path has a step this long.
+                    if key.len() <= phoenixmldb_xdm::limits::XML_NAME_BYTES_MAX {
+                        name.push_str(key);
+                    }
                 }
                 (false, false)
             }

@@ -1,6 +1,7 @@
 //! Splits XML. Each document begins with what it needs of the file around it: the encoding, the declarations of its
 //! entities and attributes, and what its root element inherits: namespaces, language, base URI and white space.
 
+use crate::files::limits::OPEN_ELEMENTS_BYTES_MAX;
 use crate::files::split::doctype::is_inherited;
 use crate::files::split::path::{SplitPath, Walk};
 use crate::files::split::prolog::Prolog;
@@ -160,6 +161,8 @@ fn split_root(
     reader.config_mut().allow_dangling_amp = true;
     let (mut around, mut walk) = (Vec::<Inherited>::new(), Walk::new(path));
     let mut buffer = Vec::new();
+    // For each open element, the memory that it and its ancestors take here and in the parser.
+    let mut open_bytes = Vec::<usize>::new();
     // The document that is being copied, and how deep its root element is.
     let mut copy: Option<(Vec<u8>, usize)> = None;
     loop {
@@ -207,6 +210,20 @@ fn split_root(
                 }
             }
             (None, _) => {}
+        }
+        if let Event::Start(tag) = &event {
+            let own = around.iter().rev().take_while(|one| one.depth == depth);
+            let passed_on: usize = own.map(|one| size_of::<Inherited>() + one.name.len() + one.value.len()).sum();
+            open_bytes.truncate(depth);
+            let bytes = open_bytes.last().copied().unwrap_or(0)
+                + size_of::<Inherited>()
+                + tag.name().as_ref().len()
+                + passed_on;
+            if bytes > OPEN_ELEMENTS_BYTES_MAX {
+                take(Err(format!("elements are nested too deeply, at byte {}", before + reader.buffer_position())))?;
+                return ControlFlow::Continue(None);
+            }
+            open_bytes.push(bytes);
         }
         if matches!(event, Event::End(_) | Event::Empty(_)) {
             walk.close();
@@ -330,5 +347,12 @@ mod tests {
         assert_eq!(split("/g", file.as_bytes()), [north, south, south]);
         let all = split("/g", b"<g/>\n<g></h>");
         assert!(all.len() == 2 && all[1].ends_with("at byte 8"), "{all:?}");
+    }
+
+    #[test]
+    fn endless_nesting_is_refused() {
+        let text = format!("<{}>", "a".repeat(4_000)).repeat(34_000);
+        let refused = split("/feed/entry", text.as_bytes());
+        assert!(matches!(&refused[..], [why] if why.contains("nested too deeply")), "{refused:?}");
     }
 }
