@@ -96,6 +96,18 @@ impl IndexDefinition {
     /// Reads a definition. Error: [`NameError::IndexDefinition`], or [`NameError::Index`] for one of the paths. The same
     /// text is never valid.
     pub fn parse(text: &str) -> Result<Self, NameError> {
+        let definition = Self::read(text)?;
+        // The cluster stores and replicates the standard spelling, so every node must be able to read that back.
+        let standard = definition.to_string();
+        let rule = match Self::read(&standard) {
+            Ok(again) if again == definition => return Ok(definition),
+            _ if standard.len() > INDEX_DEFINITION_BYTES_MAX => "its standard spelling is longer than 1024 bytes",
+            _ => "it is ambiguous; give the index a name, as in \"name: path\"",
+        };
+        Err(NameError::IndexDefinition { text: text.to_owned(), rule })
+    }
+
+    fn read(text: &str) -> Result<Self, NameError> {
         let refuse = |rule| Err(NameError::IndexDefinition { text: text.to_owned(), rule });
         if text.len() > INDEX_DEFINITION_BYTES_MAX {
             return refuse("it is longer than 1024 bytes");
@@ -218,7 +230,7 @@ impl fmt::Display for IndexDefinition {
 impl TryFrom<String> for IndexDefinition {
     type Error = NameError;
     fn try_from(text: String) -> Result<Self, NameError> {
-        Self::parse(&text)
+        Self::read(&text)
     }
 }
 
@@ -362,6 +374,7 @@ mod tests {
             ("note as text in tlh", "in a language"),
             ("note as text without stop words", "in a language"),
             (&"a".repeat(INDEX_DEFINITION_BYTES_MAX + 1), "1024 bytes"),
+            (&format!("n:a,{}", "b".repeat(INDEX_DEFINITION_BYTES_MAX - 4)), "standard spelling"),
         ] {
             let error = IndexDefinition::parse(text).unwrap_err().to_string();
             assert!(error.contains(rule), "{text}: {error}");
