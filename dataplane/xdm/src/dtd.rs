@@ -189,14 +189,14 @@ impl Dtd {
 
     /// Handles a reference to a parameter entity between declarations: its replacement text contains more declarations.
     fn parameter(&mut self, cursor: &Cursor<'_>, name: &str, depth: usize) -> Result<(), ParseError> {
-        let Some(entity) = self.parameters.get(name).cloned() else {
+        let Some(entity) = self.parameters.get(name) else {
             return Err(cursor.error(format!("parameter entity %{name}; is not declared")));
         };
         let text = match entity {
-            Parameter::Internal(text) => text,
+            Parameter::Internal(text) => text.clone(),
             Parameter::External(system) => {
                 if !self.stands_alone {
-                    self.cut_by.get_or_insert((name.to_owned(), system));
+                    self.cut_by.get_or_insert_with(|| (name.to_owned(), system.clone()));
                 }
                 return Ok(());
             }
@@ -300,7 +300,9 @@ impl Dtd {
                 }
                 '&' => {
                     let name = inner.entity_name().map_err(inside)?;
-                    if predefined(name).is_none() && self.entity_named(name).is_none() && self.cut_by.is_none() {
+                    // `entity_named` would copy a declared entity, which no expansion limit counts here.
+                    let is_declared = self.entities.contains_key(name) || self.entity_named(name).is_some();
+                    if predefined(name).is_none() && !is_declared && self.cut_by.is_none() {
                         return Err(self.undeclared_entity(cursor, name));
                     }
                 }
@@ -466,4 +468,21 @@ fn entity_value(cursor: &Cursor<'_>, raw: &str) -> Result<String, ParseError> {
         }
     }
     Ok(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{ParseOptions, parse_xml};
+
+    /// Copying the declaration for each reference would move terabytes.
+    #[test]
+    fn references_that_are_not_expanded_do_not_copy_their_entity() {
+        let long = "x".repeat(4 << 20);
+        for subset in [
+            format!("<!ENTITY e '{long}'><!ATTLIST unused a CDATA '{}'>", "&e;".repeat(1 << 20)),
+            format!("<!ENTITY % p SYSTEM '{long}'>{}", "%p;".repeat(1 << 20)),
+        ] {
+            parse_xml(format!("<!DOCTYPE a [{subset}]><a/>").as_bytes(), &ParseOptions::default()).unwrap();
+        }
+    }
 }
