@@ -49,3 +49,28 @@ pub const FRAGMENTS_MAX: usize = 64;
 
 /// Values of one condition that an index looks up, in values: each is a search, and each document may be compared with all.
 pub const CONDITION_VALUES_MAX: usize = 1_000;
+
+/// Highest plan that inlining a variable may produce, in levels. Inlining adds up heights that [`QUERY_CHAIN_MAX`] limits
+/// only one by one.
+pub const INLINED_HEIGHT_MAX: usize = 4_000;
+
+/// Deepest nesting of sequence types, in levels. Real types have a few. Matching and printing a type recurse on the
+/// stack of the evaluation.
+pub const TYPE_DEPTH_MAX: usize = 64;
+
+/// Longest word with wildcards, in characters and wildcards. Matching takes this many passes over a word.
+pub const WILDCARD_PIECES_MAX: usize = 1_000;
+
+/// Values that the search for index conditions copies from variables, in bytes. Every reference copies them again.
+/// Later references give no condition.
+pub const CONDITION_COPIES_BYTES_MAX: usize = 16 << 20;
+
+/// Longest full-text search for which an index is considered, in bytes. Planning has no memory budget, and a compiled
+/// search is a hundred times as large as its text.
+pub const CONDITION_SEARCH_BYTES_MAX: usize = 64 << 10;
+
+/// Ancestors that an index condition names, in elements. Each step of a path copies them.
+pub const CONDITION_PARENTS_MAX: usize = 64;
+
+/// Memory charged for a module that is loaded at run time, in bytes for each byte of its text: about the size of its plan.
+pub const LOADED_BYTES_PER_TEXT_BYTE: u64 = 32;

@@ -7,6 +7,8 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{Atomic, Item, QName, QueryBudget, Sequence};
+use phoenixmldb_xquery::distribute::{self, Source};
+use phoenixmldb_xquery::syntax::parse_module;
 use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, Query};
 use std::sync::Arc;
 
@@ -381,4 +383,68 @@ fn numbers_without_end_are_read() {
 fn an_error_value_keeps_what_it_was_given() {
     let error = run("error((), 'x', (1, [2]))").unwrap_err();
     assert!(matches!(error.value.unwrap().get(1), Some(Item::Function(_))));
+}
+
+/// Runs a check on a stack that any recursion over a thousand levels overflows, unless it grows the stack.
+fn on_small_stack(check: impl FnOnce() + Send + 'static) {
+    std::thread::Builder::new().stack_size(192 << 10).spawn(check).unwrap().join().unwrap();
+}
+
+#[test]
+fn nested_types_are_refused() {
+    fails(&format!("1 instance of {}", "document-node(".repeat(10 * DEEP)), "XPST0003");
+    let arrays = |levels: usize| format!("[] instance of {}item(){}", "array(".repeat(levels), ")".repeat(levels));
+    assert_eq!(run(&arrays(60)).unwrap(), "true");
+    fails(&arrays(1_000), "XPST0003");
+}
+
+#[test]
+fn nested_full_text_selections_are_evaluated_or_refused() {
+    on_small_stack(|| {
+        for (open, close) in
+            [("('a' ftand ", ")"), ("('x' ftor ", ") using stemming"), ("ftnot (", ")"), ("(", " ordered)")]
+        {
+            let query = format!("'a b' contains text {}'b'{}", open.repeat(1_900), close.repeat(1_900));
+            assert_eq!(run(&query).unwrap(), "true", "{open}");
+        }
+        fails(&format!("ft:select('a', '{}')", "(".repeat(DEEP)), "XPST0003");
+        fails(&format!("ft:select('a', '{{1{}}}')", " + 1".repeat(3_900)), "XPST0003");
+    });
+}
+
+#[test]
+fn the_highest_queries_are_planned_and_explained() {
+    on_small_stack(|| {
+        let nested = |open: &str, inner: &str, close: &str| format!("{}{inner}{}", open.repeat(900), close.repeat(900));
+        for body in [
+            format!("count(D/a[b{} > 1])", " + 1".repeat(3_900)),
+            format!("D/a[{}]", nested("b = 1 and (", "c = 1", ")")),
+            format!("D/{}", nested("a[", "b = 1", "]")),
+            format!("for $d in D return {}", nested("<a>{", "$d/b", "}</a>")),
+        ] {
+            let text = body.replace('D', "collection('c')");
+            let module = parse_module(&text, None).unwrap();
+            let source = Source { text: &text, module: &module, default_container: "" };
+            assert_eq!(distribute::shard_pruning::only_value(&source, &|_| None, &[]), None);
+            drop(distribute::split(&source));
+            let fragment = body.replace('D', "$Q{urn:phoenixmldb:fragment}documents");
+            std::hint::black_box(distribute::needs(&fragment));
+            std::hint::black_box(distribute::index_predicates::conditions(&fragment, &[]));
+            std::hint::black_box(distribute::projection::projected(&fragment));
+            std::hint::black_box(distribute::leading_path::leading_path(&fragment));
+        }
+        let query = Query::compile(&format!(".{}", " + 1".repeat(500)), &Options::default(), &NoResolver).unwrap();
+        assert!(query.explain().lines().all(|line| line.len() < 300));
+    });
+}
+
+#[test]
+fn nested_conditions_and_groups_are_evaluated_on_any_stack() {
+    on_small_stack(|| {
+        let condition = format!("{}b{}", "not(c or ".repeat(900), ")".repeat(900));
+        let query = format!("count(<r>{{ (1 to 200) ! <a><b/></a> }}</r>/a[{condition}])");
+        assert_eq!(run(&query).unwrap(), "200");
+        let groups = format!("{}a{}", "(".repeat(100), ")".repeat(100));
+        assert_eq!(run(&format!("count(analyze-string('a', '{groups}')//*:group)")).unwrap(), "100");
+    });
 }

@@ -172,3 +172,23 @@ fn parsed_documents_count_towards_memory() {
         is_over(run(query, 20 * MIB, &Sequence::string(text.as_str())), query);
     }
 }
+
+#[test]
+fn text_that_expands_is_refused_before_it_is_built() {
+    let words = "a ".repeat(500_000);
+    let escapes = r"\w".repeat(5_000);
+    let ligatures = "\u{FDFA}".repeat(300_000);
+    for (query, text) in [
+        ("$d contains text 'b'", words.as_str()),
+        ("ft:contains('b', $d)", words.as_str()),
+        ("'b' contains text { 1 to 10000000000 } any", ""),
+        ("count(ft:score(1 to 10000000000, 'a'))", ""),
+        ("count(ft:tokenize($d))", words.as_str()),
+        ("count(tokenize($d))", words.as_str()),
+        ("string-length(replace($d, '.+', string-join((1 to 20000) ! '$0')))", words.as_str()),
+        ("matches('a', $d)", escapes.as_str()),
+        ("string-length(normalize-unicode($d, 'NFKD'))", ligatures.as_str()),
+    ] {
+        is_over(run(query, 8 * MIB, &Sequence::string(text)), query);
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::plan::{Clause, Construct, FocusUse, Naming, Op, Plan, Predicate, Program, Route, Step, StepTest, TextTest};
 use super::rewrite::children;
+use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::types::{KindTest, NameTest};
 use phoenixmldb_xdm::{Item, Sequence};
 use std::fmt::Write;
@@ -44,7 +45,8 @@ struct Printer(String);
 
 impl Printer {
     fn line(&mut self, depth: usize, text: &str) {
-        writeln!(self.0, "{:width$}{text}", "", width = depth * 2).expect("writing to memory does not fail");
+        let width = depth.min(INDENTED_LEVELS_MAX) * 2;
+        writeln!(self.0, "{:width$}{text}", "").expect("writing to memory does not fail");
     }
 
     fn plan(&mut self, plan: &Plan, depth: usize) {

@@ -19,7 +19,9 @@ use super::typed_values::ComparedAs;
 use super::{Source, is_documents};
 use crate::context::{DATABASE_NAMESPACE, FN_NAMESPACE, FULL_TEXT_NAMESPACE, SLEEPYCAT_NAMESPACE};
 use crate::fulltext::{NeededWord, Search as TextSearch, needed_words, plain};
-use crate::limits::CONDITION_VALUES_MAX;
+use crate::limits::{
+    CONDITION_COPIES_BYTES_MAX, CONDITION_PARENTS_MAX, CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX,
+};
 use crate::syntax::ast::{
     Argument, Axis, AxisStep, BinaryOp, Clause, DeclarationKind, Expr, ExprKind, Name, NameTest, NodeTest, PathExpr,
     Qualifier, Sign,
@@ -28,6 +30,7 @@ use crate::syntax::parse_module;
 use crate::syntax::{SELECT, parse_selection};
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{QName, Str, ValueRange};
+use std::cell::Cell;
 use std::rc::Rc;
 
 /// A document has to contain a node with this name and one of these values.
@@ -67,6 +70,10 @@ impl Condition {
 /// the fragment's external variables.
 #[must_use]
 pub fn conditions(fragment: &str, bound: &[(QName, Vec<Atomic>)]) -> Vec<Condition> {
+    crate::stack::for_tree(|| find_conditions(fragment, bound))
+}
+
+fn find_conditions(fragment: &str, bound: &[(QName, Vec<Atomic>)]) -> Vec<Condition> {
     if is_without_indexes(fragment) {
         return Vec::new();
     }
@@ -80,7 +87,7 @@ pub fn conditions(fragment: &str, bound: &[(QName, Vec<Atomic>)]) -> Vec<Conditi
     {
         body = only;
     }
-    let mut search = Search { source: &source, prolog, bound, found: Vec::new() };
+    let mut search = Search { source: &source, prolog, bound, found: Vec::new(), copied_bytes: Cell::new(0) };
     let mut scope = Scope::default();
     for declared in &module.prolog {
         if let DeclarationKind::Variable(variable) = &declared.kind
@@ -117,6 +124,10 @@ impl DocumentNodes {
     /// The elements around the children of these nodes, and whether they are all.
     fn around_children(&self) -> (Vec<QName>, bool) {
         match &self.name {
+            // Leaving out the outermost ancestors only weakens a condition.
+            Some((name, _)) if self.parents.len() >= CONDITION_PARENTS_MAX => {
+                ([std::slice::from_ref(name), &self.parents[..CONDITION_PARENTS_MAX - 1]].concat(), false)
+            }
             Some((name, _)) => ([std::slice::from_ref(name), &self.parents].concat(), self.is_rooted),
             // The document node has no name, and is the only one without any that is rooted.
             None => (Vec::new(), self.is_rooted),
@@ -154,6 +165,8 @@ struct Search<'a> {
     prolog: Prolog<'a>,
     bound: &'a [(QName, Vec<Atomic>)],
     found: Vec<Condition>,
+    /// The size of the values that were copied from variables so far.
+    copied_bytes: Cell<usize>,
 }
 
 impl Search<'_> {
@@ -358,7 +371,10 @@ impl Search<'_> {
         let [Argument::Expr(searched), Argument::Expr(search), texts @ ..] = args else { return None };
         let nodes = self.nodes(searched, scope, true)?;
         let ExprKind::String(search) = &search.kind else { return None };
-        let (selection, values) = match &*name.local {
+        if search.len() > CONDITION_SEARCH_BYTES_MAX {
+            return None;
+        }
+        let (selection, values): (_, Vec<Vec<String>>) = match &*name.local {
             SELECT => {
                 let text = |text: &Argument| match text {
                     // Of several texts, a variable may stand for only some.
@@ -372,8 +388,12 @@ impl Search<'_> {
             }
             _ => plain::parse(search).ok()?,
         };
+        if values.iter().flatten().map(String::len).sum::<usize>() > CONDITION_SEARCH_BYTES_MAX {
+            return None;
+        }
         TextSearch::new(&selection, &values).ok()?;
-        for word in needed_words(&selection, &values) {
+        let room = CONDITION_VALUES_MAX.saturating_sub(self.found.len());
+        for word in needed_words(&selection, &values).into_iter().take(room) {
             let only = |word: String| ValueRange::Texts(Some(word.clone()), Some(word));
             let (compared_as, values) = match word {
                 NeededWord::Word(word) => (ComparedAs::Word, only(word)),
@@ -406,17 +426,25 @@ impl Search<'_> {
                 ([Value::Number(number)], Sign::Plus) => vec![Value::Number(*number)],
                 _ => return None,
             },
+            ExprKind::Variable(_) if self.copied_bytes.get() > CONDITION_COPIES_BYTES_MAX => return None,
             ExprKind::Variable(name) => match scope.find(name) {
-                Some(Bound::Values(values)) => values.to_vec(),
+                Some(Bound::Values(values)) => self.counted(values.to_vec()),
                 Some(Bound::Nodes(_) | Bound::Other) => return None,
                 None => {
                     let (values, is_typed) = self.prolog.external_values(name, self.bound)?;
-                    values.iter().map(|value| Value::of_atomic(value, is_typed)).collect::<Option<_>>()?
+                    self.counted(values.iter().map(|value| Value::of_atomic(value, is_typed)).collect::<Option<_>>()?)
                 }
             },
             _ => vec![Value::of_literal(self.source, expr)?],
         };
         Some(all).filter(|all| (1..=CONDITION_VALUES_MAX).contains(&all.len()))
+    }
+
+    fn counted(&self, copy: Vec<Value>) -> Vec<Value> {
+        let text_bytes: usize =
+            copy.iter().map(|value| if let Value::Text(text) = value { text.len() } else { 0 }).sum();
+        self.copied_bytes.set(self.copied_bytes.get() + size_of_val(copy.as_slice()) + text_bytes);
+        copy
     }
 
     /// What a variable stands for that is bound to an expression, or to each of its items. `some` is as for [`Self::nodes`].
@@ -567,5 +595,15 @@ mod tests {
         ] {
             assert_eq!(found(query), Vec::<String>::new(), "{query}");
         }
+    }
+
+    #[test]
+    fn a_variable_is_not_copied_without_limit() {
+        let query = |references: usize| {
+            let all = vec!["$v"; references].join(", ");
+            format!("declare variable $v := '{}'; $D/a[b = ({all})]", "x".repeat(100_000))
+        };
+        let has_value = |references: usize| found(&query(references)).iter().any(|condition| condition.contains("xxx"));
+        assert!(has_value(2) && !has_value(900));
     }
 }

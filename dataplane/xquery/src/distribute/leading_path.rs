@@ -38,6 +38,10 @@ pub struct NameStep {
 /// `None`: the fragment begins otherwise, or has the comment that turns indexes off.
 #[must_use]
 pub fn leading_path(fragment: &str) -> Option<LeadingPath> {
+    crate::stack::for_tree(|| find_leading_path(fragment))
+}
+
+fn find_leading_path(fragment: &str) -> Option<LeadingPath> {
     let module = parse_module(fragment, None).ok().filter(|_| !is_without_indexes(fragment))?;
     let source = Source { text: fragment, module: &module, default_container: "" };
     let (prolog, mut body) = (Prolog::of(&source)?, inner(module.body()?));

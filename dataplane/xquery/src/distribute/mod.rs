@@ -187,7 +187,7 @@ pub fn split(source: &Source<'_>) -> Plan {
     if source.text.contains(FRAGMENT_NAMESPACE) {
         return Plan::Here("the query uses names reserved for query fragments");
     }
-    split_rewritten(source)
+    crate::stack::for_tree(|| split_rewritten(source))
 }
 
 /// As [`split`], for a text that may have variables of fragments in it.
@@ -205,7 +205,7 @@ fn split_rewritten(source: &Source<'_>) -> Plan {
     let (found, splices, then) = parts(source, body);
     if found.is_none() {
         let mut parts = Vec::new();
-        crate::stack::for_tree(|| source.find_parts(body, &mut Around::body(source), &mut parts));
+        source.find_parts(body, &mut Around::body(source), &mut parts);
         if !parts.is_empty() {
             return partial(source, parts);
         }
@@ -309,7 +309,7 @@ pub fn combine(fragment: &str) -> Option<Combine> {
 #[must_use]
 pub fn needs(fragment: &str) -> Needs {
     let Ok(module) = parse_module(fragment, None) else { return Needs::Content };
-    Source { text: fragment, module: &module, default_container: "" }.needs()
+    crate::stack::for_tree(|| Source { text: fragment, module: &module, default_container: "" }.needs())
 }
 
 /// What the coordinator does with the results of the shards.

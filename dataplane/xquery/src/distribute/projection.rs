@@ -99,6 +99,10 @@ pub enum Run {
 /// Finds out whether a fragment can run over a projection. `None`: it may need other parts of the documents, or all.
 #[must_use]
 pub fn projected(fragment: &str) -> Option<Projected> {
+    crate::stack::for_tree(|| find_projection(fragment))
+}
+
+fn find_projection(fragment: &str) -> Option<Projected> {
     let module = parse_module(fragment, None).ok()?;
     let source = Source { text: fragment, module: &module, default_container: "" };
     let body = module.body()?;

@@ -49,7 +49,7 @@ pub fn only_value<'p>(
     bound: &[(QName, Vec<Atomic>)],
 ) -> Option<(String, String)> {
     let search = Search { source, path_of, bound, prolog: Prolog::of(source)? };
-    search.expression(source.module.body()?, &Scope::default())
+    crate::stack::for_tree(|| search.expression(source.module.body()?, &Scope::default()))
 }
 
 struct Search<'a, 'p> {

@@ -74,8 +74,8 @@ pub struct Evaluator {
     pub(crate) uncharged: Cell<usize>,
     /// Compiled regular expressions, by expression and flags.
     pub(crate) regexes: HashMap<(Str, Str), Arc<XPathRegex>>,
-    /// Full-text searches that were read.
-    pub(crate) searches: HashMap<SearchKey, Arc<Search>>,
+    /// Full-text searches that were read, each with its estimated size in bytes.
+    pub(crate) searches: HashMap<SearchKey, (Arc<Search>, usize)>,
     /// The pending updates of everything evaluated so far.
     pub(crate) pending: PendingUpdates,
     /// Index of the program that is being evaluated: 0 is the query, others are modules that it has loaded.

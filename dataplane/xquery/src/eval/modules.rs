@@ -8,6 +8,7 @@ use super::{Evaluator, Focus};
 use crate::compile::compile_program;
 use crate::compile::plan::FunctionRef;
 use crate::context::{DynamicContext, Options};
+use crate::limits::LOADED_BYTES_PER_TEXT_BYTE;
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::function::Map;
 use phoenixmldb_xdm::{Atomic, ErrorCode, Function, Item, QName, Sequence, Str};
@@ -80,6 +81,9 @@ impl Evaluator {
         let options = Options { base_uri: request.base_uri.clone(), ..Options::default() };
         let program = compile_program(&text, &options, &*resolver);
         let program = Arc::new(program.map_err(|error| fail("FOQM0003", format!("the module is invalid: {error}")))?);
+        // The program stays until the query ends, because function items refer to it.
+        let text_bytes: usize = program.modules.iter().map(|(_, text)| text.len()).sum();
+        self.dynamic.budget.retain(text_bytes as u64 * LOADED_BYTES_PER_TEXT_BYTE)?;
         let dynamic = Arc::new(DynamicContext {
             context_item: request.context_item,
             variables: request.variables,

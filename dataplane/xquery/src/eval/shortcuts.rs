@@ -10,6 +10,7 @@ use super::convert::convert;
 use super::path_summary::Single;
 use crate::compile::plan::{Calling, Clause, Op, Plan, Route, SharedCollation, Step, TextTest};
 use crate::context::FN_NAMESPACE;
+use crate::stack::deeper;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::Result;
@@ -37,7 +38,7 @@ impl Evaluator {
             }
             Op::Sequence(parts) => {
                 for part in parts {
-                    if self.exists(part, env)? {
+                    if self.on_stack(|this| this.exists(part, env))? {
                         return Ok(true);
                     }
                 }
@@ -172,7 +173,7 @@ impl Evaluator {
         match &plan.op {
             Op::CallBuiltin(builtin, args, _) => {
                 let [arg] = &args[..] else { return None };
-                if builtin.calling == Calling::PassesOn { self.only_node(arg, env) } else { None }
+                if builtin.calling == Calling::PassesOn { deeper(|| self.only_node(arg, env)) } else { None }
             }
             Op::Local(slot) => match &env.slots[*slot] {
                 Sequence::One(Item::Node(node)) => Some(at_hand(node)),
@@ -228,8 +229,8 @@ impl Evaluator {
     /// Whether a condition on a row only follows routes from the row, so that the row need not become the context item.
     pub(super) fn is_row_condition(plan: &Plan) -> bool {
         match &plan.op {
-            Op::And(parts) | Op::Or(parts) => parts.iter().all(Self::is_row_condition),
-            Op::Not(operand) | Op::Boolean(operand) => Self::is_row_condition(operand),
+            Op::And(parts) | Op::Or(parts) => deeper(|| parts.iter().all(Self::is_row_condition)),
+            Op::Not(operand) | Op::Boolean(operand) => deeper(|| Self::is_row_condition(operand)),
             // A node exists exactly if it is true as a condition. Boolean values always exist.
             Op::Exists(operand, _) => own_route(operand).is_some(),
             Op::GeneralCompare(_, left, right, None) => {
@@ -244,7 +245,7 @@ impl Evaluator {
         match &plan.op {
             Op::And(parts) => {
                 for part in parts {
-                    if !self.row_holds(part, tree, row, how)? {
+                    if !deeper(|| self.row_holds(part, tree, row, how))? {
                         return Ok(false);
                     }
                 }
@@ -252,15 +253,15 @@ impl Evaluator {
             }
             Op::Or(parts) => {
                 for part in parts {
-                    if self.row_holds(part, tree, row, how)? {
+                    if deeper(|| self.row_holds(part, tree, row, how))? {
                         return Ok(true);
                     }
                 }
                 Ok(false)
             }
-            Op::Not(operand) => Ok(!self.row_holds(operand, tree, row, how)?),
-            Op::Boolean(operand) => self.row_holds(operand, tree, row, how),
-            Op::Exists(operand, exists) => Ok(self.row_holds(operand, tree, row, how)? == *exists),
+            Op::Not(operand) => Ok(!deeper(|| self.row_holds(operand, tree, row, how))?),
+            Op::Boolean(operand) => deeper(|| self.row_holds(operand, tree, row, how)),
+            Op::Exists(operand, exists) => Ok(deeper(|| self.row_holds(operand, tree, row, how))? == *exists),
             Op::GeneralCompare(op, left, right, _) => {
                 let (Some(route), Op::Const(Sequence::One(Item::Atomic(value)))) = (own_route(left), &right.op) else {
                     return Ok(false);

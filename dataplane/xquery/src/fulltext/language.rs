@@ -1,5 +1,6 @@
 //! Languages whose words can be stemmed, and their stop words.
 
+use super::greek;
 use rust_stemmers::{Algorithm, Stemmer};
 
 /// A language, by its code in ISO 639-1.
@@ -51,7 +52,16 @@ impl Language {
         self.0
     }
 
-    pub(super) fn stemmer(self) -> Stemmer {
+    /// The stem of a lowercase word. A word that the stemmer cannot handle is its own stem.
+    pub(super) fn stem(self, word: &str) -> String {
+        if self.0 == "el" && greek::breaks_stemmer(word) {
+            return word.to_owned();
+        }
+        // No other dictionary word is known to panic, but a document may contain any string.
+        std::panic::catch_unwind(|| self.stemmer().stem(word).into_owned()).unwrap_or_else(|_| word.to_owned())
+    }
+
+    fn stemmer(self) -> Stemmer {
         let known = ALL.iter().find(|(code, _)| *code == self.0);
         Stemmer::create(known.map_or(Algorithm::English, |(_, algorithm)| *algorithm))
     }

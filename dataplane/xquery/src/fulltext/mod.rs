@@ -6,16 +6,20 @@
 //! | [`words`] | where words end, and in which form they are compared |
 //! | [`selection`] | what is looked for, and which words a text needs for it |
 //! | [`search`] | looks for it |
+//! | `wildcard` | words with wildcards |
+//! | `greek` | words that the Greek stemmer cannot handle |
 //! | [`plain`] | the simple form of a search |
 //!
 //! Texts are searched as they are. An index has words in one form, from which `selection` tells which documents cannot match.
 
 #![allow(missing_docs, reason = "most variants and fields are named like the keywords that they stand for")]
 
+mod greek;
 pub mod language;
 pub mod plain;
 pub mod search;
 pub mod selection;
+mod wildcard;
 pub mod words;
 
 pub use language::Language;

@@ -1,10 +1,11 @@
 //! Evaluates a selection over a text.
 
 use super::selection::{MatchOptions, Place, Selection, Which, split};
+use super::wildcard::Wildcard;
 use super::words::{Form, words};
-use phoenixmldb_xdm::error::{Result, fail};
+use crate::stack::deeper;
+use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{QueryBudget, Str};
-use regex::Regex;
 
 /// A selection with its texts, ready to search.
 #[derive(Debug)]
@@ -18,7 +19,7 @@ pub type SearchKey = (Str, Vec<Vec<String>>);
 enum Wanted {
     /// In the form of its phrase.
     Word(String),
-    Like(Regex),
+    Like(Wildcard),
     /// Stands for a word that was left out.
     Anything,
 }
@@ -43,8 +44,19 @@ enum Part {
 /// The places of the first and the last word of something that was found.
 type Span = (usize, usize);
 
-/// Longest regular expression that a word with wildcards becomes, in bytes of its program.
-const WILDCARD_BYTES_MAX: usize = 1 << 20;
+/// Comparisons of words that count as one step of work.
+const COMPARISONS_PER_STEP: usize = 16;
+
+/// The implicit drop would recurse without checking the stack.
+impl Drop for Part {
+    fn drop(&mut self) {
+        match self {
+            Self::And(parts) | Self::Or(parts) if !parts.is_empty() => deeper(|| parts.clear()),
+            Self::Not(inside) | Self::Placed(inside, _) => deeper(|| **inside = Self::And(Vec::new())),
+            Self::And(_) | Self::Or(_) | Self::Phrases(..) => {}
+        }
+    }
+}
 
 impl Search {
     /// `values` has the texts that the selection refers to. Error: FTDY0020 for wrong wildcards.
@@ -70,12 +82,13 @@ impl Search {
 }
 
 fn part(selection: &Selection, values: &[Vec<String>]) -> Result<Part> {
-    let all = |parts: &[Selection]| parts.iter().map(|inside| part(inside, values)).collect::<Result<Vec<_>>>();
+    let all =
+        |parts: &[Selection]| parts.iter().map(|inside| deeper(|| part(inside, values))).collect::<Result<Vec<_>>>();
     Ok(match selection {
         Selection::And(parts) => Part::And(all(parts)?),
         Selection::Or(parts) => Part::Or(all(parts)?),
-        Selection::Not(inside) => Part::Not(Box::new(part(inside, values)?)),
-        Selection::Placed(inside, places) => Part::Placed(Box::new(part(inside, values)?), places.clone()),
+        Selection::Not(inside) => Part::Not(Box::new(deeper(|| part(inside, values))?)),
+        Selection::Placed(inside, places) => Part::Placed(Box::new(deeper(|| part(inside, values))?), places.clone()),
         Selection::Words { value, which, options } => {
             let texts = values.get(*value).map(Vec::as_slice).unwrap_or_default();
             let each_text =
@@ -104,68 +117,41 @@ fn phrase(texts: Vec<&str>, options: &MatchOptions) -> Result<Phrase> {
             return Ok(Wanted::Anything);
         }
         Ok(match options.wildcards {
-            Some(true) => Wanted::Like(pattern(word, &form)?),
+            Some(true) => Wanted::Like(Wildcard::parse(word, form)?),
             Some(false) | None => Wanted::Word(form.of(word).into_owned()),
         })
     };
     Ok(Phrase { form, words: texts.into_iter().map(wanted).collect::<Result<_>>()? })
 }
 
-/// The regular expression for a word with wildcards: `.` is any character, and `?`, `*`, `+` or `{n,m}` behind it says how many.
-/// A backslash before a character takes it as it is.
-fn pattern(word: &str, form: &Form) -> Result<Regex> {
-    let wrong = |why: &str| fail("FTDY0020", format!("invalid wildcard syntax in {word:?}: {why}"));
-    let (mut pattern, mut plain) = ("^(?s:".to_owned(), String::new());
-    let mut chars = word.chars().peekable();
-    let end_plain = |pattern: &mut String, plain: &mut String| {
-        // Stems have no place in a word that is known in part only.
-        let form = Form { stems_of: None, ..*form };
-        pattern.push_str(&regex::escape(&form.of(&std::mem::take(plain))));
-    };
-    while let Some(next) = chars.next() {
-        match next {
-            '\\' => plain.push(chars.next().ok_or_else(|| wrong("trailing backslash"))?),
-            '.' => {
-                end_plain(&mut pattern, &mut plain);
-                pattern.push('.');
-                match chars.peek() {
-                    Some('?' | '*' | '+') => pattern.extend(chars.next()),
-                    Some('{') => {
-                        let range: String = chars.by_ref().take_while(|next| *next != '}').collect();
-                        let is_range = range[1..].split(',').count() == 2
-                            && range[1..]
-                                .split(',')
-                                .all(|end| !end.is_empty() && end.bytes().all(|b| b.is_ascii_digit()));
-                        if !is_range {
-                            return Err(wrong("a range must have the form .{2,5}"));
-                        }
-                        pattern.push_str(&range);
-                        pattern.push('}');
-                    }
-                    _ => {}
-                }
-            }
-            other => plain.push(other),
-        }
-    }
-    end_plain(&mut pattern, &mut plain);
-    pattern.push_str(")$");
-    let built = regex::RegexBuilder::new(&pattern).size_limit(WILDCARD_BYTES_MAX).build();
-    built.map_err(|_| wrong("the pattern is too complex"))
-}
-
-/// A text that is searched, with its words in the forms that were asked for.
+/// A text that is searched, with its words in the forms that were asked for. They take many times the memory of the
+/// text, which the query retains until the search ends.
 struct Text<'a> {
     words: Vec<&'a str>,
     forms: Vec<(Form, Vec<String>)>,
     budget: &'a QueryBudget,
+    retained_bytes: u64,
 }
 
 impl<'a> Text<'a> {
     fn new(text: &'a str, budget: &'a QueryBudget) -> Result<Self> {
-        let words: Vec<&str> = words(text).collect();
-        budget.charge(words.len() as u64)?;
-        Ok(Self { words, forms: Vec::new(), budget })
+        let mut this = Self { words: Vec::new(), forms: Vec::new(), budget, retained_bytes: 0 };
+        for word in words(text) {
+            if this.words.len() == this.words.capacity() {
+                let more = this.words.len().max(16);
+                this.retain(more * size_of::<&str>())?;
+                this.words.reserve_exact(more);
+            }
+            this.words.push(word);
+        }
+        budget.charge(this.words.len() as u64)?;
+        Ok(this)
+    }
+
+    fn retain(&mut self, bytes: usize) -> Result<()> {
+        self.budget.retain(bytes as u64)?;
+        self.retained_bytes += bytes as u64;
+        Ok(())
     }
 
     fn in_form(&mut self, form: Form) -> Result<&[String]> {
@@ -173,11 +159,19 @@ impl<'a> Text<'a> {
             Some(at) => at,
             None => {
                 self.budget.charge(self.words.len() as u64)?;
+                let bytes = self.words.iter().map(|word| size_of::<String>() + word.len()).sum();
+                self.retain(bytes)?;
                 self.forms.push((form, self.words.iter().map(|word| form.of(word).into_owned()).collect()));
                 self.forms.len() - 1
             }
         };
         Ok(&self.forms[at].1)
+    }
+}
+
+impl Drop for Text<'_> {
+    fn drop(&mut self) {
+        self.budget.release(self.retained_bytes);
     }
 }
 
@@ -187,17 +181,28 @@ impl Phrase {
         let has_wildcards = self.words.iter().any(|word| matches!(word, Wanted::Like(_)));
         // Words with wildcards are compared with whole words, and not with their stems.
         let form = if has_wildcards { Form { stems_of: None, ..self.form } } else { self.form };
+        let budget = text.budget;
         let words = text.in_form(form)?;
-        let is_here = |window: &[String]| {
-            window.iter().zip(&self.words).all(|(word, wanted)| match wanted {
-                Wanted::Word(wanted) => wanted == word,
-                Wanted::Like(pattern) => pattern.is_match(word),
-                Wanted::Anything => true,
-            })
+        let is_equal = |(word, wanted): &(&String, &Wanted)| match wanted {
+            Wanted::Word(wanted) => wanted == *word,
+            Wanted::Like(pattern) => pattern.is_match(word),
+            Wanted::Anything => true,
         };
         let length = self.words.len();
-        let found = words.windows(length).enumerate().filter(|(_, window)| is_here(window));
-        Ok(found.map(|(first, _)| (first, first + length - 1)).collect())
+        let mut found = Vec::new();
+        let mut comparisons = 0;
+        for (first, window) in words.windows(length).enumerate() {
+            let equal = window.iter().zip(&self.words).take_while(is_equal).count();
+            if equal == length {
+                found.push((first, first + length - 1));
+            }
+            comparisons += equal + 1;
+            if comparisons >= COMPARISONS_PER_STEP {
+                budget.charge((std::mem::take(&mut comparisons) / COMPARISONS_PER_STEP) as u64)?;
+            }
+        }
+        budget.charge(1)?;
+        Ok(found)
     }
 }
 
@@ -206,9 +211,9 @@ impl Part {
     fn wanted_phrases<'a>(&'a self, found: &mut Vec<&'a Phrase>) {
         match self {
             Self::Phrases(phrases, _) => found.extend(phrases),
-            Self::And(parts) | Self::Or(parts) => parts.iter().for_each(|part| part.wanted_phrases(found)),
+            Self::And(parts) | Self::Or(parts) => parts.iter().for_each(|part| deeper(|| part.wanted_phrases(found))),
             Self::Not(_) => {}
-            Self::Placed(inside, _) => inside.wanted_phrases(found),
+            Self::Placed(inside, _) => deeper(|| inside.wanted_phrases(found)),
         }
     }
 
@@ -224,7 +229,7 @@ impl Part {
             }
             Self::And(parts) => {
                 for part in parts {
-                    if !part.holds(text)? {
+                    if !deeper(|| part.holds(text))? {
                         return Ok(false);
                     }
                 }
@@ -232,13 +237,13 @@ impl Part {
             }
             Self::Or(parts) => {
                 for part in parts {
-                    if part.holds(text)? {
+                    if deeper(|| part.holds(text))? {
                         return Ok(true);
                     }
                 }
                 false
             }
-            Self::Not(inside) => !inside.holds(text)?,
+            Self::Not(inside) => !deeper(|| inside.holds(text))?,
             Self::Placed(..) => {
                 let held = text.budget.held_bytes();
                 let found = self.matches(text, usize::MAX).map(|ways| !ways.is_empty());
@@ -261,19 +266,20 @@ impl Part {
                 if *are_all { combined(found, extent_max, text.budget)? } else { found.into_iter().flatten().collect() }
             }
             Self::And(parts) => {
-                let found = parts.iter().map(|part| part.matches(text, extent_max)).collect::<Result<Vec<_>>>()?;
+                let found =
+                    parts.iter().map(|part| deeper(|| part.matches(text, extent_max))).collect::<Result<Vec<_>>>()?;
                 combined(found, extent_max, text.budget)?
             }
             Self::Or(parts) => {
                 let mut all = Vec::new();
                 for part in parts {
-                    all.extend(part.matches(text, extent_max)?);
+                    all.extend(deeper(|| part.matches(text, extent_max))?);
                 }
                 all
             }
             // What is not there has no place.
             Self::Not(inside) => {
-                if inside.holds(text)? {
+                if deeper(|| inside.holds(text))? {
                     Vec::new()
                 } else {
                     vec![Vec::new()]
@@ -283,7 +289,7 @@ impl Part {
                 let mut phrases = Vec::new();
                 inside.wanted_phrases(&mut phrases);
                 let extent_max = places.iter().map(|place| place.extent_max(&phrases)).fold(extent_max, usize::min);
-                let mut ways = inside.matches(text, extent_max)?;
+                let mut ways = deeper(|| inside.matches(text, extent_max))?;
                 let words = text.words.len();
                 ways.retain(|way| places.iter().all(|place| place.fits(way, words)));
                 ways
@@ -468,7 +474,7 @@ mod tests {
             let search = Search::new(&Selection::Placed(Box::new(words), vec![place]), &[vec!["the of and to".into()]]);
             let budget = QueryBudget::default().with_memory(16 << 20);
             let found = search.unwrap().finds(&text, &budget).map_err(|error| error.code.local.to_string());
-            assert_eq!(budget.held_bytes(), 0);
+            assert_eq!((budget.held_bytes(), budget.retained_bytes()), (0, 0));
             found
         };
         assert_eq!(finds(Place::Window(8)), Ok(true));

@@ -2,6 +2,7 @@
 
 use super::language::Language;
 use super::words::{Form, words};
+use crate::stack::deeper;
 
 /// How words are compared, as far as a selection says so. What is missing comes from the parentheses around it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -90,14 +91,29 @@ pub enum Selection {
 impl Selection {
     /// Gives options to all words that do not say otherwise.
     #[must_use]
-    pub fn with_options(self, outer: MatchOptions) -> Self {
-        let all = |parts: Vec<Self>| parts.into_iter().map(|part| part.with_options(outer)).collect();
+    pub fn with_options(mut self, outer: MatchOptions) -> Self {
+        if outer != MatchOptions::default() {
+            self.inherit(outer);
+        }
+        self
+    }
+
+    fn inherit(&mut self, outer: MatchOptions) {
+        deeper(|| match self {
+            Self::Words { options, .. } => *options = options.or(outer),
+            Self::And(parts) | Self::Or(parts) => parts.iter_mut().for_each(|part| part.inherit(outer)),
+            Self::Not(inside) | Self::Placed(inside, _) => inside.inherit(outer),
+        });
+    }
+}
+
+/// The implicit drop would recurse without checking the stack.
+impl Drop for Selection {
+    fn drop(&mut self) {
         match self {
-            Self::Words { value, which, options } => Self::Words { value, which, options: options.or(outer) },
-            Self::And(parts) => Self::And(all(parts)),
-            Self::Or(parts) => Self::Or(all(parts)),
-            Self::Not(inside) => Self::Not(Box::new(inside.with_options(outer))),
-            Self::Placed(inside, places) => Self::Placed(Box::new(inside.with_options(outer)), places),
+            Self::And(parts) | Self::Or(parts) if !parts.is_empty() => deeper(|| parts.clear()),
+            Self::Not(inside) | Self::Placed(inside, _) => deeper(|| **inside = Self::And(Vec::new())),
+            Self::And(_) | Self::Or(_) | Self::Words { .. } => {}
         }
     }
 }
@@ -116,10 +132,10 @@ pub enum NeededWord {
 #[must_use]
 pub fn needed_words(selection: &Selection, values: &[Vec<String>]) -> Vec<NeededWord> {
     match selection {
-        Selection::And(parts) => parts.iter().flat_map(|part| needed_words(part, values)).collect(),
+        Selection::And(parts) => parts.iter().flat_map(|part| deeper(|| needed_words(part, values))).collect(),
         // Which of them is there is not known.
         Selection::Or(_) | Selection::Not(_) => Vec::new(),
-        Selection::Placed(inside, _) => needed_words(inside, values),
+        Selection::Placed(inside, _) => deeper(|| needed_words(inside, values)),
         Selection::Words { value, which, options } => {
             let texts = values.get(*value).map(Vec::as_slice).unwrap_or_default();
             let all = || texts.iter().flat_map(|text| needed_of(text, options)).collect();

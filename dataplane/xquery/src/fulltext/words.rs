@@ -51,10 +51,7 @@ impl Form {
             word = lower(word);
         }
         if let Some(language) = self.stems_of {
-            // The Greek stemmer of rust-stemmers 1.2 panics on a few words. Such a word is its own stem.
-            if let Ok(stem) = std::panic::catch_unwind(|| language.stemmer().stem(&word).into_owned()) {
-                word = Cow::from(stem);
-            }
+            word = Cow::from(language.stem(&word));
         }
         match word.is_ascii() {
             true => word,

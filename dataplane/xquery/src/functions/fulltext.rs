@@ -1,7 +1,7 @@
 //! Full-text searches. `contains text` becomes a call of `ft:select`, see `syntax/parse/fulltext.rs`.
 
 use super::args::{Args, boolean, each_text, strings};
-use super::limits::SEARCHES_KEPT_MAX;
+use super::limits::{KEPT_BYTES_MAX, SEARCH_BYTES_PER_WORD, SEARCHES_KEPT_MAX};
 use super::signature::{FunctionEntry, function};
 use crate::context::FULL_TEXT_NAMESPACE as FT;
 use crate::eval::CallContext;
@@ -10,7 +10,7 @@ use crate::fulltext::words::{Form, words};
 use crate::fulltext::{Language, Search, plain};
 use crate::syntax::{SELECT, parse_selection};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{Atomic, Item, QueryBudget, Sequence};
+use phoenixmldb_xdm::{Atomic, Item, QueryBudget, Sequence, size};
 use std::sync::Arc;
 
 pub(super) const TABLE: &[FunctionEntry] = &[
@@ -22,20 +22,32 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     function(FT, "is-stop-word", &["xs:string", "xs:string"], "xs:boolean", is_stop_word).required(1),
 ];
 
+/// Estimates the memory of a compiled search. Any character but an ASCII letter or digit may end a word.
+fn search_bytes((text, values): &SearchKey) -> usize {
+    let of_text = |text: &str| {
+        let words = 1 + text.chars().filter(|c| !c.is_ascii_alphanumeric()).count();
+        2 * text.len() + words * SEARCH_BYTES_PER_WORD
+    };
+    of_text(text) + values.iter().flatten().map(|value| of_text(value)).sum::<usize>()
+}
+
 /// The search of a call. Those that were read are kept, because loops use the same one again and again.
 fn kept(
     ctx: &mut CallContext<'_>,
     key: SearchKey,
     read: impl FnOnce(&SearchKey) -> Result<Search>,
 ) -> Result<Arc<Search>> {
-    if let Some(known) = ctx.evaluator.searches.get(&key) {
+    if let Some((known, _)) = ctx.evaluator.searches.get(&key) {
         return Ok(known.clone());
     }
+    let bytes = search_bytes(&key);
+    ctx.fits(bytes)?;
     let search = Arc::new(read(&key)?);
-    if ctx.evaluator.searches.len() >= SEARCHES_KEPT_MAX {
+    let kept_bytes: usize = ctx.evaluator.searches.values().map(|(_, bytes)| bytes).sum();
+    if ctx.evaluator.searches.len() >= SEARCHES_KEPT_MAX || kept_bytes + bytes > KEPT_BYTES_MAX {
         ctx.evaluator.searches.clear();
     }
-    ctx.evaluator.searches.insert(key, search.clone());
+    ctx.evaluator.searches.insert(key, (search.clone(), bytes));
     Ok(search)
 }
 
@@ -66,9 +78,12 @@ fn contains(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
 fn select(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     let mut values = Vec::new();
+    let mut bytes = 0;
     for at in 2..args.count() {
         let mut texts = Vec::new();
         each_text(&ctx.evaluator.dynamic.budget, args.get(at), |text| {
+            bytes += size_of::<String>() + text.len();
+            ctx.fits(bytes)?;
             texts.push(text.to_owned());
             Ok(())
         })?;
@@ -90,8 +105,12 @@ fn score(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let search = simple(ctx, &args)?;
     let budget = &ctx.evaluator.dynamic.budget;
     let mut counted = Vec::new();
+    let mut bytes = 0;
     each_text(budget, args.get(0), |text| {
-        counted.push(search.count(text, budget)?);
+        let (counts, length) = search.count(text, budget)?;
+        bytes += size_of::<(Vec<usize>, usize)>() + size_of_val(counts.as_slice());
+        ctx.fits(bytes)?;
+        counted.push((counts, length));
         Ok(())
     })?;
     let items = counted.len() as f64;
@@ -114,8 +133,10 @@ fn score(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     Ok(counted.iter().map(of_item).collect())
 }
 
-fn tokenize(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+fn tokenize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let text = Args::new(args).text_or_empty(0)?;
+    // Each token takes an item and a text.
+    ctx.fits(words(&text).count().saturating_mul(2 * size::ITEM_BYTES as usize))?;
     Ok(strings(words(&text).map(|word| Form::default().of(word).into_owned())))
 }
 

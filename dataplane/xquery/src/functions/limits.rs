@@ -15,3 +15,20 @@ pub const REGEXES_KEPT_MAX: usize = 64;
 
 /// Number of full-text searches that a query keeps, as for regular expressions.
 pub const SEARCHES_KEPT_MAX: usize = 64;
+
+/// Estimated memory of the regular expressions that a query keeps, in bytes, and the same for its full-text searches:
+/// room for a few of the largest.
+pub const KEPT_BYTES_MAX: usize = 4 * REGEX_SIZE_BYTES_MAX;
+
+/// Size limits with which compiling a regular expression is attempted in turn, in bytes. The library does not report
+/// the size of its result, so the first limit that suffices stands for it.
+pub const REGEX_SIZE_STEPS_BYTES: [usize; 3] = [256 << 10, 4 << 20, REGEX_SIZE_BYTES_MAX];
+
+/// Memory for compiling one byte of a regular expression, in bytes: three syntax trees, built before any size limit applies.
+pub const REGEX_BYTES_PER_BYTE: usize = 512;
+
+/// The same for an escape such as `\w`, in bytes: it stands for up to 800 ranges of characters.
+pub const REGEX_BYTES_PER_ESCAPE: usize = 8 << 10;
+
+/// Memory of one word or operator in a compiled full-text search, in bytes: its nodes in the selection and in the search.
+pub const SEARCH_BYTES_PER_WORD: usize = 256;

@@ -1,12 +1,13 @@
 //! Functions that use regular expressions (F&O 3.1 §5.6).
 
 use super::args::{Args, boolean, strings};
-use super::limits::REGEXES_KEPT_MAX;
+use super::limits::{KEPT_BYTES_MAX, REGEXES_KEPT_MAX};
 use super::regex::{Captures, RegexError, XPathRegex};
 use super::signature::{Depends, FunctionEntry, fun};
 use super::strings::is_xml_space;
 use crate::context::FN_NAMESPACE;
 use crate::eval::CallContext;
+use crate::stack::deeper;
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
 use phoenixmldb_xdm::{ErrorCode, EventSink, Node, QName, Sequence, SinkError, TreeBuilder, size};
 use std::sync::Arc;
@@ -35,8 +36,10 @@ fn compiled(ctx: &mut CallContext<'_>, args: &Args, flags: usize) -> Result<Arc<
     if let Some(known) = ctx.evaluator.regexes.get(&key) {
         return Ok(known.clone());
     }
+    ctx.fits(XPathRegex::compiling_bytes(&key.0))?;
     let regex = Arc::new(XPathRegex::new(&key.0, &key.1).map_err(regex_error)?);
-    if ctx.evaluator.regexes.len() >= REGEXES_KEPT_MAX {
+    let kept_bytes: usize = ctx.evaluator.regexes.values().map(|kept| kept.estimated_bytes()).sum();
+    if ctx.evaluator.regexes.len() >= REGEXES_KEPT_MAX || kept_bytes + regex.estimated_bytes() > KEPT_BYTES_MAX {
         ctx.evaluator.regexes.clear();
     }
     ctx.evaluator.regexes.insert(key, regex.clone());
@@ -93,7 +96,9 @@ fn replace(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         let Some((from, to)) = span(&captures, 0) else { continue };
         out.push_str(&text[at..from]);
         has_room(&out)?;
+        budget.charge(parts.len() as u64)?;
         for part in &parts {
+            has_room(&out)?;
             match part {
                 Part::Text(text) => out.push_str(text),
                 Part::Group(group) => {
@@ -157,7 +162,9 @@ fn tokenize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
     let args = Args::new(args);
     let text = args.text_or_empty(0)?;
     if args.count() == 1 {
-        return Ok(strings(text.split(is_xml_space).filter(|word| !word.is_empty())));
+        let tokens = || text.split(is_xml_space).filter(|word| !word.is_empty());
+        ctx.fits(tokens().count().saturating_mul(2 * size::ITEM_BYTES as usize))?;
+        return Ok(strings(tokens()));
     }
     let regex = compiled(ctx, &args, 2)?;
     check_not_empty(&regex)?;
@@ -239,7 +246,7 @@ fn groups(
         builder.text(&text[at..start])?;
         builder.start_element(&name("group"))?;
         builder.attribute(&QName::local("nr"), &group.to_string(), false)?;
-        groups(builder, regex, text, captures, group, start, end)?;
+        deeper(|| groups(builder, regex, text, captures, group, start, end))?;
         builder.end_element()?;
         at = end;
     }

@@ -189,14 +189,24 @@ fn string_length(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seque
 
 fn normalize_space(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let text = text_or_context(ctx, &Args::new(args))?;
-    let words: Vec<&str> = text.split(is_xml_space).filter(|word| !word.is_empty()).collect();
-    Ok(Sequence::string(words.join(" ")))
+    let mut normalized = String::with_capacity(text.len());
+    for word in text.split(is_xml_space).filter(|word| !word.is_empty()) {
+        if !normalized.is_empty() {
+            normalized.push(' ');
+        }
+        normalized.push_str(word);
+    }
+    Ok(Sequence::string(normalized))
 }
 
-fn normalize_unicode(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+fn normalize_unicode(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     let text = args.text_or_empty(0)?;
     let form = if args.count() > 1 { args.text_or_empty(1)?.trim().to_uppercase() } else { "NFC".to_owned() };
+    if form.starts_with("NFK") {
+        // Compatibility decomposition makes some characters eleven times as long.
+        ctx.fits(DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(text.chars()).map(char::len_utf8).sum())?;
+    }
     let text = match form.as_str() {
         "" => text.to_string(),
         "NFC" => ComposingNormalizerBorrowed::new_nfc().normalize(&text).into_owned(),

@@ -14,6 +14,8 @@ pub(super) struct Cursor<'a> {
     pub(super) text: &'a str,
     pub(super) pos: usize,
     pub(super) depth: usize,
+    /// The number of sequence types around the position.
+    pub(super) type_depth: usize,
     /// An upper bound for the height of the tree that was made so far at the current depth.
     height: usize,
 }
@@ -38,7 +40,7 @@ fn offset(pos: usize) -> u32 {
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { text, pos: 0, depth: 0, height: 0 }
+        Self { text, pos: 0, depth: 0, type_depth: 0, height: 0 }
     }
 
     pub(super) fn rest(&self) -> &'a str {

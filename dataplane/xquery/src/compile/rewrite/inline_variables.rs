@@ -7,6 +7,8 @@
 use super::dependencies::{dependencies, reads};
 use super::{Rewriter, bottom_up, visit};
 use crate::compile::plan::{Clause, Op, Plan, Slot};
+use crate::limits::INLINED_HEIGHT_MAX;
+use crate::stack::deeper;
 
 impl Rewriter {
     pub(super) fn inline_variables(&mut self, plan: &mut Plan) {
@@ -66,7 +68,7 @@ impl Rewriter {
                 self.note("an unused variable was removed");
                 true
             }
-            (1, true) => {
+            (1, true) if height(value) + height(body) <= INLINED_HEIGHT_MAX => {
                 let mut value = Some(std::mem::replace(value, Plan::from(Op::Position)));
                 replace(body, slot, &mut value);
                 self.note("a variable that is used once was inlined");
@@ -75,6 +77,12 @@ impl Rewriter {
             _ => false,
         }
     }
+}
+
+fn height(plan: &Plan) -> usize {
+    let mut highest = 0;
+    visit::children(&plan.op, &mut |child, _| highest = highest.max(deeper(|| height(child))));
+    highest + 1
 }
 
 fn replace(plan: &mut Plan, slot: Slot, value: &mut Option<Plan>) {
@@ -89,4 +97,20 @@ fn replace(plan: &mut Plan, slot: Slot, value: &mut Option<Plan>) {
             replace(child, slot, value);
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compile::compile_program;
+    use crate::context::{NoResolver, Options};
+
+    #[test]
+    fn inlining_does_not_add_up_heights_without_limit() {
+        let chain = " + 1".repeat(500);
+        let clauses: String = (1..=20).map(|n| format!("let $v{n} := $v{}{chain} ", n - 1)).collect();
+        let query = format!("declare variable $v0 external; {clauses} return $v20");
+        let program = compile_program(&query, &Options::default(), &NoResolver).unwrap();
+        assert!((1_000..2 * INLINED_HEIGHT_MAX).contains(&height(&program.body)));
+    }
 }

@@ -13,6 +13,8 @@ mod translate;
 
 pub use parse::RegexError;
 
+use super::limits::{REGEX_BYTES_PER_BYTE, REGEX_BYTES_PER_ESCAPE, REGEX_SIZE_BYTES_MAX, REGEX_SIZE_STEPS_BYTES};
+use crate::stack::for_tree;
 use phoenixmldb_xdm::QueryBudget;
 use std::sync::OnceLock;
 
@@ -28,6 +30,7 @@ pub struct XPathRegex {
     parents: Vec<usize>,
     /// Whether the expression matches the empty string. Set when it is first asked for.
     matches_empty: OnceLock<bool>,
+    estimated_bytes: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -39,23 +42,49 @@ enum Matcher {
 /// Byte ranges of a match and of its groups. Entry 0 is the whole match; groups that did not match are `None`.
 pub type Captures = Vec<Option<(usize, usize)>>;
 
+/// Compiles with the smallest size limit that suffices, and returns that limit too.
+fn linear(text: &str) -> Result<(regex::Regex, usize), regex::Error> {
+    for bytes in REGEX_SIZE_STEPS_BYTES {
+        match regex::RegexBuilder::new(text).size_limit(bytes).build() {
+            Err(regex::Error::CompiledTooBig(_)) => {}
+            built => return built.map(|regex| (regex, bytes)),
+        }
+    }
+    Err(regex::Error::CompiledTooBig(REGEX_SIZE_BYTES_MAX))
+}
+
 impl XPathRegex {
+    /// Estimates the memory that compiling a pattern takes, in bytes.
+    pub(super) fn compiling_bytes(pattern: &str) -> usize {
+        pattern.len() * REGEX_BYTES_PER_BYTE + pattern.matches('\\').count() * REGEX_BYTES_PER_ESCAPE
+    }
+
     /// Compiles a pattern. Errors: `FORX0001` for wrong flags, `FORX0002` for a wrong pattern.
     pub fn new(pattern: &str, flags: &str) -> Result<Self, RegexError> {
+        // The library recurses once for each level of nesting, without checking the stack.
+        for_tree(|| Self::compile(pattern, flags))
+    }
+
+    fn compile(pattern: &str, flags: &str) -> Result<Self, RegexError> {
+        let mut estimated_bytes = Self::compiling_bytes(pattern);
         let flags = parse::Flags::read(flags)?;
         let parsed = parse::parse(pattern, flags)?;
         let matcher = if parsed.has_references {
             Matcher::Backtrack(backtrack::Program::new(&parsed.node, flags)?)
         } else {
             let text = translate::translate(&parsed.node, flags);
-            let built =
-                regex::RegexBuilder::new(&text).size_limit(crate::functions::limits::REGEX_SIZE_BYTES_MAX).build();
-            Matcher::Linear(built.map_err(|error| RegexError::pattern(pattern, &error.to_string()))?)
+            let (regex, bytes) = linear(&text).map_err(|error| RegexError::pattern(pattern, &error.to_string()))?;
+            estimated_bytes += bytes;
+            Matcher::Linear(regex)
         };
         let is_by_line = flags.multi_line && parsed.has_anchors && !parsed.has_references;
         let at_last_line = if is_by_line { Some(backtrack::Program::new(&parsed.node, flags)?) } else { None };
         let (groups, parents) = (parsed.groups, parsed.parents);
-        Ok(Self { matcher, at_last_line, groups, parents, matches_empty: OnceLock::new() })
+        Ok(Self { matcher, at_last_line, groups, parents, matches_empty: OnceLock::new(), estimated_bytes })
+    }
+
+    pub(super) fn estimated_bytes(&self) -> usize {
+        self.estimated_bytes
     }
 
     /// Bytes that a match takes.

@@ -20,12 +20,16 @@ pub(crate) const SELECT: &str = "select";
 
 /// The texts of a selection, in their order, each with its place in the query.
 #[derive(Default)]
-struct Texts(Vec<(Expr, usize, usize)>);
+struct Texts {
+    found: Vec<(Expr, usize, usize)>,
+    /// Only numbers stand in braces. A selection that is read at run time must not contain arbitrarily deep expressions.
+    are_numbered: bool,
+}
 
 /// Reads the second argument of `ft:select`. Error: XPST0003.
 pub(crate) fn parse_selection(text: &str) -> Result<Selection> {
     let mut cursor = Cursor::new(text);
-    let selection = cursor.selection(&mut Texts::default())?;
+    let selection = cursor.selection(&mut Texts { are_numbered: true, ..Texts::default() })?;
     cursor.space()?;
     if cursor.at_end() { Ok(selection) } else { Err(cursor.expected("the end of the selection")) }
 }
@@ -43,7 +47,7 @@ impl Cursor<'_> {
         let mut texts = Texts::default();
         self.selection(&mut texts)?;
         let (mut written, mut values) = (String::new(), Vec::new());
-        for (number, (value, begin, end)) in texts.0.into_iter().enumerate() {
+        for (number, (value, begin, end)) in texts.found.into_iter().enumerate() {
             written += &format!("{}{{{number}}}", &self.text[at..begin]);
             at = end;
             values.push(value);
@@ -135,6 +139,12 @@ impl Cursor<'_> {
         self.space()?;
         let begin = self.pos;
         let value = match self.byte() {
+            b'{' if texts.are_numbered => {
+                self.expect("{")?;
+                self.digits();
+                self.expect("}")?;
+                Expr::empty(self.span(begin))
+            }
             b'{' => self.enclosed()?,
             b'"' | b'\'' => {
                 let text = self.string()?;
@@ -142,7 +152,7 @@ impl Cursor<'_> {
             }
             _ => return Err(self.expected("a string or an enclosed expression")),
         };
-        texts.0.push((value, begin, self.pos));
+        texts.found.push((value, begin, self.pos));
         let which = if self.eat_word("any")? {
             if self.eat_word("word")? { Which::AnyWord } else { Which::Any }
         } else if self.eat_word("all")? {
@@ -155,7 +165,7 @@ impl Cursor<'_> {
         if self.sees_all(&["occurs"])? {
             return Err(self.unsupported("\"occurs\"", ""));
         }
-        Ok(Selection::Words { value: texts.0.len() - 1, which, options: MatchOptions::default() })
+        Ok(Selection::Words { value: texts.found.len() - 1, which, options: MatchOptions::default() })
     }
 
     fn match_options(&mut self) -> Result<MatchOptions> {

@@ -1,5 +1,6 @@
 //! Parses sequence types and kind tests (XQuery 3.1 §2.5.4).
 
+use crate::limits::TYPE_DEPTH_MAX;
 use crate::syntax::ast::{
     Annotation, ElementTest, ItemType, KindTest, Name, Occurrence, Qualifier, SequenceType, SingleType,
 };
@@ -14,7 +15,11 @@ impl Cursor<'_> {
     }
 
     pub(in crate::syntax) fn sequence_type(&mut self) -> Result<SequenceType> {
-        self.nested(|this| {
+        if self.type_depth == TYPE_DEPTH_MAX {
+            return Err(self.error("XPST0003", format!("types are nested more than {TYPE_DEPTH_MAX} levels deep")));
+        }
+        self.type_depth += 1;
+        let parsed = self.nested(|this| {
             this.space()?;
             let start = this.pos;
             if this.sees_all(&["empty-sequence", "("])? {
@@ -26,7 +31,9 @@ impl Cursor<'_> {
             let item = this.item_type()?;
             let occurrence = this.occurrence()?;
             Ok(SequenceType { item: Some(item), occurrence, span: this.span(start) })
-        })
+        });
+        self.type_depth -= 1;
+        parsed
     }
 
     fn occurrence(&mut self) -> Result<Occurrence> {
@@ -152,6 +159,8 @@ impl Cursor<'_> {
             "comment" => KindTest::Comment,
             "namespace-node" => KindTest::NamespaceNode,
             "document-node" if self.sees(")")? => KindTest::Document(None),
+            // Checked first, so that the recursion ends after one level.
+            "document-node" if self.sees_all(&["document-node"])? => return Err(self.expected("an element test")),
             "document-node" => match self.kind_test()? {
                 Some(test @ (KindTest::Element(_) | KindTest::SchemaElement(_))) => {
                     KindTest::Document(Some(Box::new(test)))
