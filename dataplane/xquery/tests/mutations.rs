@@ -1,40 +1,14 @@
-//! Random mutations of documents, queries and JSON: nothing panics, overflows the stack or hangs, and what is parsed
-//! and serialized again stays the same.
-//!
-//! ```text
-//!  tests/fuzz/corpus/{xml,query,json} + seeds below ─► mutate (seeded) ─► check
-//! ```
-//!
-//! The plain run is short and always the same. A long run takes a time and a seed:
-//!
-//! ```text
-//!  FUZZ_SECONDS=300 FUZZ_SEED=7 FUZZ_CURRENT=input ./check --test xquery mutations:: -- --nocapture
-//! ```
-//!
-//! The current input is kept in the file `FUZZ_CURRENT`, so that an input that ends the process is not lost. Inputs
-//! that found a mistake belong into the corpus, which is always run completely.
+//! Random mutations of documents, queries, full-text searches and JSON: nothing panics, overflows the stack or hangs,
+//! and what is parsed and serialized again stays the same. `tests/fuzz/README.md` explains how to run them for longer.
 
-#![allow(clippy::disallowed_methods, reason = "a hang is found by measuring")]
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; what was tried is shown
-
+use phoenixmldb_fuzz::Target;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::{Atomic, Node, NodeKind, ParseOptions, QName, QueryBudget, Sequence, parse_xml};
+use phoenixmldb_xquery::distribute::index_predicates::conditions;
 use phoenixmldb_xquery::syntax::parse_module;
 use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, Query};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-/// Longest time for one input, in a build without optimisation on a busy machine.
-const SLOW: Duration = Duration::from_secs(10);
-
-/// Number of inputs of each kind in the plain run.
-const PLAIN_INPUTS: u64 = 1_500;
-
-/// Longest input, in bytes.
-const INPUT_BYTES_MAX: usize = 4_096;
 
 const XML: &[&str] = &[
     "<a b='1' c=\"&lt;&#10;\"><!-- c --><?p d?>t<b/>&amp;<![CDATA[x]]></a>",
@@ -199,62 +173,51 @@ const PIECES: &[&str] = &[
     "copy $c := ",
 ];
 
-/// A small generator of random numbers, so that a seed always gives the same inputs (xorshift64*).
-struct Random(u64);
+const SEARCHES: &[&str] = &[
+    "wireless AND NOT (wired OR \"noise canceling\") head*",
+    "'wire.{2,5} h.+s .?' all words using wildcards ftand ftnot 'x' using case sensitive",
+    "'the' ftor {('range', 'σπίτι')} any word using stemming using language 'el'",
+    "('wireless' ftand 'the range' using stop words default) ordered window 9 words distance from 0 to 5 words",
+    "('wireless' phrase using diacritics sensitive at start) ftor ('metres' at end) entire content",
+];
 
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound.max(1) as u64).unwrap()
-    }
-
-    fn one<'a, T: ?Sized>(&mut self, of: &[&'a T]) -> &'a T {
-        of[self.below(of.len())]
-    }
-}
-
-fn mutate(random: &mut Random, seeds: &[String]) -> String {
-    let mut chars: Vec<char> = seeds[random.below(seeds.len())].chars().collect();
-    for _ in 0..=random.below(6) {
-        let at = random.below(chars.len() + 1);
-        let end = (at + 1 + random.below(12)).min(chars.len());
-        match random.below(8) {
-            0 => drop(chars.drain(at..end)),
-            1 => drop(chars.splice(at..at, random.one(PIECES).chars())),
-            2 => drop(chars.splice(at..end, random.one(PIECES).chars())),
-            3 => {
-                let part: Vec<char> = chars[at..end].to_vec();
-                let times = 1 + random.below(30);
-                drop(chars.splice(at..at, part.iter().copied().cycle().take(part.len() * times).collect::<Vec<_>>()));
-            }
-            4 => {
-                let other: Vec<char> = seeds[random.below(seeds.len())].chars().collect();
-                let from = random.below(other.len() + 1);
-                let to = from + random.below(other.len() - from + 1);
-                drop(chars.splice(at..end, other[from..to].iter().copied()));
-            }
-            5 if at < chars.len() => {
-                let other = random.below(chars.len());
-                chars.swap(at, other);
-            }
-            6 if at < chars.len() => {
-                chars[at] = char::from_u32(u32::try_from(random.next() % 0x300).unwrap()).unwrap();
-            }
-            _ => chars.truncate(at.max(1)),
-        }
-    }
-    let mut text: String = chars.into_iter().collect();
-    while text.len() > INPUT_BYTES_MAX {
-        text.pop();
-    }
-    text
-}
+const SEARCH_PIECES: &[&str] = &[
+    "(",
+    ")",
+    "\"",
+    "'",
+    "{",
+    "}",
+    "*",
+    ".",
+    ".*",
+    ".{0,9}",
+    "\\",
+    " ",
+    "AND ",
+    "OR ",
+    "NOT ",
+    " ftand ",
+    " ftor ",
+    " ftnot ",
+    " any",
+    " all words",
+    " using wildcards",
+    " using stemming",
+    " using language 'tr'",
+    " using stop words default",
+    " ordered",
+    " window 0 words",
+    " distance at least 1 words",
+    " entire content",
+    "0",
+    "18446744073709551615",
+    "ετε",
+    "İ",
+    "\u{301}",
+    "’",
+    "日本",
+];
 
 /// Everything that a reader sees of a document.
 fn shape(node: &Node) -> Vec<(NodeKind, u16, String, String)> {
@@ -314,56 +277,41 @@ fn check_json(text: &str) {
     drop(run(&format!("{prolog} xml-to-json(json-to-xml($t))"), Some(text)));
 }
 
-fn corpus(kind: &str) -> Vec<String> {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(kind);
-    let mut paths: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    paths.sort();
-    paths.iter().map(|path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned()).collect()
+/// Tries the text as a search string, as a selection, as a word with wildcards, and as the text that is searched.
+fn check_search(text: &str) {
+    let searched = "('Wireless headphones: the range is ten metres. Εσείς παγαίνετε στο σπίτι', $t)";
+    for search in [
+        format!("ft:contains({searched}, $t), ft:score({searched}, $t)"),
+        format!("{searched} contains text {text}"),
+        format!("{searched} contains text {{$t}} using wildcards"),
+        format!("ft:select({searched}, $t, 'the', $t)"),
+    ] {
+        drop(run(&format!("declare variable $t external; {search}"), Some(text)));
+    }
+    drop(conditions(&format!("$Q{{urn:phoenixmldb:fragment}}documents/a[b contains text {text}]"), &[]));
 }
 
-fn fuzz(kind: &str, seeds: &[&str], check: fn(&str)) {
-    let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
-    let seconds = number("FUZZ_SECONDS");
-    let current = std::env::var_os("FUZZ_CURRENT").map(|path| PathBuf::from(path).with_extension(kind));
-    let mut random = Random(number("FUZZ_SEED").unwrap_or(1).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
-    let known = corpus(kind);
-    let seeds: Vec<String> = seeds.iter().map(|seed| (*seed).to_owned()).chain(known.iter().cloned()).collect();
-    let started = Instant::now();
-    let (mut inputs, mut failures) = (0_u64, Vec::new());
-    let mut waiting = seeds.iter();
-    loop {
-        let more = seconds.map_or(inputs < PLAIN_INPUTS, |seconds| started.elapsed().as_secs() < seconds);
-        let input = match waiting.next() {
-            Some(seed) => seed.clone(),
-            None if more => mutate(&mut random, &seeds),
-            None => break,
-        };
-        if let Some(current) = &current {
-            std::fs::write(current, &input).unwrap();
-        }
-        let began = Instant::now();
-        let ended = catch_unwind(AssertUnwindSafe(|| check(&input)));
-        if ended.is_err() || began.elapsed() > SLOW {
-            println!("FOUND {kind} after {:?}: {input:?}", began.elapsed());
-            failures.push(input);
-        }
-        inputs += 1;
-    }
-    println!("{kind}: {inputs} inputs in {:?}", started.elapsed());
-    assert!(failures.is_empty(), "{} inputs failed: {failures:#?}", failures.len());
+fn fuzz(kind: &str, seeds: &[&str], pieces: &[&str], check: fn(&str)) {
+    let target: Target<'_, str> = Target { kind, seeds, pieces };
+    target.fuzz(check);
 }
 
 #[test]
 fn documents_survive_mutation() {
-    fuzz("xml", XML, check_xml);
+    fuzz("xml", XML, PIECES, check_xml);
 }
 
 #[test]
 fn queries_survive_mutation() {
-    fuzz("query", QUERIES, check_query);
+    fuzz("query", QUERIES, PIECES, check_query);
 }
 
 #[test]
 fn json_survives_mutation() {
-    fuzz("json", JSON, check_json);
+    fuzz("json", JSON, PIECES, check_json);
+}
+
+#[test]
+fn full_text_searches_survive_mutation() {
+    fuzz("search", SEARCHES, SEARCH_PIECES, check_search);
 }

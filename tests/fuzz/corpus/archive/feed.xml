@@ -1,0 +1,1 @@
+<!DOCTYPE f [<!ENTITY % p "<!ENTITY e &#39;x&#39;>">%p;<!ATTLIST f xml:lang CDATA "en">]><f xmlns="u" xml:base="http://a/"><e>&e;</e><e/></f>
