@@ -243,6 +243,10 @@ impl Client {
             if error.code == Code::NotLeader && hint.is_some() && is_first {
                 continue;
             }
+            // A node that is shutting down has done nothing, and another node can serve the call without a delay.
+            if error.code == Code::ShuttingDown && is_first && effect == Effect::None && self.inner.options.retry_policy.max_retries > 0 {
+                continue;
+            }
             let again = match effect {
                 Effect::None | Effect::Once | Effect::OnceAsStream | Effect::OnceToContainer => {
                     unreachable || retry::is_retryable(&error)

@@ -149,7 +149,7 @@ impl Client {
     ///
     /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn get_container(&self, name: &str) -> Result<ContainerInfo, ClientError> {
-        let message = GetContainerRequest { name: name.to_owned() };
+        let message = GetContainerRequest { name: name.to_owned(), ..GetContainerRequest::default() };
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(containers(channel).get_container(request).await?.into_inner().container.unwrap_or_default()) }
@@ -266,8 +266,8 @@ impl Client {
     ///
     /// Errors for individual documents: `MALFORMED_DOCUMENT`; `INVALID_ARGUMENT` for an invalid name; `TXN_CONFLICT`.
     ///
-    /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` for a container with a shard
-    /// key path, whose documents must be stored individually. A failed batch may be partially stored and is safe to
+    /// Errors for the whole batch: `CONTAINER_NOT_FOUND`; `TOO_LARGE`; `INVALID_ARGUMENT` if the container has a shard
+    /// key path and the node runs release 0.3.0 or older. A failed batch may be partially stored and is safe to
     /// retry.
     pub async fn put_documents(
         &self,

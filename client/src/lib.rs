@@ -57,6 +57,7 @@ pub mod error;
 pub mod indexes;
 mod leader_cache;
 mod limits;
+mod node_restore;
 pub mod options;
 mod packed_items;
 pub mod peer;
@@ -66,6 +67,7 @@ pub mod restore;
 pub mod retry;
 mod session;
 mod sign_in;
+mod statistics;
 pub mod streams;
 pub mod transaction;
 

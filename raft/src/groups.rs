@@ -242,6 +242,12 @@ impl Groups {
         self.transport.traffic()
     }
 
+    /// The recent round-trip time to each peer that follows this node in any group, by name.
+    #[must_use]
+    pub fn round_trips(&self) -> std::collections::BTreeMap<String, std::time::Duration> {
+        self.transport.round_trips()
+    }
+
     /// How late timers on the Raft runtime fire. If they are late by more than a quarter of the election timeout,
     /// elections are likely.
     #[must_use]

@@ -31,7 +31,7 @@
 //! | [`timing`], `tuning` | timeouts; all settings that can change while groups run |
 //! | [`limits`], [`error`] | bounds, errors |
 //! | [`host`] | the memory and disk space available to the process |
-//! | [`meter`] | counters and latencies |
+//! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
 //! | `testing` | a simulated network and disk, behind the feature of that name |
 //!
 //! **Leaders and elections**
@@ -56,6 +56,7 @@
 //! | `log_budget` | limits the disk space of all logs together |
 //! | `log_size` | how many bytes a log has |
 //! | `lost_entries` | copies whose disk lacks entries that they had |
+//! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
 //! | `supervisor` | decides when a group needs a snapshot, purges its log, and notices when it ends |
 //!
@@ -108,9 +109,11 @@ mod propose;
 mod quorum;
 mod read_barrier;
 mod resign;
+mod round_trips;
 pub mod rpc;
 mod runtime;
 mod runtime_clock;
+mod seed;
 pub mod snapshot;
 pub mod status;
 mod supervisor;

@@ -208,6 +208,10 @@ pub const LOG_WRITE_MS_MAX: u64 = 1_500;
 /// does so again.
 pub const SLOW_DISK_MS: u64 = 30_000;
 
+/// Shard commands that a node with an exhausted disk still accepts from leaders, in bytes: enough to finish small writes and
+/// transactions in flight and to drop containers, and a small part of the space that is left.
+pub const EXHAUSTED_DISK_ALLOWANCE_BYTES: usize = 1 << 20;
+
 /// Time between two looks whether a drill still cuts the network, in milliseconds.
 pub const CUT_POLL_MS: u64 = 50;
 
@@ -224,3 +228,7 @@ pub const COPY_TURN_AFTER_MS_MAX: u64 = 500;
 /// Pause before a node with a slow or full disk asks again who could lead instead, in milliseconds: soon enough for a user, and next to
 /// no work.
 pub const STEP_DOWN_PAUSE_MS: u64 = 500;
+
+/// Smallest append before which a leader asks whether the follower has its entries already, in bytes: sending less costs
+/// no more than asking.
+pub const APPEND_PROBED_BYTES_MIN: usize = 16 << 10;

@@ -27,9 +27,11 @@ use std::time::Duration;
 /// number of voters tolerates no more failures than one voter less, so the last one waits.
 fn next_voters(status: &GroupStatus, wanted: &BTreeSet<u64>) -> Option<BTreeSet<u64>> {
     let lag = |id: &u64| status.last_index.saturating_sub(status.matched.get(id).copied().unwrap_or(0));
+    // However short the log is, a member that has confirmed nothing may not even have opened its replica.
+    let has_answered = |id: &u64| status.matched.get(id).is_some_and(|index| *index > 0);
     let ids = wanted.iter().copied().filter(|id| !status.voters.contains_key(id));
     let (ready, late): (Vec<u64>, Vec<u64>) =
-        ids.partition(|id| status.learners.contains_key(id) && lag(id) <= NEWCOMER_LAG_ENTRIES_MAX);
+        ids.partition(|id| status.learners.contains_key(id) && has_answered(id) && lag(id) <= NEWCOMER_LAG_ENTRIES_MAX);
     if late.is_empty() {
         return (!status.voters.keys().eq(wanted)).then(|| wanted.clone());
     }

@@ -16,7 +16,7 @@ use crate::commit_notices::hold_back;
 use crate::disk_health::{DiskHealth, is_disk_full_reason};
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
-use crate::limits::{APPENDS_IN_FLIGHT_MAX, COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN};
+use crate::limits::{APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN};
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
 use crate::pace::{NewCopies, Pace, rest_after_chunk, rest_after_entries};
@@ -40,7 +40,7 @@ use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -122,11 +122,13 @@ pub(crate) struct Link {
     network: Network,
     peer: Peer,
     lane: Lane,
+    /// The member has not yet been found to lack an entry. It may have been seeded with more than the leader knows of.
+    may_be_ahead: Arc<AtomicBool>,
 }
 
 impl Network {
     fn link(&self, target: u64, node: &Peer, lane: Lane) -> Link {
-        Link { network: self.clone(), peer: Peer { raft_id: target, ..node.clone() }, lane }
+        Link { network: self.clone(), peer: Peer { raft_id: target, ..node.clone() }, lane, may_be_ahead: Arc::new(AtomicBool::new(true)) }
     }
 }
 
@@ -193,6 +195,32 @@ impl Link {
             let (action, id, target) = (RPCTypes::AppendEntries, self.network.own_id, self.peer.raft_id);
             RPCError::Timeout(Timeout { action, id, target, timeout: ttl })
         })
+    }
+
+    /// Asks whether the member already has the entries of a large append, until it is found to lack one. By the log
+    /// matching property, it has them all if it accepts an empty append behind the last.
+    async fn has_entries(&self, request: &AppendEntriesRequest<C>, option: &RPCOption) -> bool {
+        let Some(last) = request.entries.last().filter(|_| self.may_be_ahead.load(Ordering::Relaxed)) else {
+            return false;
+        };
+        let bytes = request.entries.iter().map(|entry| match &entry.payload {
+            openraft::EntryPayload::Normal(command) => command.0.len(),
+            openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
+        });
+        if bytes.sum::<usize>() < APPEND_PROBED_BYTES_MIN {
+            return false;
+        }
+        let probe = AppendEntriesRequest {
+            vote: request.vote,
+            prev_log_id: Some(last.log_id),
+            entries: Vec::new(),
+            leader_commit: request.leader_commit,
+        };
+        let answer = self.append(probe, option).await;
+        if matches!(answer, Ok(AppendEntriesResponse::Conflict)) {
+            self.may_be_ahead.store(false, Ordering::Relaxed);
+        }
+        matches!(answer, Ok(AppendEntriesResponse::Success))
     }
 
     /// Sends one append. openraft's time limit is that of a heartbeat. A large append needs more, and would be repeated
@@ -266,12 +294,20 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         let link = self.clone();
         let requests =
             Box::pin(hold_back(input, self.network.commit_notice_delay, |request| request.entries.is_empty()));
-        let answers = requests.enumerate().map(move |(nth, request)| {
+        // One at a time, so that no append overtakes one that waits for its probe.
+        let requests = Box::pin(requests.then({
+            let (link, option) = (link.clone(), option.clone());
+            move |request| {
+                let (link, option) = (link.clone(), option.clone());
+                async move { (link.has_entries(&request, &option).await, request) }
+            }
+        }));
+        let answers = requests.enumerate().map(move |(nth, (is_held, request))| {
             let (link, option) = (link.clone(), option.clone());
             async move {
                 let prev = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).max(prev);
-                let answer = link.append(request, &option).await?;
+                let answer = if is_held { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
                 let complete = match &answer {
                     AppendEntriesResponse::Success => true,
                     AppendEntriesResponse::PartialSuccess(upto) => *upto == last,

@@ -71,6 +71,11 @@ pub trait Transport: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The recent round-trip time of heartbeats to each peer, by name.
+    fn round_trips(&self) -> std::collections::BTreeMap<String, std::time::Duration> {
+        std::collections::BTreeMap::new()
+    }
+
     /// Sends a snapshot, and returns the receiver's vote, encoded.
     async fn send_snapshot(
         &self,

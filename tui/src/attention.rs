@@ -106,6 +106,8 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
                 let lacks = if node.data { format!(": {short} under-replicated") } else { String::new() };
                 let next = if node.cause.is_empty() {
                     "restart its server".to_owned()
+                } else if let Some(next) = phoenixmldb_status::advice::after_identity_loss(node) {
+                    format!("identity lost: {next}")
                 } else {
                     format!("{}: fix the cause, then restart its server", node.cause)
                 };

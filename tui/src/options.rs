@@ -48,12 +48,8 @@ pub struct Interval(pub u32);
 impl Interval {
     fn parse(text: &str) -> Result<Self, String> {
         let rule = || format!("expected a number and a unit, from {INTERVAL_MS_MIN}ms to {}s", INTERVAL_MS_MAX / 1000);
-        let (number, factor) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
-            (Some(number), _) => (number, 1),
-            (None, Some(number)) => (number, 1_000),
-            (None, None) => return Err(rule()),
-        };
-        let ms = number.parse::<u32>().ok().and_then(|number| number.checked_mul(factor)).ok_or_else(rule)?;
+        let time = phoenixmldb_types::units::duration(text).map_err(|_| rule())?;
+        let ms = u32::try_from(time.as_millis()).map_err(|_| rule())?;
         if (INTERVAL_MS_MIN..=INTERVAL_MS_MAX).contains(&ms) { Ok(Self(ms)) } else { Err(rule()) }
     }
 }
@@ -130,6 +126,7 @@ mod tests {
     fn intervals_have_bounds() {
         assert_eq!(Interval::parse("500ms"), Ok(Interval(500)));
         assert_eq!(Interval::parse("2s"), Ok(Interval(2_000)));
+        assert_eq!(Interval::parse("0.5min"), Ok(Interval(30_000)));
         assert!(Interval::parse("5ms").is_err() && Interval::parse("2h").is_err() && Interval::parse("s").is_err());
     }
 }

@@ -115,12 +115,12 @@ pub struct Part {
 impl Manifest {
     #[must_use]
     pub fn documents(&self) -> u64 {
-        self.containers.iter().map(|container| container.documents).sum()
+        self.containers.iter().map(|container| container.documents).fold(0, u64::saturating_add)
     }
 
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.containers.iter().map(|container| container.bytes).sum()
+        self.containers.iter().map(|container| container.bytes).fold(0, u64::saturating_add)
     }
 
     /// Refuses a manifest that no writer makes.

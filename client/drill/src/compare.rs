@@ -44,7 +44,8 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
             return differs(format!("document {}", one.name));
         }
     }
-    (stage.tell)(&format!("{} documents restored and verified", restored.len()));
+    let noun = if restored.len() == 1 { "document" } else { "documents" };
+    (stage.tell)(&format!("{} {noun} restored and verified", restored.len()));
     Ok(())
 }
 

@@ -68,7 +68,7 @@ impl Stage<'_> {
             left.is_empty()
         };
         self.watcher.until(has_led_all).await;
-        (self.tell)(&format!("{node} leads {shards} shards"));
+        (self.tell)(&format!("{node} leads {shards} {}", if shards == 1 { "shard" } else { "shards" }));
         Ok(())
     }
 

@@ -54,7 +54,9 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
         add(DOWN, format!("{} down", names.join(", ")), next);
     }
     for node in explained {
-        add(DOWN, format!("{} down: {}", node.name, node.cause), "fix the cause, then restart the node");
+        let next = crate::advice::after_identity_loss(node);
+        let next = next.as_deref().unwrap_or("fix the cause, then restart the node");
+        add(DOWN, format!("{} down: {}", node.name, node.cause), next);
     }
     for Advice { what, next } in down().filter_map(|node| out_of_service(cluster, node)) {
         add(DOWN, what, &next);

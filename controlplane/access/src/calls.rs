@@ -90,6 +90,15 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
         ],
     ),
     (
+        "phoenixmldb.v1.RestoreService",
+        &[
+            ("StageBackup", cluster(Operate)),
+            ("EndRestore", cluster(Operate)),
+            // It rewrites documents, removes names, and returns them.
+            ("RepairDirectory", container(&[Get, Put, Delete])),
+        ],
+    ),
+    (
         "phoenixmldb.admin.v1.ClusterService",
         &[
             ("GetCluster", cluster(Monitor)),
@@ -107,10 +116,12 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("MarkRestore", container(&[Container])),
             ("RemoveNode", cluster(Operate)),
             ("RebuildNode", cluster(Operate)),
+            ("PostponeRebuild", cluster(Operate)),
             ("AcceptDataLoss", cluster(Operate)),
             ("ChangeSettings", cluster(Operate)),
             ("Rebalance", cluster(Operate)),
             ("GetSecurity", cluster(Monitor)),
+            ("GetNodeMetrics", cluster(Monitor)),
             ("SetSecurityLevel", cluster(Admin)),
             ("CreateJoinToken", cluster(Admin)),
         ],

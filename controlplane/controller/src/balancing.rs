@@ -462,9 +462,9 @@ impl Balancer<'_> {
             return format!("{} cannot move to {to}: {reason}", subject(group));
         }
         if !even_leaders(&self.nodes(), &shards.refs(), &|_| false).is_empty() {
-            return "leaders are temporarily pinned by an operator".to_owned();
+            return crate::pins::describe(self.state, self.now_ms);
         }
-        "leaders are returning to their preferred nodes".to_owned()
+        crate::pins::LEADERS_RETURNING.to_owned()
     }
 
     fn copy_step(&self, one: &CopyMove, shards: &Shards) -> BalanceStep {

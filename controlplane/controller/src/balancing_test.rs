@@ -265,7 +265,7 @@ fn leaders_that_an_operator_has_chosen_stay_for_a_while() {
     cluster.apply(&Command::Arrange { shards: arranged, clock: Vec::new(), now_ms });
     cluster.settle();
     assert_eq!(cluster.load()[1], (16, 16));
-    assert_eq!(cluster.view().waits_for, "leaders are temporarily pinned by an operator");
+    assert!(cluster.view().waits_for.starts_with("an operator has pinned leaders for another 9m"));
     cluster.now += Duration::from_secs(600);
     cluster.settle();
     let mut leads: Vec<usize> = cluster.load().iter().map(|(_, leads)| *leads).collect();

@@ -397,6 +397,11 @@ fn node_views(
             lag_ms,
             lag_unknown: copies().any(|replica| replica.lag_unknown),
             load: heartbeat.map(|heartbeat| heartbeat.load),
+            round_trips: heartbeat
+                .iter()
+                .flat_map(|heartbeat| &heartbeat.round_trips_ms)
+                .map(|(peer, time_ms)| phoenixmldb_proto::admin::PeerRoundTrip { peer: peer.clone(), time_ms: *time_ms })
+                .collect(),
             last_seen_ms: silent_ms,
             raft_id: node.raft_id.to_string(),
             clock_offset_ms: trends.clock_offset_ms(&node.name),

@@ -8,6 +8,7 @@ use crate::limits::{HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPER
 use crate::machine::{ControlMachine, STATE_FILE};
 use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
+use crate::postponed::PostponedRebuilds;
 use crate::stalls::Stalls;
 use crate::trends::Trends;
 use bytes::Bytes;
@@ -37,6 +38,7 @@ pub struct Controller {
     pub(crate) trends: Mutex<Trends>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
+    pub(crate) postponed: Mutex<PostponedRebuilds>,
     /// Locked before `heartbeats` where both are needed.
     pub(crate) absentees: Mutex<Absentees>,
     pub(crate) membership: Membership,
@@ -87,6 +89,7 @@ impl Controller {
             trends,
             failed_moves,
             stalls,
+            postponed: Mutex::default(),
             absentees: Mutex::default(),
             membership,
             settings,
@@ -297,6 +300,7 @@ impl Controller {
             });
             cluster.balance = Some(BalanceView { steps: Vec::new(), ..balance });
         }
+        crate::cluster_view::note_leader_changes(&mut cluster);
         cluster.problems.extend(self.failed_moves.lock().problems());
         self.absentees.lock().annotate(&mut cluster.nodes);
         cluster

@@ -130,6 +130,8 @@ impl Planner<'_> {
             Some("is in maintenance")
         } else if self.heartbeats.health(name, self.now) != Health::Healthy {
             Some("is not responding")
+        } else if self.heartbeats.get(name).is_some_and(|last| !self.state.admits_generation(last.command_generation)) {
+            Some("runs an earlier version")
         } else {
             None
         }
@@ -165,6 +167,10 @@ impl Planner<'_> {
 
     /// Why no node can take one more copy of a group, in words.
     pub(crate) fn why_no_target(&self, group: GroupId) -> String {
+        let mut rebuilt = self.state.shards.copies(group).iter().filter_map(|copy| self.state.lost_disk_of(&copy.node));
+        if let Some(node) = rebuilt.find(|node| self.state.announced.keys().any(|name| name.as_str() == *node)) {
+            return format!("waiting for {node} to rejoin with an empty data directory");
+        }
         let obstacles = self.obstacles(group).into_iter();
         let unfit: Vec<String> = obstacles.filter_map(|(name, why)| Some(format!("{name} {}", why?))).collect();
         match unfit.is_empty() {

@@ -20,6 +20,8 @@ pub struct Heartbeat {
     pub boot_id: u64,
     pub uptime_s: u64,
     pub load: NodeLoad,
+    /// The round-trip time to each peer that follows the node, by name.
+    pub round_trips_ms: BTreeMap<String, f64>,
     pub notes: Vec<String>,
     /// The epoch of the shard map that the node has.
     pub epoch: Epoch,

@@ -83,7 +83,7 @@ impl Controller {
     /// Records that all nodes know the newest commands, as soon as that is so. Later, when one of them is lost, nobody could
     /// tell, and the command that replaces it, or a new index, would be refused.
     async fn raise_generation(&self, state: &ClusterState, now_ms: u64) -> Result<(), PublicError> {
-        if state.generation.min(state.index_generation) >= GENERATION {
+        if state.cluster_generation() >= GENERATION {
             return Ok(());
         }
         let voters = self.group.status().voters;

@@ -15,6 +15,7 @@
 //! | `capacity` | which nodes have the disk space for another replica; pure |
 //! | `change_settings` | operators change settings of the running cluster |
 //! | [`removal`] | operators remove nodes, and replace lost disks |
+//! | [`absentees`] | silent members, and whether they are running on an empty disk; pure |
 //! | `access` | admins change users, roles and keys |
 //! | `data_loss` | operators let shards go on without their majority |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
@@ -25,6 +26,7 @@
 //! | `balancing`, `request_rates` | when copies and leaders move to even out the nodes, and how busy each shard is; pure |
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
+//! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
 //! | [`machine`], [`durable_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
 //! | [`peers`], [`time_span`], [`limits`] | calls to the replicas of other nodes; `3d 4h`; bounds |
@@ -33,6 +35,7 @@
 
 #![allow(missing_docs)] // only our own crates import this one
 
+pub mod absentees;
 mod access;
 mod balancing;
 mod capacity;
@@ -43,6 +46,7 @@ pub mod controller;
 mod copies;
 mod data_loss;
 pub mod durable_file;
+mod event_text;
 #[cfg(test)]
 mod fixture;
 pub mod heartbeats;
@@ -51,15 +55,19 @@ mod index_changes;
 mod leader_duties;
 mod leadership;
 pub mod limits;
+mod log_ages;
 pub mod machine;
 mod maintenance;
 pub mod membership;
 mod mover;
 mod operations;
 pub mod peers;
+mod pins;
 pub mod problems;
 pub mod removal;
 mod request_rates;
+mod postponed;
+mod restores;
 mod security;
 mod security_view;
 mod stalls;

@@ -148,3 +148,7 @@ pub const REQUESTS_AVERAGED_MS: u64 = 120_000;
 
 /// Refused calls of all nodes that a view of the cluster has, in calls: as many as a dashboard shows.
 pub const REFUSALS_SHOWN_MAX: usize = 20;
+
+/// Longest postponement of a rebuild by one call, in milliseconds: shards lack a replica meanwhile, so a command that has
+/// gone away must not delay the rebuild for long.
+pub const REBUILD_POSTPONED_MS_MAX: u64 = 60_000;

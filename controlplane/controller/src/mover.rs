@@ -33,6 +33,7 @@ impl Controller {
             let Steps { changes, command, failed } =
                 steps(&state, &self.heartbeats.lock(), &self.failed_moves.lock(), now, self.clock.wall_ms());
             futures::future::join_all(changes.iter().map(|change| self.change_members(&state, change))).await;
+            let command = command.and_then(|command| self.postponed.lock().filter(command, now));
             if let Some(command) = command
                 && self.propose_or_log(&command).await
             {
@@ -59,7 +60,7 @@ impl Controller {
         let state = self.state.borrow().clone();
         let is_paused = state.balancing == Balancing::Paused;
         if dry_run {
-            return Ok(self.balance(&state, PLAN_STEPS_MAX));
+            return Ok(self.rebalance_plan(&state));
         }
         let (balancing, text) = if pause || resume {
             if is_paused == pause {
@@ -77,7 +78,9 @@ impl Controller {
             if let Some(obstacle) = self.balancing_obstacle(&state).filter(|_| !view.balanced) {
                 return Err(PublicError::new(Code::Refused, obstacle).help("phoenixmldb-cluster status"));
             }
-            if view.steps.is_empty() {
+            let was_pinned = self.release_pins(&state).await?;
+            let can_improve = !view.balanced && (was_pinned || view.waits_for == crate::pins::LEADERS_RETURNING);
+            if view.steps.is_empty() && !can_improve {
                 return Ok(view);
             }
             let moves_max = if moves_max == 0 { BALANCING_MOVES_DEFAULT } else { moves_max };

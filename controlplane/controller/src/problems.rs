@@ -52,7 +52,7 @@ pub(crate) fn size(bytes: u64) -> String {
 
 /// Free bytes of a disk, and all that it has for programs. Blocks that are reserved for the system count as used, as in
 /// `df`. `None`: the node does not say.
-fn room(load: &NodeLoad) -> Option<(u64, u64)> {
+pub(crate) fn room(load: &NodeLoad) -> Option<(u64, u64)> {
     let free = match load.wall_ms {
         // Older releases say only how much is used.
         0 => load.disk_total_bytes.saturating_sub(load.disk_used_bytes),
@@ -75,7 +75,8 @@ pub fn is_disk_exhausted(load: &NodeLoad) -> bool {
 }
 
 /// What is to stay free of a disk, in bytes.
-fn reserve(all: u64) -> u64 {
+#[must_use]
+pub fn reserve(all: u64) -> u64 {
     (all / 100 * DISK_FULL_PERCENT).clamp(DISK_FULL_BYTES_MIN, DISK_FULL_BYTES_MAX)
 }
 
@@ -120,6 +121,7 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
         found.extend(known.clock(name));
     }
     found.extend(known.database_time());
+    found.extend(crate::restores::unfinished(known.state));
     found.sort_by_key(|problem| ["error", "warn"].iter().position(|level| *level == problem.level).unwrap_or(2));
     found
 }

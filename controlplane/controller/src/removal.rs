@@ -79,6 +79,14 @@ impl Controller {
         self.propose(&command).await.map(drop)
     }
 
+    /// Keeps the shards of a node's lost disk from being re-replicated for a while.
+    #[boxed]
+    pub async fn postpone_rebuild(&self, node: NodeName, postpone_ms: u64) -> Result<(), PublicError> {
+        self.confirm_leader().await?;
+        self.postponed.lock().set(node, postpone_ms, self.clock.monotonic());
+        Ok(())
+    }
+
     /// The disk of a node is lost: its copies are made again, and its name is free for a process with an empty folder.
     /// Returns the name that stands for the lost disk until then, and the number of its copies. A repeated call changes
     /// nothing, and returns the same.

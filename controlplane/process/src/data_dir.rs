@@ -8,18 +8,25 @@
 //! | `map.json` | the latest cluster map, so that the node can serve without controllers |
 //! | `bootstrap.json` | what `init` or `join` recorded for the first start |
 //! | `control.state` | the state of the control group at its last snapshot |
+//! | `reserved-space` | disk space that is released when the disk is full, see `ballast.rs` |
 //! | `raftdb/`, `datadb/` | Raft logs; documents |
 
 use crate::error::StartError;
 use fs_err as fs;
 use fs2::FileExt;
 use phoenixmldb_controller::durable_file::write_durably;
-use phoenixmldb_types::{NodeName, RaftId};
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::{GENERATION, NodeName, RaftId};
 use serde::{Deserialize, Serialize};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 const FORMAT: u32 = 1;
+
+const IDENTITY_FILE: &str = "node.json";
+
+/// The format of `node.json` once it records a generation. Releases that do not know generations refuse it.
+const MARKED_FORMAT: u32 = 2;
 
 /// The version of a file, if it has one.
 #[derive(Deserialize)]
@@ -40,6 +47,9 @@ pub struct Identity {
     /// were.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_near_only: bool,
+    /// The cluster generation that the node has seen. Its logs and data may use the features of that generation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    generation: Option<u32>,
 }
 
 /// The folder, locked as long as this value lives.
@@ -88,7 +98,14 @@ impl DataDir {
 
     /// The identity of the disk, which gets one if it has none. Error: the disk belongs to a node of another name.
     pub fn identity(&self, name: &NodeName) -> Result<Identity, StartError> {
-        if let Some(identity) = self.read::<Identity>("node.json")? {
+        if let Some(identity) = self.read::<Identity>(IDENTITY_FILE)? {
+            if let Some(generation) = identity.generation.filter(|generation| *generation > GENERATION) {
+                let reason = format!(
+                    "the cluster has been upgraded to generation {generation}, and this version has generation \
+                     {GENERATION}; use the version that wrote it"
+                );
+                return Err(StartError::DataDir { path: self.path.join(IDENTITY_FILE), reason });
+            }
             if identity.node_id != *name {
                 return Err(StartError::OtherNode {
                     path: self.path.clone(),
@@ -99,9 +116,23 @@ impl DataDir {
             return Ok(identity);
         }
         let identity =
-            Identity { format: FORMAT, node_id: name.clone(), raft_id: RaftId(random()), answers_near_only: true };
-        self.write("node.json", &identity)?;
+            Identity { format: FORMAT, node_id: name.clone(), raft_id: RaftId(random()), answers_near_only: true, generation: None };
+        self.write(IDENTITY_FILE, &identity)?;
         Ok(identity)
+    }
+
+    /// Records the cluster's generation, so that an earlier release refuses to start on this directory. Call it before
+    /// anything uses that generation.
+    pub fn mark_generation(&self, generation: u32) -> Result<(), StartError> {
+        if generation < FIRST_PUBLISHED_GENERATION {
+            return Ok(());
+        }
+        match self.read::<Identity>(IDENTITY_FILE)? {
+            Some(identity) if identity.generation < Some(generation) => {
+                self.write(IDENTITY_FILE, &Identity { format: MARKED_FORMAT, generation: Some(generation), ..identity })
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Reads a file of the folder. `None`: there is no such file. Error: it is damaged, or has another format.
@@ -110,7 +141,7 @@ impl DataDir {
         let fault = |reason: String| StartError::DataDir { path: path.clone(), reason };
         match fs::read(&path) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
-                Ok(Format { format: Some(format) }) if format != FORMAT => {
+                Ok(Format { format: Some(format) }) if format != FORMAT && (name, format) != (IDENTITY_FILE, MARKED_FORMAT) => {
                     Err(fault(format!("unsupported format {format}, expected {FORMAT}; use the version that wrote it")))
                 }
                 _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| fault(error.to_string())),
@@ -173,13 +204,28 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let open = DataDir::open(folder.path()).unwrap();
         for (file, text) in [
-            ("node.json", r#"{"format":2,"nodeId":"node1","raftId":7}"#),
-            ("bootstrap.json", r#"{"format":2,"whatever":true}"#),
+            ("node.json", r#"{"format":3,"nodeId":"node1","raftId":7}"#),
+            ("bootstrap.json", r#"{"format":3,"whatever":true}"#),
         ] {
             std::fs::write(folder.path().join(file), text).unwrap();
             let message = open.read::<Identity>(file).unwrap_err().to_string();
-            assert!(message.contains(file) && message.contains("unsupported format 2, expected 1"), "{message}");
+            assert!(message.contains(file) && message.contains("unsupported format 3, expected 1"), "{message}");
         }
+    }
+
+    #[test]
+    fn a_directory_is_marked_against_earlier_releases() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = DataDir::open(folder.path()).unwrap();
+        let disk = open.identity(&name("node1")).unwrap().raft_id;
+        let format_after = |generation| {
+            open.mark_generation(generation).unwrap();
+            open.identity(&name("node1")).map(|identity| (identity.format, identity.raft_id))
+        };
+        assert_eq!(format_after(10).unwrap(), (1, disk), "a rollback is still possible");
+        assert_eq!(format_after(GENERATION).unwrap(), (2, disk));
+        assert_eq!(format_after(10).unwrap(), (2, disk));
+        assert!(format_after(GENERATION + 1).unwrap_err().to_string().contains("has been upgraded to generation"));
     }
 
     #[test]

@@ -20,20 +20,24 @@
 //! | [`security`] | certificates: of the node, of its client port, and the authorities that sign them |
 //! | [`rpc`], [`view`] | the services that every node has, and the cluster as any node can show it |
 //! | `raft_settings` | the Raft groups follow the settings that operators change |
+//! | `disk_monitor`, `ballast` | watches the free disk space; sets space aside for a full disk |
 //! | `drills` | recovery drills ask the process for faults |
 //! | `hand_over` | a node in maintenance lets others lead |
 //! | [`control_plane`] | calls to the control leader; registration, cluster map, heartbeats |
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
+//! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
 //! | [`standalone`] | a process that has only the controller role |
 //! | [`error`], [`limits`] | why a node does not start; bounds |
 
 #![allow(missing_docs)] // only our own programs import this crate
 
 mod audit;
+mod ballast;
 pub mod config;
 pub mod control_plane;
 pub mod data_dir;
 pub mod descriptors;
+mod disk_monitor;
 mod drills;
 mod duplicate_check;
 pub mod error;
@@ -52,6 +56,7 @@ pub mod rpc;
 pub mod security;
 pub mod signals;
 pub mod standalone;
+pub mod verify;
 pub mod view;
 
 pub use control_plane::link::Link;

@@ -5,6 +5,13 @@
 /// together find each other at once.
 pub const HELLO_INTERVAL_MS: u64 = 200;
 
+/// Time between two calls of the control leader to a silent member, in milliseconds: a node with an empty disk is found
+/// before it counts as down.
+pub const RECALL_INTERVAL_MS: u64 = 500;
+
+/// How long a node goes by the last such call, in milliseconds: longer than a new control leader takes to repeat it.
+pub const RECALL_VALID_MS: u64 = 15_000;
+
 /// Shortest time between two snapshots of a cluster watch, in milliseconds: a screen need not show more.
 pub const WATCH_INTERVAL_MS_MIN: u64 = 100;
 

@@ -11,6 +11,7 @@ use crate::control_plane::link::Link;
 use crate::control_plane::own_controller::{ControllerConfig, OwnController, votes};
 use crate::data_dir::{DataDir, new_boot_id};
 use crate::descriptors::Descriptors;
+use crate::disk_monitor;
 use crate::drills::follow_drills;
 use crate::error::StartError;
 use crate::forming::greeting::Hello;
@@ -28,6 +29,7 @@ use crate::readiness::Readiness;
 use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
 use crate::rpc::control::{ControlRpc, Rejections};
+use crate::rpc::node_metrics::MetricsRpc;
 use crate::security::certificate_files::CertificateFiles;
 use crate::security::follow::Follower;
 use crate::security::given_users;
@@ -85,6 +87,7 @@ impl Process {
         // Other users must not read the files of this process.
         umask(Mode::RWXG | Mode::RWXO);
         let descriptors = Descriptors::raised();
+        disk_monitor::make_room_to_start(&config.data);
         let dir = Arc::new(DataDir::open(&config.data)?);
         let identity = dir.identity(&config.node_id)?;
         let readiness = Readiness::new("starting", config.clock.clone());
@@ -254,7 +257,9 @@ impl Process {
         };
         let (cluster_id, runtime) = (config.cluster_id.clone(), self.config.raft_runtime.clone());
         let transport = rpc::GrpcTransport::new(cluster_id, self.own.raft_id.0, self.addresses.clone(), runtime);
-        Ok(Groups::new(config, Arc::new(log), transport))
+        let groups = Groups::new(config, Arc::new(log), transport);
+        disk_monitor::start(self.dir.path(), &groups).map_err(|error| StartError::Fault(error.to_string()))?;
+        Ok(groups)
     }
 
     /// Starts the controller, if this node is a voter of the control group or is to become one. Otherwise it starts when
@@ -305,6 +310,7 @@ impl Process {
             zone: self.config.zone.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             boot_id: self.greeting_state.lock().boot_id,
+            generation: phoenixmldb_types::GENERATION,
         };
         let known = self.dir.read::<ClusterMap>("map.json")?;
         let (given, dir, addresses) = (self.config.given.clone(), self.dir.clone(), self.addresses.clone());
@@ -342,6 +348,8 @@ impl Process {
         tokio::spawn(follower.run(link.map()));
         let control = ControlRpc::new(self.greeting_state.clone(), self.rejections.clone(), controller, signer, link);
         peer.add_service(ControlServiceServer::new(control));
+        let relayed_metrics = MetricsRpc::new(self.own.raft_id);
+        peer.add_service(relayed_metrics.service());
         add_peer(&mut peer);
         self.peer_port.serve(peer.routes().prepare().into_axum_router().fallback(wrong_port));
 
@@ -379,6 +387,7 @@ impl Process {
             families.extend(more());
             async move { Scraped { families, control_applied: None } }.boxed()
         });
+        relayed_metrics.provide(process.clone());
         let shown = view.clone();
         let cluster: Scrape = Arc::new(move || {
             let view = shown.clone();
@@ -396,7 +405,7 @@ impl Process {
         if !self.config.data_role {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));
         }
-        let all = http.merge(served);
+        let all = http.merge(served).layer(axum::middleware::map_response(crate::ports::oversized::explain));
         let guarded = all.layer(axum::middleware::from_fn_with_state(gate, gate::check));
         self.client_port.serve(guarded.layer(axum::middleware::from_fn(listing)));
         Ok(view)

@@ -14,6 +14,7 @@ use crate::{
     access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, restores,
     settings,
 };
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created or deleted a container changes nothing more: it gets its first
@@ -23,9 +24,14 @@ pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
     if let Some((_, outcome)) = call_id.and_then(|id| state.calls.iter().find(|(known, _)| *known == id)) {
         return outcome.clone();
     }
+    let generation = state.cluster_generation();
     let outcome = change(state, command).unwrap_or_else(Outcome::Refused);
     if !matches!(outcome, Outcome::Refused(_)) {
         state.generation = state.generation.max(command.generation());
+    }
+    // Earlier releases do not count a new generation as a change of the map, and all replicas have to agree.
+    if state.cluster_generation() > generation.max(FIRST_PUBLISHED_GENERATION - 1) {
+        state.version += 1;
     }
     if let (Some(id), Outcome::Container(_, true) | Outcome::ContainerDeleted(Some(_))) = (call_id, &outcome) {
         state.calls.push_back((id, outcome.clone()));

@@ -7,6 +7,7 @@ use crate::limits::{EVENT_TEXT_BYTES_MAX, EVENTS_MAX};
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     Access, CallId, ClusterId, ClusterMap, ContainerName, GroupId, MapContainer, MapNode, NodeName, RaftId, Security,
@@ -172,7 +173,21 @@ impl ClusterState {
             settings: self.settings.clone(),
             security: self.security.clone(),
             access: self.access.clone(),
+            generation: self.cluster_generation(),
         })
+    }
+
+    /// The generation that every controller and every data node has reached.
+    #[must_use]
+    pub fn cluster_generation(&self) -> u32 {
+        self.generation.min(self.index_generation)
+    }
+
+    /// Whether a node of this generation may join and hold replicas. Releases before the first published generation do
+    /// not report theirs when they register, so until then every node may.
+    #[must_use]
+    pub fn admits_generation(&self, generation: u32) -> bool {
+        self.cluster_generation() < FIRST_PUBLISHED_GENERATION || generation >= self.cluster_generation()
     }
 
     pub fn data_nodes(&self) -> impl Iterator<Item = &MapNode> {

@@ -58,7 +58,7 @@ mod placing;
 pub mod refusal;
 mod restores;
 pub mod settings;
-pub mod units;
+mod units;
 
 #[cfg(test)]
 mod apply_test;

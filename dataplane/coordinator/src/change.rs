@@ -109,6 +109,8 @@ mod tests {
             settings: Settings::default(),
             security: Default::default(),
             access: Arc::default(),
+            restores: Default::default(),
+generation: phoenixmldb_types::GENERATION,
         };
         Router::new(NodeName::parse("n").unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe())
     }

@@ -4,7 +4,7 @@
 //! `query`.
 
 use crate::change::{DocumentKey, Write};
-use crate::documents::nodes_asked::NodesAsked;
+use crate::generation::ProbedPeers;
 use crate::error::CoordinatorError;
 use crate::kept_queries::KeptQueries;
 use crate::kept_trees::KeptTrees;
@@ -12,7 +12,7 @@ use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
 use crate::memory_pool::{MemoryReservation, QueryAdmission};
 use crate::query::compiled::{CompileKey, CompiledQuery};
 use crate::running_queries::RunningQueries;
-use crate::shards::retry::{LeaderWait, RequestKind, Standing, ask_any, ask_leader};
+use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::shards::transport::{ControlPlane, Read, ReadConsistency, ShardTransport, TransportError};
 use crate::slow_queries::SlowQueries;
@@ -20,7 +20,7 @@ use crate::transactions::table::TransactionTable;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
-use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, ShardId};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,11 +38,12 @@ pub struct Coordinator {
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
     kept_queries: Arc<KeptQueries<CompileKey, CompiledQuery>>,
-    nodes_asked: Arc<NodesAsked>,
-    nodes_asked_for_blocks: Arc<NodesAsked>,
+    probed_peers: Arc<ProbedPeers>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
     /// A strong read that finds no leader is repeated as a stale read.
     has_stale_fallback: bool,
+    /// Puts store their text as it is, because it is restored from a backup.
+    is_verbatim: bool,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
     call: Call,
 }
@@ -60,10 +61,10 @@ impl Coordinator {
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
             kept_queries: Arc::default(),
-            nodes_asked: Arc::default(),
-            nodes_asked_for_blocks: Arc::default(),
+            probed_peers: Arc::default(),
             kept_trees: None,
             has_stale_fallback: false,
+            is_verbatim: false,
             call: Call::unrestricted(),
         }
     }
@@ -72,6 +73,12 @@ impl Coordinator {
     #[must_use]
     pub fn with_transaction_bytes_max(self, bytes: u64) -> Self {
         Self { transaction_bytes_max: bytes.min(TRANSACTION_BYTES_MAX), ..self }
+    }
+
+    /// Sets the limit on the buffered changes of all open transactions together, in bytes.
+    #[must_use]
+    pub fn with_buffered_bytes_max(self, bytes: u64) -> Self {
+        Self { transactions: Arc::new(TransactionTable::new(bytes)), ..self }
     }
 
     /// Sets another bound on the memory of all queries together, in bytes.
@@ -102,9 +109,8 @@ impl Coordinator {
         self.queries.reservation()
     }
 
-    /// Whether the other nodes know uploads, and documents that refer to blocks.
-    pub(crate) fn nodes_asked_for_blocks(&self) -> &NodesAsked {
-        &self.nodes_asked_for_blocks
+    pub(crate) fn probed_peers(&self) -> &ProbedPeers {
+        &self.probed_peers
     }
 
     pub(crate) fn kept_queries(&self) -> &KeptQueries<CompileKey, CompiledQuery> {
@@ -129,6 +135,19 @@ impl Coordinator {
     /// A clone for the same caller, who needs something else on the containers that are looked up.
     pub(crate) fn needing(&self, needed: Permissions) -> Self {
         self.for_call(&self.call.needing(needed))
+    }
+
+    /// A clone for one put. A verbatim put bypasses the container's settings, so it needs the right to change them.
+    #[must_use]
+    pub fn verbatim_if(&self, is_verbatim: bool) -> Self {
+        if !is_verbatim {
+            return self.clone();
+        }
+        Self { is_verbatim, ..self.needing(Permissions::of(&[Permission::Put, Permission::Container])) }
+    }
+
+    pub(crate) fn is_verbatim(&self) -> bool {
+        self.is_verbatim
     }
 
     pub(crate) fn call(&self) -> &Call {
@@ -176,11 +195,6 @@ impl Coordinator {
     /// The queries that clients asked of this node.
     pub(crate) fn running_queries(&self) -> &Arc<RunningQueries> {
         &self.running_queries
-    }
-
-    /// Which names the other nodes can store.
-    pub(crate) fn nodes_asked(&self) -> &NodesAsked {
-        &self.nodes_asked
     }
 
     /// The container with this name. If the map of this node does not list the container, it may just have been created
@@ -296,18 +310,7 @@ impl Coordinator {
         F: Fn(MapNode, Duration) -> Fut,
         Fut: Future<Output = Result<T, TransportError>>,
     {
-        let transport = &self.transport;
-        let standing = |node: MapNode, limit| async move {
-            // Only a leader answers questions about transactions. This transaction does not exist, so the answer costs
-            // almost nothing.
-            let no_transaction = TxnId { anchor: shard, start_ts: Timestamp::ZERO };
-            match transport.transaction(&node, shard, no_transaction, limit).await {
-                Ok(_) => Standing::Leads,
-                Err(TransportError::Unreachable(_) | TransportError::Lost(_)) => Standing::Silent,
-                Err(_) => Standing::Follows,
-            }
-        };
-        ask_leader(&self.router, shard, deadline, kind, self.leader_wait(kind), standing, ask).await
+        ask_leader(&self.router, shard, deadline, kind, self.leader_wait(kind), &self.transport, ask).await
     }
 
     /// Asks a replica that may serve this kind of read: the leader, or any replica.
@@ -336,6 +339,7 @@ impl Coordinator {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
+        self.admit(command).await?;
         let transport = &self.transport;
         self.ask_leader(shard, deadline, RequestKind::IdempotentWrite, |node, left| async move {
             transport.write(&node, shard, command, left).await

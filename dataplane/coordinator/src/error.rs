@@ -217,6 +217,9 @@ pub enum CoordinatorError {
     /// A bound on requests or memory is reached.
     #[error("overloaded: {what}")]
     Overloaded { what: String },
+    /// The node is draining its transactions before it exits.
+    #[error("this node is shutting down and accepts no new transactions")]
+    ShuttingDown,
     /// The disks of a shard are full.
     #[error("{why}")]
     ReadOnly { why: String },
@@ -337,6 +340,7 @@ impl CoordinatorError {
             }
             Self::TransactionUnknown { .. } => Code::OutcomeUnknown,
             Self::Overloaded { .. } => Code::Overloaded,
+            Self::ShuttingDown => Code::ShuttingDown,
             Self::ReadOnly { .. } => Code::ReadOnly,
             Self::Control { code, .. } => *code,
             Self::Internal { .. } => Code::Internal,
@@ -363,6 +367,11 @@ impl CoordinatorError {
             Self::Malformed { error, .. } => {
                 return format!("correct the document at line {}, column {}", error.line, error.column);
             }
+            Self::TooLarge {
+                what: "the document" | "the encoded document",
+                max: phoenixmldb_types::limits::DOCUMENT_BYTES_MAX,
+                ..
+            } => "put it by itself and outside a transaction, as a stream: PutDocumentStream",
             Self::TooLarge { .. } | Self::TooManyDocuments { .. } => "split it into smaller parts",
             Self::ContainerNotFound { name } => {
                 return format!("create it first: phoenixmldb-cluster container create {name}");
@@ -390,6 +399,7 @@ impl CoordinatorError {
             Self::WrongEpoch { .. } | Self::Overloaded { .. } => "retry shortly",
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
+            Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",
             Self::TooOld { .. } => "omit the timestamp, or use a later one",
             Self::TooManyResults { .. } => "raise max_results (--max-results), or truncate the result (--truncate)",
             Self::QueryKilled { documents_changed: 0 } => {

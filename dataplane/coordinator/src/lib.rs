@@ -39,6 +39,7 @@ mod coordinator;
 pub mod crash_point;
 pub mod documents;
 mod error;
+mod generation;
 pub mod item_size;
 mod kept_queries;
 mod kept_trees;

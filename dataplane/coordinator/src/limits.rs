@@ -100,12 +100,11 @@ pub const VARIABLES_BYTES_MAX: usize = 1 << 20;
 /// Containers whose documents are counted at the same time, in containers: each count asks all shards.
 pub const CONTAINERS_COUNTED_MAX: usize = 16;
 
-/// How long a node is asked whether it can store a name, in milliseconds: the first write of such a name waits for it.
-pub const NAME_PROBE_MS_MAX: u64 = 500;
+/// Longest wait for a peer to show its generation, in milliseconds: a write that needs the answer waits this long.
+pub const GENERATION_PROBE_MS_MAX: u64 = 500;
 
-/// How long a node that did not answer that question is not asked again, in milliseconds, so that a dead node does not
-/// slow writes down.
-pub const SILENT_NODE_REMEMBERED_MS: u64 = 10_000;
+/// Names that one call checks when it repairs a name directory: each may need a transaction, and the call has a deadline.
+pub const DIRECTORY_REPAIR_PAGE_ENTRIES: u32 = 500;
 
 /// Shortest timeout of a transaction, in milliseconds: with 0 it could never do anything.
 pub const TRANSACTION_TIMEOUT_MS_MIN: u64 = 1;

@@ -54,6 +54,14 @@ struct Shards(Arc<Script>);
 
 #[async_trait]
 impl ShardTransport for Shards {
+    fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_coordinator::transport::LostContact> {
+        None
+    }
+
+    async fn ping(&self, _: &MapNode, _: Duration) -> bool {
+        true
+    }
+
     async fn write(&self, _: &MapNode, _: ShardId, _: &ShardCommand, _: Duration) -> Result<Outcome, TransportError> {
         gone()
     }
@@ -294,6 +302,8 @@ fn map() -> ClusterMap {
         settings: Default::default(),
         security: Default::default(),
         access: Arc::default(),
+            restores: Default::default(),
+generation: phoenixmldb_types::GENERATION,
     }
 }
 

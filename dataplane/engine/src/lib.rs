@@ -186,6 +186,64 @@ impl Kv for RocksEngine {
     }
 }
 
+/// Any RocksDB database, opened without changing a file, so that examining a damaged one cannot make it worse.
+pub struct ReadOnlyDb {
+    db: Db,
+    families: Vec<String>,
+}
+
+impl ReadOnlyDb {
+    /// Error: the database does not exist, or its manifest or write-ahead log is damaged.
+    pub fn open(path: &Path) -> Result<Self, KvError> {
+        let mut options = Options::default();
+        options.set_max_open_files(i32::try_from(EngineLimits::default().files_open_max).unwrap_or(i32::MAX));
+        // A crash may cut off the last record, which was never acknowledged. Damage anywhere else is an error.
+        options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
+        let families = Db::list_cf(&options, path).map_err(database("opening"))?;
+        let db = Db::open_cf_for_read_only(&options, path, &families, false).map_err(database("opening"))?;
+        Ok(Self { db, families })
+    }
+
+    fn family(&self, name: &str) -> Result<Arc<BoundColumnFamily<'_>>, KvError> {
+        self.db.cf_handle(name).ok_or_else(|| KvError::damaged("database", format!("column family {name} is missing")))
+    }
+
+    /// Reads every column family to its end, which verifies the checksum of each block that holds data.
+    pub fn verify_checksums(&self) -> Result<(), KvError> {
+        for name in &self.families {
+            let mut options = ReadOptions::default();
+            options.fill_cache(false);
+            let mut pairs = self.db.raw_iterator_cf_opt(&self.family(name)?, options);
+            pairs.seek_to_first();
+            while pairs.valid() {
+                pairs.next();
+            }
+            pairs.status().map_err(database("scanning"))?;
+        }
+        Ok(())
+    }
+}
+
+impl Snapshot for ReadOnlyDb {
+    fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        Ok(self.db.get_cf(&self.family(cf.name())?, key).map_err(database("reading"))?.map(Bytes::from))
+    }
+
+    fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
+        let family = match self.family(cf.name()) {
+            Ok(_) if range.start >= range.end => return Box::new(std::iter::empty()),
+            Ok(family) => family,
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(range);
+        Box::new(self.db.iterator_cf_opt(&family, options, IteratorMode::Start).map(|pair| {
+            let (key, value) = pair.map_err(database("scanning"))?;
+            Ok((Bytes::from(key), Bytes::from(value)))
+        }))
+    }
+}
+
 struct RocksSnapshot<'a> {
     engine: &'a RocksEngine,
     snapshot: SnapshotWithThreadMode<'a, Db>,

@@ -2,18 +2,20 @@
 //!
 //! The program listens on the two ports, because the controller role has services there as well.
 
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::limits::{GENERATION_PROBE_INTERVAL_MS, MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
 use crate::memory::{block_cache_bytes, buffered_bytes_max, queries_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
-use crate::rpc::{Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, ShardRpc, TransactionRpc};
+use crate::rpc::{Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc, ShardRpc, TransactionRpc};
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, NodeTransport, Peers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
+use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
+use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::internal::shard_service_server::ShardServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
@@ -53,6 +55,8 @@ pub struct DataNodeConfig {
     pub slow_query: Option<Duration>,
     /// Whether queries keep values, parts and paths of documents for later ones.
     pub auto_index: bool,
+    /// The query timeout and result limit of the configuration file.
+    pub query_limits: crate::rpc::QueryLimits,
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -66,6 +70,7 @@ pub struct DataNode {
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
     metrics: Arc<NodeMetrics>,
+    query_limits: crate::rpc::QueryLimits,
     background_tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
@@ -97,6 +102,7 @@ impl DataNode {
             spool,
             history_ms: HISTORY_MS,
             auto_index: config.auto_index,
+            recent_commits_bytes_max: RECENT_COMMITS_BYTES_MAX,
         });
         let document_counts = Arc::new(DocumentCounts::default());
         let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));
@@ -125,8 +131,17 @@ impl DataNode {
                 }
             }
         });
-        let background_tasks = vec![replicas_task, count_task, reclaim_task, sweep_task];
-        Ok(Self { coordinator, replicas, timestamps, cluster_id, clock, counters, metrics, background_tasks })
+        let probe_task = tokio::spawn({
+            let coordinator = coordinator.clone();
+            async move {
+                loop {
+                    coordinator.probe_generations().await;
+                    tokio::time::sleep(Duration::from_millis(GENERATION_PROBE_INTERVAL_MS)).await;
+                }
+            }
+        });
+        let background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
+        Ok(Self { coordinator, replicas, timestamps, cluster_id, clock, counters, metrics, query_limits: config.query_limits, background_tasks })
     }
 
     #[must_use]
@@ -163,9 +178,10 @@ impl DataNode {
             self.coordinator.clone(),
             self.counters.clone(),
         )));
+        routes.add_service(RestoreServiceServer::new(RestoreRpc::new(self.coordinator.clone(), self.replicas.clone())));
         routes.add_service(IndexServiceServer::new(IndexRpc::new(self.coordinator.clone(), self.counters.clone())));
         routes.add_service(
-            QueryServiceServer::new(QueryRpc::new(self.coordinator.clone(), self.clock.clone(), self.counters.clone()))
+            QueryServiceServer::new(QueryRpc::new(self.coordinator.clone(), self.query_limits, self.clock.clone(), self.counters.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
@@ -173,6 +189,7 @@ impl DataNode {
             self.counters.clone(),
             TransactionServiceServer::new(TransactionRpc::new(
                 self.coordinator.clone(),
+                self.query_limits,
                 self.clock.clone(),
                 self.counters.clone(),
             ))
@@ -183,6 +200,7 @@ impl DataNode {
 
     /// Adds the services of the peer port, except Raft's.
     pub fn add_peer_services(&self, routes: &mut RoutesBuilder) {
+        routes.add_service(SeedServiceServer::new(SeedRpc::new(self.cluster_id.to_string(), self.replicas.clone())));
         let rpc = ShardRpc::new(
             self.cluster_id.to_string(),
             self.replicas.clone(),
@@ -195,6 +213,17 @@ impl DataNode {
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
+    }
+
+    /// Sends new transactions to other nodes from now on. Returns whether this node has unfinished ones.
+    #[must_use]
+    pub fn refuse_new_transactions(&self) -> bool {
+        self.coordinator.refuse_new_transactions()
+    }
+
+    /// Waits until this node has no open transaction and no commit in progress.
+    pub async fn transactions_finished(&self) {
+        self.coordinator.transactions_finished().await;
     }
 
     /// Stops opening, maintaining and counting replicas. The replicas keep serving until the program stops their groups

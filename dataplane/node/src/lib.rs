@@ -19,6 +19,8 @@
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot`, `recent_commits` | sends the state of a shard to another node, and installs one; what was committed lately |
 //! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
+//! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
+//! | `seed` | builds new replicas from a staged backup |
 //! | `repair` | replaces a damaged block by that of another copy |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
@@ -44,10 +46,13 @@ mod reclaim;
 mod repair;
 pub mod replicas;
 pub mod rpc;
+mod seed;
 mod snapshot;
+mod statistics;
 pub mod timestamps;
 mod transactions;
 pub mod transport;
+pub mod verify;
 
 pub use data_node::{DataNode, DataNodeConfig};
 pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};

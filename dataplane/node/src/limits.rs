@@ -329,3 +329,26 @@ pub const ORDERED_ROWS_MIN: usize = 256;
 /// Orders of values that a segment of a projection keeps, in orders: few applications sort the same parts by more keys. Each takes a tenth
 /// of the segment at most.
 pub const SORTED_COLUMNS_MAX: usize = 4;
+
+/// Replicas that a node seeds from a staged backup at a time: one waits for the network while another writes.
+pub const SEEDS_RUNNING_MAX: usize = 2;
+
+/// Longest pause within a seed transfer, in milliseconds: a side that hangs must not hold the other's database view.
+pub const SEED_IDLE_MS_MAX: u64 = 30_000;
+
+/// Longest search for the leader that seeds a replica, in milliseconds: enough for several elections.
+pub const SEED_LEADER_SEARCH_MS: u64 = 5_000;
+
+/// The zstd level of a seed transfer: the default, which keeps up with a disk.
+pub const SEED_COMPRESSION_LEVEL: i32 = 3;
+
+/// How long a staged backup is kept without being used, in milliseconds: its command may have been interrupted, but
+/// replicas are assigned a few at a time.
+pub const STAGED_BACKUP_IDLE_MS_MAX: u64 = 600_000;
+
+/// Longest repair of one page of a name directory, in milliseconds: within a client's default timeout.
+pub const DIRECTORY_REPAIR_PAGE_MS_MAX: u64 = 25_000;
+
+/// Time between two probes of peers while the cluster map has no generation, in milliseconds: less than an operator
+/// takes between the nodes of a rolling upgrade.
+pub const GENERATION_PROBE_INTERVAL_MS: u64 = 250;

@@ -37,7 +37,7 @@ impl ShardMachine {
         changes: Arc<StateChanges>,
         folder: &Path,
     ) -> Result<Self, StateFault> {
-        let installer = SnapshotInstaller { shard, kv: kv.clone(), changes, folder: folder.to_owned() };
+        let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
         Ok(Self { shard, kv, installer })
     }

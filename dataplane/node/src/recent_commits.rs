@@ -5,6 +5,7 @@ use crate::limits::RECENT_COMMITS_BYTES_MAX;
 use parking_lot::Mutex;
 use phoenixmldb_shard::safe_point;
 use phoenixmldb_store::{Batch, Cf, KvError, Snapshot, Write, keyspace, mvcc};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,8 +13,17 @@ use std::collections::{BTreeSet, VecDeque};
 const ENTRY_BYTES: usize = size_of::<Vec<u8>>() + 2 * size_of::<usize>();
 
 /// The commits of one replica since its state was opened or replaced.
-#[derive(Debug, Default)]
-pub(crate) struct RecentCommits(Mutex<Commits>);
+#[derive(Debug)]
+pub(crate) struct RecentCommits {
+    commits: Mutex<Commits>,
+    bytes_max: usize,
+}
+
+impl Default for RecentCommits {
+    fn default() -> Self {
+        Self::new(RECENT_COMMITS_BYTES_MAX)
+    }
+}
 
 #[derive(Debug, Default)]
 struct Commits {
@@ -25,18 +35,22 @@ struct Commits {
 }
 
 impl RecentCommits {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self { commits: Mutex::default(), bytes_max }
+    }
+
     /// Notes what a batch commits. Call it before the batch is written: a reader may see the commit right after.
     pub(crate) fn record(&self, batch: &Batch) {
         let versions = batch.writes.iter().filter_map(|write| match write {
             Write::Put(Cf::Write, key, _) => Some(key),
             Write::Put(..) | Write::Delete(..) | Write::DeleteRange(..) => None,
         });
-        let mut commits = self.0.lock();
+        let mut commits = self.commits.lock();
         for key in versions {
             commits.bytes += key.len() + ENTRY_BYTES;
             commits.versions.push_back(key.clone());
         }
-        while commits.bytes > RECENT_COMMITS_BYTES_MAX {
+        while commits.bytes > self.bytes_max {
             let Some(oldest) = commits.versions.pop_front() else { break };
             commits.bytes -= oldest.len() + ENTRY_BYTES;
             if let (Some(above), Ok((_, at))) = (commits.complete_above, keyspace::split_version(&oldest)) {
@@ -47,7 +61,7 @@ impl RecentCommits {
 
     /// The state was replaced.
     pub(crate) fn clear(&self) {
-        *self.0.lock() = Commits::default();
+        *self.commits.lock() = Commits::default();
     }
 
     /// The documents of a container with a commit above `from` and not above `to`, and perhaps others. `last_commit` is the last
@@ -62,7 +76,7 @@ impl RecentCommits {
         match self.listed(last_commit, place, (from, to))? {
             Some(listed) => Ok(Some(listed)),
             // Garbage collection removes tombstones below the safe point, so a scan would miss deletions.
-            None if !safe_point::is_readable(view, place.0, from)? => Ok(None),
+            None if !safe_point::is_readable(view, place.0, from)? && !planted::on(Bug::CacheOutlivesTombstones) => Ok(None),
             None => mvcc::changed(view, place.0, place.1, from, to).map(Some),
         }
     }
@@ -77,7 +91,7 @@ impl RecentCommits {
         if last_commit <= from {
             return Ok(Some(BTreeSet::new()));
         }
-        let mut commits = self.0.lock();
+        let mut commits = self.commits.lock();
         // What is not in the list was applied before the view was taken.
         if *commits.complete_above.get_or_insert(last_commit) > from {
             return Ok(None);
@@ -123,10 +137,10 @@ mod tests {
         }
         assert_eq!(between(60, 20, 50), "cd");
         assert_eq!(between(60, 40, u64::MAX), "bd");
-        assert_eq!(commits.0.lock().complete_above, Some(Timestamp(20)));
+        assert_eq!(commits.commits.lock().complete_above, Some(Timestamp(20)));
         commits.clear();
         assert_eq!(between(60, 40, u64::MAX), "bd");
-        assert_eq!(commits.0.lock().complete_above, Some(Timestamp(60)));
+        assert_eq!(commits.commits.lock().complete_above, Some(Timestamp(60)));
     }
 
     #[test]
@@ -142,8 +156,8 @@ mod tests {
         for number in 2..=count {
             commit(&kv, &commits, PLACE.1, &number.to_string(), number as u64);
         }
-        assert!(commits.0.lock().bytes <= RECENT_COMMITS_BYTES_MAX);
-        let above = commits.0.lock().complete_above.unwrap().0 as usize;
+        assert!(commits.commits.lock().bytes <= RECENT_COMMITS_BYTES_MAX);
+        let above = commits.commits.lock().complete_above.unwrap().0 as usize;
         assert!((1..count).contains(&above), "{above}");
         assert_eq!((names(count, count - 5), names(count, above - 1)), (5, count - above + 1));
     }

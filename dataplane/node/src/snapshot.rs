@@ -45,6 +45,10 @@ pub(crate) struct InstallGuard {
 }
 
 impl StateChanges {
+    pub(crate) fn new(recent_commits_bytes_max: usize) -> Self {
+        Self { installs: AtomicU64::new(0), commits: RecentCommits::new(recent_commits_bytes_max) }
+    }
+
     /// Take the guard before the first view of the database.
     #[must_use]
     pub(crate) fn guard(self: &Arc<Self>) -> InstallGuard {
@@ -165,6 +169,10 @@ fn read_frame(file: &mut impl Read) -> io::Result<Vec<u8>> {
 }
 
 impl SnapshotInstaller {
+    pub(crate) fn new(shard: ShardId, kv: Arc<dyn Kv>, changes: Arc<StateChanges>, folder: &Path) -> Self {
+        Self { shard, kv, changes, folder: folder.to_owned() }
+    }
+
     fn path(&self, ending: &str) -> PathBuf {
         self.folder.join(format!("shard-{}.{ending}", self.shard))
     }

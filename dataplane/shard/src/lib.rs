@@ -33,6 +33,7 @@ pub mod clock;
 pub mod command;
 pub mod containers;
 mod encoding;
+mod features;
 pub mod indexes;
 pub mod limits;
 pub mod meta;

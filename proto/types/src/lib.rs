@@ -56,7 +56,7 @@ pub use crash_point as sites;
 pub use async_recursion::async_recursion as boxed;
 
 pub use access::Access;
-pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Settings};
+pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Settings, UnfinishedRestore};
 pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use declared_index::{DeclaredIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES};

@@ -88,6 +88,8 @@ bugs! {
     KeepIdentity = "keep-identity",
     /// A vote of the control group is taken before another node has one.
     VoteGoesFirst = "vote-goes-first",
+    /// A cached query result is updated from the stored versions, although their tombstones may have been collected.
+    CacheOutlivesTombstones = "cache-outlives-tombstones",
 }
 
 impl Bug {
@@ -122,4 +124,14 @@ pub fn on(bug: Bug) -> bool {
 #[inline(always)]
 pub const fn on(_: Bug) -> bool {
     false
+}
+
+/// Returns a function that plants the bug of this thread on the thread that calls it.
+pub fn inherit() -> impl Fn() + Send + Sync {
+    #[cfg(feature = "planted")]
+    let bug = PLANTED.get();
+    move || {
+        #[cfg(feature = "planted")]
+        plant(bug);
+    }
 }

@@ -121,6 +121,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
         match entry.is_dir() {
             true if entry.ends_with("tls") => {}
             true => files(&entry, found),
+            false if entry.ends_with("reserved-space") => {}
             false => found.push(entry),
         }
     }

@@ -64,4 +64,14 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     until("writes are taken again", || async { put(2, 42).0 == 0 }).await;
     until("all copies are equal", || async { cli(1, "check --shards").1.matches("3 equal").count() == 16 }).await;
     assert!((1..=3).all(|host| !hosts.has_ended(host)), "no process has ended");
+
+    // The allocation fails, but only after it has taken all the space, including what is reserved for root.
+    let filler = format!("/proc/{}/root/data/fill", hosts.pid(3));
+    assert!(!Command::new("fallocate").args(["-l", "1G", &filler]).output().unwrap().status.success());
+    hosts.kill(3);
+    hosts.start(3, &server_command(3, 3));
+    let get = "phoenixmldb-cluster --endpoint node3:5432 get c 42.xml --timeout 5s";
+    until("a node that starts on a full disk serves reads", || async { hosts.run(3, get).0 == 0 }).await;
+    fill(&hosts, 3, None);
+    hosts.healthy().await;
 }

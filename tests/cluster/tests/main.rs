@@ -40,6 +40,7 @@ mod metrics;
 mod nemesis;
 mod node_identity;
 mod node_replacement;
+mod offline_admin;
 mod operations;
 #[path = "../../../tui/tests/pty/mod.rs"]
 mod pty;

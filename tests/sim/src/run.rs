@@ -90,12 +90,17 @@ pub fn run(seed: u64, config: RunConfig) -> Report {
 /// Runs on a new runtime whose time jumps ahead whenever all tasks wait, and whose random numbers come from the seed.
 pub fn in_simulated_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
     phoenixmldb_raft::testing::seed_elections(seed);
+    let collect_panics = panics::collect();
+    let inherit_bug = phoenixmldb_types::planted::inherit();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .start_paused(true)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_be_bytes()))
         // Queries run on their own threads.
-        .on_thread_start(panics::collect())
+        .on_thread_start(move || {
+collect_panics();
+inherit_bug();
+})
         .build()
         .expect("a runtime of one thread can be made");
     runtime.block_on(work)
@@ -211,6 +216,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
     running.push(tokio::spawn(clients.clone().watcher(1)));
     running.push(tokio::spawn(clients.clone().renewer(1)));
     running.push(tokio::spawn(clients.clone().indexer()));
+    running.push(tokio::spawn(clients.clone().totaller()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     members.stop();

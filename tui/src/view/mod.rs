@@ -4,6 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`overview`] | problems, load, control plane, nodes, events |
+//! | [`round_trips`] | the round-trip times between nodes, on the overview |
 //! | [`shards`] | the shard map, balance, moves, the shard under the cursor |
 //! | [`security`] | certificates, callers without encryption or login, refusals |
 //! | [`panel`], [`layout`] | a box with a title; classes of width |
@@ -14,6 +15,7 @@ pub mod layout;
 pub mod overview;
 pub mod panel;
 pub mod plain;
+pub mod round_trips;
 pub mod security;
 pub mod shards;
 pub mod svg;

@@ -58,8 +58,11 @@ pub fn draw(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut B
         control(model, cluster, control_area, buffer);
     }
     let left = left - if with_work { WORK_LINES } else { 0 };
+    let trip_lines = super::round_trips::height(cluster, left.saturating_sub(nodes_wanted + LIST_LINES_MIN));
+    let left = left - trip_lines;
     let events_lines = if left >= nodes_wanted + LIST_LINES_MIN { left - nodes_wanted } else { 0 };
     nodes(model, cluster, take(left - events_lines), buffer);
+    super::round_trips::draw(model, cluster, take(trip_lines), buffer);
     let mut map_lines = 0;
     if class == Class::Wide && !cluster.shards.is_empty() && events_lines > EVENT_LINES_MIN {
         // The cursor stays in this screen's own panels.
@@ -82,7 +85,7 @@ pub fn lines_wanted(model: &Model, cluster: &ClusterSnapshot, columns: u16) -> u
     let top = if items.is_empty() || narrow { 1 } else { attention_lines(&items) };
     let work = if narrow || !cluster.formed { 0 } else { WORK_LINES };
     let events = u16::try_from(model.events().len().clamp(1, 10)).unwrap_or(10) + 2;
-    top + operation_lines(cluster) + work + table_lines(model.nodes().len()) + events
+    top + operation_lines(cluster) + work + table_lines(model.nodes().len()) + super::round_trips::height(cluster, crate::limits::PLAIN_LINES_MAX) + events
 }
 
 fn attention_lines(items: &[Item]) -> u16 {

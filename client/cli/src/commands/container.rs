@@ -36,10 +36,10 @@ Examples:
         #[arg(long)]
         strip_whitespace: bool,
         /// Shard by the value at this path, such as /order/customerId or /order/@customer, instead of by document name
-        #[arg(long, default_value = "", value_name = "PATH")]
+        #[arg(long, default_value = "", value_name = "PATH", value_parser = crate::output::printable)]
         shard_key_path: String,
         /// Index the values of an element (total) or attribute (@status); repeatable
-        #[arg(long = "index", value_name = "NAME")]
+        #[arg(long = "index", value_name = "NAME", value_parser = crate::output::printable)]
         indexes: Vec<String>,
     },
     /// List containers
@@ -126,6 +126,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
     let found = client.get_container(name).await?;
     let GetContainerResponse { statistics: total, shards, .. } = statistics(out, client, name, per_shard).await;
     let options = found.options.unwrap_or_default();
+    let restore = found.unfinished_restore.map(|restore| restore.backup_time);
     let strip = options.preserve_whitespace == Some(false);
     let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
     if out.json() {
@@ -138,6 +139,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
             "stripWhitespace": strip,
             "shardKeyPath": path,
             "indexes": options.indexes,
+            "unfinishedRestore": restore,
         });
         if let Some(total) = &total {
             add_figures(&mut value, total);
@@ -157,6 +159,9 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") },
         time(found.created_ms),
     ))?;
+    if let Some(backup_time) = restore {
+        out.line(&format!("Restore: unfinished, from the backup of {backup_time}; documents may be missing"))?;
+    }
     let Some(total) = total else { return Ok(()) };
     out.text(&format!(
         "Modified: {}\nNodes: {}\nStorage bytes: {}\nIndex bytes: {}\nAverage document bytes: {}\n",

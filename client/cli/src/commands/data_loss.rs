@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 /// A shard, as `shard=7` or `7`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LostShard(u32);
+pub(super) struct LostShard(pub(super) u32);
 
 impl FromStr for LostShard {
     type Err = ParseIntError;
@@ -18,17 +18,19 @@ impl FromStr for LostShard {
     }
 }
 
-/// Lets these shards go on, and says with what.
-pub(super) async fn accept(out: &Out, client: &Client, shards: &[LostShard]) -> Result<(), CliError> {
+/// Lets these shards go on, and says with what. Returns those that restart empty.
+pub(super) async fn accept(out: &Out, client: &Client, shards: &[LostShard]) -> Result<Vec<u32>, CliError> {
+    let mut emptied = Vec::new();
     if shards.is_empty() {
-        return Ok(());
+        return Ok(emptied);
     }
     for left in client.accept_data_loss(shards.iter().map(|shard| shard.0).collect()).await? {
         let (shard, node) = (left.shard, left.node);
+        emptied.extend((!left.has_documents).then_some(shard));
         out.note(&match left.has_documents {
             true => format!("shard {shard} recovers from its replica on {node}; writes held only by others are lost"),
             false => format!("shard {shard} restarts empty on {node}: no replica survived"),
         });
     }
-    Ok(())
+    Ok(emptied)
 }

@@ -40,9 +40,9 @@ Examples:
   phoenixmldb-cluster doctor --backup-hours 170
   phoenixmldb-cluster doctor --json")]
 pub(crate) struct Doctor {
-    /// Maximum acceptable age of the latest backup
-    #[arg(long, value_name = "HOURS", default_value_t = 26, value_parser = clap::value_parser!(u64).range(1..=87_600))]
-    backup_hours: u64,
+    /// Maximum acceptable age of the latest backup, in hours or with a unit such as 7d
+    #[arg(long, value_name = "HOURS", default_value = "26", value_parser = crate::values::hours)]
+    backup_hours: std::time::Duration,
 }
 
 impl Command for Doctor {
@@ -60,7 +60,7 @@ impl Command for Doctor {
                 texts.extend(answer.as_ref().ok().map(|answer| (name.clone(), answer.text.clone())));
                 nodes.insert(name, answer.map(|answer| answer.page));
             }
-            let backup_ms_max = self.backup_hours.saturating_mul(3_600_000);
+            let backup_ms_max = u64::try_from(self.backup_hours.as_millis()).unwrap_or(u64::MAX);
             let mut found = findings(&Known { cluster: &cluster, nodes: &nodes, backup_ms_max });
             found.extend(expiring(&texts, cluster.taken_ms));
             show(&out, &cluster, &found)?;

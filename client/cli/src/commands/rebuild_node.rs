@@ -122,7 +122,7 @@ pub(super) async fn wait_for_rebuild(
 }
 
 /// Whether a process with a new disk has registered under this name.
-fn is_back(cluster: &ClusterSnapshot, node: &str) -> bool {
+pub(super) fn is_back(cluster: &ClusterSnapshot, node: &str) -> bool {
     cluster.nodes.iter().any(|known| known.name == node && !known.raft_id.is_empty())
 }
 

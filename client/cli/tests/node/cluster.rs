@@ -153,6 +153,10 @@ impl ClusterService for Cluster {
         Ok(Response::new(CreateJoinTokenResponse { token }))
     }
 
+    async fn mark_restore(&self, _: Request<MarkRestoreRequest>) -> Result<Response<MarkRestoreResponse>, Status> {
+        Ok(Response::new(MarkRestoreResponse {}))
+    }
+
     async fn record_backup(&self, _: Request<RecordBackupRequest>) -> Result<Response<RecordBackupResponse>, Status> {
         Ok(Response::new(RecordBackupResponse {}))
     }
@@ -204,6 +208,13 @@ impl ClusterService for Cluster {
             on_restart,
         };
         Ok(Response::new(ChangeSettingsResponse { settings: known.map(setting).to_vec() }))
+    }
+
+    async fn postpone_rebuild(
+        &self,
+        _: Request<phoenixmldb_proto::admin::PostponeRebuildRequest>,
+    ) -> Result<Response<phoenixmldb_proto::admin::PostponeRebuildResponse>, Status> {
+        Ok(Response::new(Default::default()))
     }
 
     async fn rebuild_node(

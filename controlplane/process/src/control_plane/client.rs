@@ -6,16 +6,16 @@ use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, LEADER
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
     AcceptDataLossResponse, BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, LastBackup,
-    ListEventsResponse, RebalanceRequest, SecurityView, SetSecurityLevelRequest, TransferLeadershipRequest,
+    ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest, TransferLeadershipRequest,
 };
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
     ControlAcceptDataLossRequest, ControlChangeIndexesRequest, ControlChangeSettingsRequest,
-    ControlCreateContainerRequest, ControlDeleteContainerRequest, GetSnapshotRequest, Greeting, HeartbeatRequest,
+    ControlCreateContainerRequest, ControlDeleteContainerRequest, ControlMarkRestoreRequest, GetSnapshotRequest, Greeting, HeartbeatRequest,
     HeartbeatResponse, InviteRequest, NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest,
-    RecordVerbRequest, RegisterRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
+    RecordVerbRequest, RegisterRequest, RemoveRequest, RemoveResponse, ControlPostponeRebuildRequest, ReplaceDiskRequest, ReplaceDiskResponse,
     SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, TransferControlRequest,
     TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
@@ -538,6 +538,23 @@ impl ControlClient {
             .map_err(|error| PublicError::new(Code::Internal, format!("reading a response: {error}")))
     }
 
+    /// Marks the containers of a restore as unfinished, or removes the marks.
+    pub async fn mark_restore(&self, mark: &MarkRestoreRequest) -> Result<(), PublicError> {
+        self.ask(Self::search(), |mut client| {
+            let request = ControlMarkRestoreRequest {
+                cluster_id: self.cluster_id.clone(),
+                incarnation: self.incarnation.clone(),
+                containers: mark.containers.clone(),
+                backup: mark.backup.clone(),
+                backup_time: mark.backup_time.clone(),
+                finished: mark.finished,
+            };
+            async move { client.mark_restore(request).await }
+        })
+        .await
+        .map(drop)
+    }
+
     /// Records a backup of all containers.
     pub async fn record_backup(&self, LastBackup { at_ms, documents, bytes }: LastBackup) -> Result<(), PublicError> {
         self.ask(Self::search(), |mut client| {
@@ -601,6 +618,20 @@ impl ControlClient {
             async move { client.remove(request).await }
         })
         .await
+    }
+
+    /// Postpones the re-replication of a node's lost disk; 0 ends the postponement.
+    pub async fn postpone_rebuild(&self, node: &str, postpone_ms: u64) -> Result<(), PublicError> {
+        let asked = self.ask(Self::search(), |mut client| {
+            let request = ControlPostponeRebuildRequest {
+                cluster_id: self.cluster_id.clone(),
+                incarnation: self.incarnation.clone(),
+                node: node.to_owned(),
+                postpone_ms,
+            };
+            async move { client.postpone_rebuild(request).await }
+        });
+        asked.await.map(drop)
     }
 
     /// Gives up the disk of a node. Its name is free for another disk then.

@@ -13,7 +13,6 @@ use crate::security::node_security::NodeSecurity;
 use parking_lot::Mutex;
 use phoenixmldb_controller::heartbeats::election_report;
 use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS};
-use phoenixmldb_controller::problems::{is_disk_exhausted, is_disk_full};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
@@ -134,7 +133,7 @@ impl Link {
             return;
         }
         *newest_version = map.version;
-        if let Err(error) = self.dir.write("map.json", &map) {
+        if let Err(error) = self.dir.mark_generation(map.generation).and_then(|()| self.dir.write("map.json", &map)) {
             // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
             // since. The next heartbeat fetches the map again.
             tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
@@ -254,7 +253,8 @@ impl Link {
             pulse.tick().await;
             let (mut load, mut reports) = load();
             system.fill(&mut load);
-            let is_full = is_disk_full(&load, was_full);
+            let is_full = groups.is_disk_full();
+            load.read_only = is_full;
             if is_full != was_full {
                 let free = load.disk_free_bytes >> 20;
                 match is_full {
@@ -265,7 +265,6 @@ impl Link {
                 }
                 was_full = is_full;
             }
-            groups.set_disk_full(is_full, is_disk_exhausted(&load));
             let map = self.map.borrow().clone();
             let known = map.as_ref().map_or(0, |map| map.version);
             let notes = map.as_ref().map(|map| Given::ignored(&self.given, &map.settings)).unwrap_or_default();
@@ -294,6 +293,7 @@ impl Link {
                 refusals: refusals.iter().map(|refused| refused.encode_to_vec().into()).collect(),
                 plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
                 load: load.encode_to_vec().into(),
+                round_trips_ms: groups.round_trips().into_iter().map(|(peer, time)| (peer, time.as_secs_f64() * 1e3)).collect(),
                 groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
                 notes,
                 ..HeartbeatRequest::default()
@@ -362,6 +362,8 @@ mod tests {
             settings: Settings::default(),
             security: Default::default(),
             access: Arc::default(),
+            restores: Default::default(),
+generation: phoenixmldb_types::GENERATION,
         }
     }
 

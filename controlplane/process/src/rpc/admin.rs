@@ -1,6 +1,7 @@
 //! `ClusterService` on the client port of every node. Answers from the view of the cluster, and forwards commands to
 //! the control leader.
 
+use super::backups;
 use super::caller::check_encrypted;
 use super::node_metrics;
 use super::verbs::Verb;
@@ -18,7 +19,7 @@ use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, AcceptDataLossResponse, ChangeSettingsRequest, ChangeSettingsResponse, CheckShardsRequest,
     CheckShardsResponse, CreateJoinTokenRequest, CreateJoinTokenResponse, GetClusterRequest, GetClusterResponse,
     GetNodeMetricsRequest, GetNodeMetricsResponse, GetSecurityRequest, GetSecurityResponse, GetTopologyRequest,
-    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, RebalanceRequest,
+    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, MarkRestoreRequest, MarkRestoreResponse, PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest,
     RebalanceResponse, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse,
     RemoveNodeRequest, RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest,
     SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest,
@@ -199,6 +200,15 @@ impl ClusterService for AdminRpc {
         Ok(Response::new(RemoveNodeResponse { removed, copies_left }))
     }
 
+    async fn postpone_rebuild(
+        &self,
+        request: Request<PostponeRebuildRequest>,
+    ) -> Result<Response<PostponeRebuildResponse>, Status> {
+        let PostponeRebuildRequest { node, postpone_ms } = request.get_ref();
+        self.view.client.postpone_rebuild(node, *postpone_ms).await?;
+        Ok(Response::new(PostponeRebuildResponse {}))
+    }
+
     async fn rebuild_node(
         &self,
         request: Request<RebuildNodeRequest>,
@@ -306,10 +316,22 @@ impl ClusterService for AdminRpc {
         Ok(Response::new(SetMaintenanceResponse {}))
     }
 
+    async fn mark_restore(
+        &self,
+        request: Request<MarkRestoreRequest>,
+    ) -> Result<Response<MarkRestoreResponse>, Status> {
+        backups::check_may_mark(backups::admitted(&request)?, &request.get_ref().containers)?;
+        self.view.client.mark_restore(request.get_ref()).await?;
+        Ok(Response::new(MarkRestoreResponse {}))
+    }
+
     async fn record_backup(
         &self,
         request: Request<RecordBackupRequest>,
     ) -> Result<Response<RecordBackupResponse>, Status> {
+        let map = self.view.known_map()?;
+        let containers = map.containers.iter().map(|container| container.name.as_str());
+        backups::check_may_record(&backups::admitted(&request)?.caller, containers)?;
         self.view.client.record_backup(request.into_inner().backup.unwrap_or_default()).await?;
         Ok(Response::new(RecordBackupResponse {}))
     }

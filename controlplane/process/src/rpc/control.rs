@@ -25,11 +25,11 @@ use phoenixmldb_proto::internal::{
     CertifyUserRequest, CertifyUserResponse, ChangeAccessRequest, ChangeAccessResponse, ControlAcceptDataLossRequest,
     ControlAcceptDataLossResponse, ControlChangeIndexesRequest, ControlChangeIndexesResponse,
     ControlChangeSettingsRequest, ControlChangeSettingsResponse, ControlCreateContainerRequest,
-    ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse, GetSnapshotRequest,
+    ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse, ControlMarkRestoreRequest, ControlMarkRestoreResponse, GetSnapshotRequest,
     GetSnapshotResponse, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse,
-    ReadEventsRequest, ReadEventsResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest,
+    ReadEventsRequest, ReadEventsResponse, RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest,
     RecordCheckResponse, RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest,
-    RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
+    RemoveResponse, ControlPostponeRebuildRequest, ControlPostponeRebuildResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
     SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
     TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
@@ -218,6 +218,10 @@ impl ControlService for ControlRpc {
         Ok(Response::new(Greeting { wanted_key, ..hello_to_wire(&answer) }))
     }
 
+    async fn recall(&self, request: Request<RecallRequest>) -> Result<Response<RecallResponse>, Status> {
+        Ok(Response::new(self.own.recall(request.into_inner())))
+    }
+
     async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterResponse>, Status> {
         let about = request.get_ref().node.as_ref().map_or(0, |node| node.raft_id);
         check_sender(request.extensions().get(), about)?;
@@ -258,6 +262,7 @@ impl ControlService for ControlRpc {
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         let heartbeat = Heartbeat {
             uptime_s: request.uptime_s,
+            round_trips_ms: request.round_trips_ms.into_iter().collect(),
             load: NodeLoad::decode(request.load).map_err(invalid)?,
             groups: request.groups.into_iter().map(|group| (group.group, group)).collect(),
             notes: request.notes,
@@ -446,6 +451,16 @@ impl ControlService for ControlRpc {
         Ok(Response::new(ControlAcceptDataLossResponse { response }))
     }
 
+    async fn mark_restore(
+        &self,
+        request: Request<ControlMarkRestoreRequest>,
+    ) -> Result<Response<ControlMarkRestoreResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.propose(&super::backups::mark_command(request, controller.now_ms())?).await?;
+        Ok(Response::new(ControlMarkRestoreResponse {}))
+    }
+
     async fn record_backup(
         &self,
         request: Request<RecordBackupRequest>,
@@ -462,6 +477,16 @@ impl ControlService for ControlRpc {
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         controller.record_verb(&request).await?;
         Ok(Response::new(RecordVerbResponse {}))
+    }
+
+    async fn postpone_rebuild(
+        &self,
+        request: Request<ControlPostponeRebuildRequest>,
+    ) -> Result<Response<ControlPostponeRebuildResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.postpone_rebuild(NodeName::parse(&request.node).map_err(invalid)?, request.postpone_ms).await?;
+        Ok(Response::new(ControlPostponeRebuildResponse {}))
     }
 
     async fn replace_disk(

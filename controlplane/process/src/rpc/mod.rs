@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub mod admin;
+mod backups;
 mod caller;
 mod certificates;
 mod check_shards;

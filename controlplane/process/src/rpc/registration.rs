@@ -101,6 +101,11 @@ impl ControlRpc {
         if controller.group().leadership().is_none() {
             return Ok(());
         }
+        if !controller.state().borrow().admits_generation(node.generation) {
+            let message = format!("{} runs an earlier version than the cluster has been upgraded to", node.name);
+            let help = format!("install version {} on it", env!("CARGO_PKG_VERSION"));
+            return Err(PublicError::new(Code::Refused, message).help(help).into());
+        }
         if own.member.raft_id.0 == node.raft_id {
             let is_itself = own.boot_id == node.boot_id;
             return if is_itself { Ok(()) } else { Err(duplicate(controller, node, &own.member.peer_address).await) };

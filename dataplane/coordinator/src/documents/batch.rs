@@ -104,7 +104,7 @@ impl Coordinator {
                 Err(error) => *result = Some(Err(error)),
             }
         }
-        self.check_names(&seen, deadline).await?;
+        self.check_names(&seen).await?;
         let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
         for (place, result) in try_join_all(put).await?.into_iter().flatten() {
             results[place] = Some(result);

@@ -1,50 +1,21 @@
-//! Fetches the blocks that a document only refers to: those of a large one, and those that an update has left as they are. Also finds
-//! out whether all nodes understand such documents, which those of older releases do not.
+//! Fetches the blocks that a document only refers to: those of a large one, and those that an update has left as they are.
 
 use crate::blocking::run_blocking;
 use crate::coordinator::Coordinator;
 use crate::documents::index_values::{ValueCollector, unreadable};
 use crate::documents::request::DocumentInfo;
 use crate::error::CoordinatorError;
-use crate::limits::{BLOCKS_PER_REQUEST_MAX, BLOCKS_WAIT_MS_MAX, NAME_PROBE_MS_MAX};
+use crate::limits::{BLOCKS_PER_REQUEST_MAX, BLOCKS_WAIT_MS_MAX};
 use crate::shards::retry::ask_any;
 use crate::shards::transport::{BlocksRequest, TransportError};
-use futures::future::join_all;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::BlockSource;
 use phoenixmldb_store::{EncodedDocument, content};
-use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, MapNode, NodeName, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{Feature, MapContainer, ShardId, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What the other data nodes have said when they were asked for blocks.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum BlockSupport {
-    All,
-    /// Some have not answered. Such a node is either of this release, or down and about to be upgraded.
-    AllThatAnswer,
-    /// Its replicas would stop at an entry of the log with an upload or with references.
-    Older(NodeName),
-}
-
 impl Coordinator {
-    pub(crate) async fn block_support(&self, name: &DocumentName) -> Result<BlockSupport, CoordinatorError> {
-        let (map, asked) = (self.router().map()?, self.nodes_asked_for_blocks());
-        let others = || map.nodes.iter().filter(|node| node.data && node.name != *self.router().own());
-        let open: Vec<&MapNode> = others().filter(|node| asked.is_open(node.raft_id)).collect();
-        let (container, name, version) = (ContainerId(0), name.clone(), Timestamp::ZERO);
-        let nothing = &BlocksRequest { container, name, version, places: Vec::new(), is_repair: false, wanted: None };
-        let limit = Duration::from_millis(NAME_PROBE_MS_MAX);
-        let answers = join_all(open.iter().map(|node| self.transport().blocks(node, ShardId(0), nothing, limit))).await;
-        for (node, answer) in open.into_iter().zip(&answers) {
-            if !asked.record(node.raft_id, answer) {
-                return Ok(BlockSupport::Older(node.name.clone()));
-            }
-        }
-        let have_answered = others().all(|node| asked.has_answered(node.raft_id));
-        Ok(if have_answered { BlockSupport::All } else { BlockSupport::AllThatAnswer })
-    }
-
     /// The next blocks of a document from the place `from` on, at least one: some megabytes at most, unless one is larger.
     #[boxed]
     pub async fn blocks_from(
@@ -124,18 +95,10 @@ impl Coordinator {
     /// Whether a write of this document had better refer to the blocks that the shard has already.
     pub(crate) async fn may_refer_to_blocks(
         &self,
-        name: &DocumentName,
         document: &EncodedDocument,
     ) -> Result<bool, CoordinatorError> {
-        if document.blocks.len() < phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN {
-            return Ok(false);
-        }
-        Ok(match self.block_support(name).await? {
-            BlockSupport::All => true,
-            // No risk is taken for what can be written as a whole.
-            BlockSupport::AllThatAnswer => document.encoded_bytes() as u64 >= self.transaction_bytes_max(),
-            BlockSupport::Older(_) => false,
-        })
+        Ok(document.blocks.len() >= phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN
+            && self.supports(Feature::BlockStorage).await?)
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.

@@ -149,7 +149,7 @@ impl Coordinator {
     }
 
     /// Reads the same page on every shard.
-    async fn pages(
+    pub(super) async fn pages(
         &self,
         request: PageRequest<'_>,
         deadline: Instant,
@@ -169,7 +169,7 @@ impl Coordinator {
 }
 
 /// The first `count` documents of all pages, and whether there are more.
-fn merge_pages(container: &ContainerName, pages: Vec<(ShardId, ShardPage)>, count: usize) -> (Vec<DocumentInfo>, bool) {
+pub(super) fn merge_pages(container: &ContainerName, pages: Vec<(ShardId, ShardPage)>, count: usize) -> (Vec<DocumentInfo>, bool) {
     // A shard with more documents than its page may have names right after the page. So the merged page ends where the
     // first such page ends.
     let mut complete_to: Option<DocumentName> = None;

@@ -14,7 +14,8 @@
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
 //! | `index_values`, `shard_key` | the values in a document that its indexes and its shard need |
-//! | `names`, `nodes_asked` | which document a client means, and whether all nodes can store its name |
+//! | `directory_repair` | repairs the name directory after shards have restarted empty |
+//! | `names` | which document a client means, and whether all nodes can store its name |
 //! | `request` | what clients ask of documents, and what they get |
 
 pub(crate) mod batch;
@@ -26,7 +27,7 @@ pub(crate) mod index_values;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
-pub(crate) mod nodes_asked;
+mod directory_repair;
 pub(crate) mod put;
 pub(crate) mod read;
 pub(crate) mod read_point;
@@ -60,7 +61,7 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = ContainerName::parse(request.container)?;
-        self.check_names([&DocumentName::parse(request.name)?], deadline).await?;
+        self.check_names([&DocumentName::parse(request.name)?]).await?;
         let request = &request;
         let put = |container: MapContainer| async move {
             let name = &self.meant_name(&container, request.name, deadline).await?;
@@ -93,7 +94,7 @@ impl Coordinator {
     ) -> Result<(bool, Timestamp), CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = &ContainerName::parse(container)?;
-        self.check_names([&DocumentName::parse(name)?], deadline).await?;
+        self.check_names([&DocumentName::parse(name)?]).await?;
         let precondition = match (if_version, if_exists) {
             (Some(version), _) => Precondition::Version(Timestamp(version)),
             (None, true) => Precondition::Any,

@@ -179,7 +179,7 @@ impl Coordinator {
     }
 
     /// Reads a document on the shard of `hash`.
-    async fn read_at_hash(
+    pub(super) async fn read_at_hash(
         &self,
         hash: u64,
         document: DocumentRef<'_>,

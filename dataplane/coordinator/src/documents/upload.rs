@@ -10,7 +10,6 @@
 
 use crate::blocking::{catch_panic, run_at_process_priority};
 use crate::coordinator::Coordinator;
-use crate::documents::blocks::BlockSupport;
 use crate::documents::encode::bounded_metadata;
 use crate::documents::index_values::{ValueCollector, unreadable};
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
@@ -25,8 +24,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, Metadata, ShardId, Timestamp, boxed};
-use phoenixmldb_xdm::ParseOptions;
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, Metadata, ShardId, Timestamp, boxed};
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -54,7 +52,7 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(request.container)?).await?;
-        self.check_names([&DocumentName::parse(request.name)?], deadline).await?;
+        self.check_names([&DocumentName::parse(request.name)?]).await?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let metadata = request.metadata.clone().map(bounded_metadata).transpose()?;
         let (this, runtime, owned) = (self.clone(), Handle::current(), (container.clone(), name.clone()));
@@ -147,15 +145,14 @@ impl<'a> Upload<'a> {
         // After a failure the text ends, and so does the parser. Its own error is only a consequence then.
         let (failure, runtime, mut text_bytes) = (OnceCell::new(), self.runtime, 0);
         let fail = |error| drop(failure.set(error));
+        let options = self.coordinator.stream_options(self.document.container);
         let mut next = || {
             let piece = if failure.get().is_some() { None } else { runtime.block_on(pieces.next()) };
             let piece = piece?.map_err(fail).ok()?;
             text_bytes += piece.len();
-            bounded("the content received so far", text_bytes, STREAMED_DOCUMENT_BYTES_MAX).map_err(fail).ok()?;
+            bounded("the content received so far", text_bytes, options.bytes_max).map_err(fail).ok()?;
             Some(piece)
         };
-        let options =
-            ParseOptions { strip_whitespace: self.document.container.strip_whitespace, ..ParseOptions::default() };
         let mut json = false;
         let parsed = PieceParser::open(&mut next, &options).and_then(|parser| {
             json = parser.is_json();
@@ -204,7 +201,7 @@ impl<'a> Upload<'a> {
                 return bounded(
                     "the part of the document before its shard key",
                     self.waiting_bytes,
-                    DOCUMENT_BYTES_MAX,
+                    self.coordinator.bytes_before_key_max(),
                 );
             }
             self.send()?;
@@ -238,11 +235,7 @@ impl<'a> Upload<'a> {
     }
 
     async fn begin(&self) -> Result<Begun, CoordinatorError> {
-        if let BlockSupport::Older(node) = self.coordinator.block_support(self.document.name).await? {
-            let rule =
-                format!("{node} runs an earlier version that does not support streaming uploads: upgrade it first");
-            return Err(CoordinatorError::Field { field: "content", rule });
-        }
+        self.coordinator.require(Feature::BlockStorage).await?;
         let hash = match &self.key {
             Some(key) => key.placement(self.document)?.hash,
             None => self.document.name_hash(),

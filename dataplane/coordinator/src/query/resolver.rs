@@ -570,7 +570,7 @@ impl ClusterResolver {
             // With another shard key the document may go to a shard that has none of its blocks.
             let hash = |content: &EncodedDocument| content.placement.map(|placement| placement.hash);
             match before.filter(|before| hash(before) == hash(&content)) {
-                Some(before) if self.runtime.block_on(self.coordinator.may_refer_to_blocks(&key.name, &content))? => {
+                Some(before) if self.runtime.block_on(self.coordinator.may_refer_to_blocks(&content))? => {
                     let damaged =
                         |error| CoordinatorError::Internal { what: "comparing blocks", reason: format!("{error}") };
                     reuse_blocks(content, before).map_err(damaged)

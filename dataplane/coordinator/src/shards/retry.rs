@@ -379,6 +379,8 @@ mod tests {
             settings: Settings::default(),
             security: Default::default(),
             access: Arc::default(),
+            restores: Default::default(),
+generation: phoenixmldb_types::GENERATION,
         };
         Router::new(name(1), watch::Sender::new(Some(Arc::new(map))).subscribe())
     }

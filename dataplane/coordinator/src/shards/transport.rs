@@ -11,6 +11,7 @@ use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{
     CallId, ContainerId, ContainerName, ContainerOptions, DocumentName, IndexChange, IndexKey, MapContainer, MapNode,
@@ -433,6 +434,15 @@ pub trait ShardTransport: Send + Sync + 'static {
         indexes: &[IndexKey],
         limit: Duration,
     ) -> Result<Vec<(u64, u64)>, TransportError>;
+
+    /// The sizes of a container on a shard, from its leader. `None`: the leader runs an older release.
+    async fn statistics(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<Option<ContainerStatistics>, TransportError>;
 
     /// Starts the fragment of a query.
     async fn fragment(

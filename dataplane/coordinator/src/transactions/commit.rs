@@ -98,7 +98,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<CommitDriver, CoordinatorError> {
         let deadline = Instant::now() + limit.min(Duration::from_millis(COMMIT_PHASE_MS));
-        self.check_names(buffer.writes.keys().map(|key| &key.name), deadline).await?;
+        self.check_names(buffer.writes.keys().map(|key| &key.name)).await?;
         let (start_ts, is_serializable) = (transaction.read_ts(), transaction.is_serializable());
         let documents_read = is_serializable.then_some(&buffer.reads.documents).into_iter().flat_map(BTreeMap::keys);
         let documents = buffer.writes.keys().chain(documents_read);
@@ -226,9 +226,9 @@ impl Coordinator {
             .await
     }
 
-    /// Commits a single write that creates, moves or deletes a document with a shard key. `writes` has only this write;
-    /// `entry` is what the directory says at `start_ts`. The commit goes on if the caller goes away. If an earlier
-    /// attempt was answered, returns that answer.
+    /// Commits a write that creates, moves or deletes documents with a shard key. `entries` has each document of
+    /// `writes` with what the directory says at `start_ts`. The commit goes on if the caller goes away. If an earlier
+    /// attempt was answered, returns that answer, which covers only the first document.
     ///
     /// Errors: [`CoordinatorError::TransactionConflict`] and others, after which nothing has happened;
     /// [`CoordinatorError::ShardUnavailable`], whose text says so if the write may still be carried out.
@@ -236,16 +236,19 @@ impl Coordinator {
         &self,
         start_ts: Timestamp,
         writes: &Arc<Writes>,
-        entry: Option<Placement>,
+        entries: &[(DocumentKey, Option<Placement>)],
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        let (key, write) = writes.first_key_value().expect("a single write changes one document");
-        let parts = shard_changes(self.router(), key, write, entry)?;
-        let (anchor, _) = parts[0];
+        let mut parts = Vec::new();
+        for (key, entry) in entries {
+            parts.extend(shard_changes(self.router(), key, &writes[key], *entry)?);
+        }
+        let anchor = parts.first().expect("a write changes at least one document").0;
         let mut changes = ChangesByShard::new();
         by_shard(parts, &mut changes);
-        let writes = self.with_kept_metadata(writes, &changes, |_| entry, start_ts, deadline).await?;
+        let entry = |key: &DocumentKey| entries.iter().find(|(known, _)| known == key).and_then(|(_, entry)| *entry);
+        let writes = self.with_kept_metadata(writes, &changes, entry, start_ts, deadline).await?;
         let findings = Arc::new(Findings::default());
         let driver = CommitDriver {
             coordinator: self.clone(),
@@ -264,9 +267,11 @@ impl Coordinator {
         let unavailable = |tried| CoordinatorError::ShardUnavailable { shard: anchor, tried };
         let error = match receiver.await {
             Ok(Ok(commit_ts)) => {
-                let created_ts = entry.map_or(commit_ts, |entry| entry.created_ts);
-                let written = Written { existed: entry.is_some(), created_ts };
-                return Ok(Outcome::Written { commit_ts, changes: vec![written] });
+                let written = entries.iter().map(|(_, entry)| Written {
+                    existed: entry.is_some(),
+                    created_ts: entry.map_or(commit_ts, |entry| entry.created_ts),
+                });
+                return Ok(Outcome::Written { commit_ts, changes: written.collect() });
             }
             Ok(Err(error)) => error,
             Err(_) => {

@@ -69,6 +69,10 @@ impl Entries {
 }
 
 impl TransactionTable {
+    pub(crate) fn new(buffered_bytes_max: u64) -> Self {
+        Self { memory: MemoryPool::new("open transactions", buffered_bytes_max), ..Self::default() }
+    }
+
     /// Adds an open transaction, and ends it when its timeout passes. Error: too many transactions are open, or the
     /// table is closed.
     pub(crate) fn insert(

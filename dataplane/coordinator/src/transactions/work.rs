@@ -259,7 +259,7 @@ impl Coordinator {
         let mut content = self.with_fetched_postings(&container, &info, content, deadline).await?;
         if info.stored.version != Timestamp::ZERO
             && content.is_whole()
-            && self.may_refer_to_blocks(&name, &content).await?
+            && self.may_refer_to_blocks(&content).await?
         {
             content = content.referring_to(info.stored.version).without_referred_blocks();
         }

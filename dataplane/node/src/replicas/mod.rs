@@ -5,6 +5,7 @@
 //! | `reconcile` | opens replicas as the cluster map says, and keeps the shards led here in step with it |
 //! | `failback` | when leadership goes back to the preferred copy |
 //! | `remove` | removes copies that the map has moved to other nodes |
+//! | `seed` | fetches the state of a new replica while a backup is staged |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
@@ -22,12 +23,14 @@ pub(crate) mod index_builds;
 mod read;
 mod reconcile;
 mod remove;
+mod seed;
 mod write;
 
 use crate::fragment::FragmentHost;
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
 use crate::metrics::counters::NodeCounters;
+use crate::seed::Seeds;
 use crate::snapshot::StateChanges;
 use failback::Failback;
 use in_flight::InFlight;
@@ -64,6 +67,8 @@ pub struct ReplicasConfig {
     pub history_ms: u64,
     /// Whether queries keep values, parts and paths of documents for later ones.
     pub auto_index: bool,
+    /// Memory for the list of each replica's recent commits; [`crate::limits::RECENT_COMMITS_BYTES_MAX`] except in tests.
+    pub recent_commits_bytes_max: usize,
 }
 
 pub struct Replicas {
@@ -73,6 +78,8 @@ pub struct Replicas {
     clock: Arc<dyn Clock>,
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
     history_ms: u64,
+    recent_commits_bytes_max: usize,
+    seeds: Seeds,
     in_flight: Mutex<HashMap<ShardId, Arc<InFlight>>>,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     fragments: Arc<FragmentHost>,
@@ -114,7 +121,7 @@ impl Replicas {
     /// Opens no replica yet; [`Replicas::run`] does.
     #[must_use]
     pub fn new(config: ReplicasConfig) -> Arc<Self> {
-        let ReplicasConfig { own, groups, kv, clock, map, counters, spool, history_ms, auto_index } = config;
+        let ReplicasConfig { own, groups, kv, clock, map, counters, spool, history_ms, auto_index, recent_commits_bytes_max } = config;
         Arc::new(Self {
             own,
             groups,
@@ -122,6 +129,8 @@ impl Replicas {
             clock,
             map,
             history_ms,
+            recent_commits_bytes_max,
+            seeds: Seeds::new(spool.join("staged")),
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
             fragments: Arc::new(FragmentHost::new(counters.clone(), auto_index)),
@@ -278,7 +287,8 @@ impl Replicas {
     }
 
     pub(crate) fn state_changes(&self, shard: ShardId) -> Arc<StateChanges> {
-        self.state_changes.lock().entry(shard).or_default().clone()
+        let new = || Arc::new(StateChanges::new(self.recent_commits_bytes_max));
+self.state_changes.lock().entry(shard).or_insert_with(new).clone()
     }
 
     /// Why this node cannot serve everything that the map places here; `None` if it can.

@@ -23,6 +23,7 @@ use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
+use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
@@ -58,8 +59,16 @@ impl Replicas {
                     }
                     Read::Newest | Read::Stale | Read::StaleAt(_) => Timestamp::MAX,
                 };
-                group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
-                self.resolve_locks_for_reader(shard, &group, scope, at).await?;
+                let confirm = async {
+                    group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
+                    self.resolve_locks_for_reader(shard, &group, scope, at).await
+                };
+                // Both steps may depend on an entry that followers with full disks do not accept.
+                tokio::select! {
+                    biased;
+                    confirmed = confirm => confirmed?,
+                    error = super::contact::wait_rejected(&group) => return Err(error),
+                }
                 at
             }
             Read::Stale => self.resolved_ts(shard)?,
@@ -89,6 +98,7 @@ impl Replicas {
         tokio::select! {
             biased;
             () = in_flight.wait_decided(at) => Ok(()),
+            error = super::contact::wait_rejected(group) => Err(error),
             () = self.wait_cut_off(shard) => Err(self.group_error(group, &GroupError::NoQuorum)),
         }
     }
@@ -266,6 +276,22 @@ impl Replicas {
         let documents = self.documents(shard, container, ready);
         // May read all keys of the container.
         blocking(|| documents.count())
+    }
+
+    /// Scans a container for its sizes. The scan ends after `limit`, because a timeout cannot cancel blocking work.
+    pub async fn statistics(
+        &self,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<ContainerStatistics, TransportError> {
+        let begun = tokio::time::Instant::now();
+        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        let view = self.kv.snapshot();
+        check_view(&*view, &ready.guard, (shard, container), ready.at)?;
+        let scanned = blocking(|| ContainerStatistics::scan(&*view, shard, container, &|| begun.elapsed() < limit));
+        let late = || TransportError::Lost("the deadline was exceeded while scanning the container".to_owned());
+        scanned.map_err(|error| failed(&error))?.ok_or_else(late)
     }
 
     /// For each index: how many documents in the shard have a value that is none of its type, and how many match every condition.

@@ -12,6 +12,7 @@ use crate::limits::{INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS};
 use crate::machine::{ClockMachine, ShardMachine};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
+use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, Peer, RaftGroup, StateFault};
 use phoenixmldb_shard::{ShardCommand, containers, meta};
 use phoenixmldb_store::keyspace::MetaTag;
@@ -41,13 +42,18 @@ impl Replicas {
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {
-                self.remove_moved_copies(&known).await?;
+                self.seeds.discard_if_idle();
+                // A removal must not overlap the installation of a seed.
+                if !self.seeds.is_transferring() {
+                    self.remove_moved_copies(&known).await?;
+                }
                 self.open_replicas(&known).await?;
                 for group in self.groups.all() {
                     if let Some(shard) = group.id().as_shard()
                         && group.leadership().is_some()
                         // Without a quorum proposals would only pile up.
                         && !group.is_cut_off()
+                        && group.blocking_disks(DiskState::Rejecting).is_empty()
                     {
                         let due = last_round
                             .get(&shard)
@@ -65,7 +71,7 @@ impl Replicas {
         }
     }
 
-    async fn open_replicas(&self, map: &ClusterMap) -> Result<(), StateFault> {
+    async fn open_replicas(self: &Arc<Self>, map: &ClusterMap) -> Result<(), StateFault> {
         let members = |replicas: &[Replica]| -> BTreeMap<u64, Peer> {
             let peer = |replica: &Replica| {
                 let node = map.node(&replica.node)?;
@@ -88,6 +94,7 @@ impl Replicas {
                 None => {}
             }
             let group = match id.as_shard() {
+                Some(shard) if self.waits_for_seed(map, shard) => continue,
                 Some(shard) => {
                     let changes = self.state_changes(shard);
                     let mut machine = ShardMachine::open(shard, self.kv.clone(), changes, &self.spool)?;
@@ -172,7 +179,9 @@ impl Replicas {
         let unresolved = {
             let view = self.kv.snapshot();
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
-            placed.replicas.len() > 1 || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
+            // Followers with exhausted disks need their allowance for entries that cannot be omitted.
+            let has_space = group.blocking_disks(DiskState::Exhausted).is_empty();
+            (placed.replicas.len() > 1 && has_space) || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
         };
         // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
         if unresolved

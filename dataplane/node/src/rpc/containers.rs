@@ -3,6 +3,7 @@
 use super::wire::{for_caller, invalid};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
+use crate::statistics::add_statistics;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::container_service_server::ContainerService;
@@ -109,11 +110,17 @@ impl ContainerRpc {
 
     async fn get(&self, request: Request<GetContainerRequest>) -> Result<Response<GetContainerResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let name = request.into_inner().name;
+        let GetContainerRequest { name, with_statistics, per_shard } = request.into_inner();
         let (container, counts) = coordinator.container(&name, limit).await.map_err(status)?;
         let map = coordinator.router().map().ok();
-        let container = Some(container_to_wire(map.as_deref(), &container, counts));
-        Ok(Response::new(GetContainerResponse { container }))
+        let info = Some(container_to_wire(map.as_deref(), &container, counts));
+        let mut response = GetContainerResponse { container: info, ..GetContainerResponse::default() };
+        if (with_statistics || per_shard)
+            && let Some(shards) = coordinator.statistics(&container, limit).await.map_err(status)?
+        {
+            add_statistics(&mut response, &shards, per_shard);
+        }
+        Ok(Response::new(response))
     }
 
     async fn list(&self, request: Request<ListContainersRequest>) -> Result<Response<ListContainersResponse>, Status> {

@@ -6,14 +6,18 @@
 //! | `documents` | `DocumentService` | client |
 //! | `document_streams` | the pieces of its streams | |
 //! | `page_token` | tokens of its lists | |
+//! | `admission` | memory for large requests, before they are received | client |
 //! | `containers` | `ContainerService` | client |
 //! | `indexes` | `IndexService` | client |
 //! | `query` | `QueryService` | client |
 //! | `query_limits` | the configured timeout and result limit | |
 //! | `transactions` | `TransactionService` | client |
 //! | `transaction_id` | its ids, and whom a transaction belongs to | |
+//! | `restore` | `RestoreService` | client |
+//! | `seed` | `SeedService` | peer |
 //! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
 
+mod admission;
 mod containers;
 mod document_streams;
 mod documents;
@@ -21,15 +25,20 @@ mod indexes;
 mod page_token;
 mod query;
 mod query_limits;
+mod restore;
+mod seed;
 mod shard;
 mod transaction_id;
 mod transactions;
 mod wire;
 
+pub(crate) use admission::Admission;
 pub use containers::ContainerRpc;
 pub use documents::DocumentRpc;
 pub use indexes::IndexRpc;
 pub use query::QueryRpc;
 pub use query_limits::QueryLimits;
+pub use restore::RestoreRpc;
+pub use seed::SeedRpc;
 pub use shard::ShardRpc;
 pub use transactions::TransactionRpc;

@@ -4,6 +4,7 @@ use crate::error::failed;
 use crate::fragment;
 use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::Replicas;
+use crate::statistics::statistics_to_wire;
 use crate::timestamps::Timestamps;
 use crate::transport::wanted_from_wire;
 use crate::transport::{
@@ -22,7 +23,7 @@ use phoenixmldb_proto::internal::{
     ScanResponse, ShardBlocksRequest, ShardBlocksResponse, ShardCountRequest, ShardCountResponse, ShardGetRequest,
     ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
     ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
-    ShardResolvedResponse, ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse,
+    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse,
     TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_raft::Peer;
@@ -82,7 +83,7 @@ impl ShardRpc {
 
 /// Why a request is not for this cluster, or `None` if it is. Two clusters may have the same id, and a node may have an
 /// address that belonged to the other cluster. Older releases do not send the incarnation.
-fn wrong_cluster(context: &RequestContext, cluster_id: &str, incarnation: &str) -> Option<String> {
+pub(super) fn wrong_cluster(context: &RequestContext, cluster_id: &str, incarnation: &str) -> Option<String> {
     let (id, life) = (&context.cluster_id, &context.incarnation);
     if id != cluster_id {
         return Some(format!("cluster id mismatch: this node belongs to {cluster_id:?}, the request to {id:?}"));
@@ -229,6 +230,18 @@ impl ShardService for ShardRpc {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
             let (documents, bytes) = self.replicas.count(shard, container).await?;
             Ok(ShardCountResponse { documents, bytes })
+        })
+        .await
+    }
+
+    async fn statistics(
+        &self,
+        request: Request<ShardCountRequest>,
+    ) -> Result<Response<ShardStatisticsResponse>, Status> {
+        let ShardCountRequest { context, shard, container } = request.into_inner();
+        let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
+        self.serve(context, async {
+            self.replicas.statistics(ShardId(shard), ContainerId(container), limit).await.map(statistics_to_wire)
         })
         .await
     }

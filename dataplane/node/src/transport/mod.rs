@@ -24,6 +24,7 @@ use crate::error::failed;
 use crate::fragment;
 use crate::limits::{CUT_OFF_GRACE_MS, STALE_WAIT_MS};
 use crate::replicas::Replicas;
+use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -40,6 +41,7 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
 use std::future::Future;
 use std::sync::Arc;
@@ -306,6 +308,28 @@ impl ShardTransport for NodeTransport {
         self.call_remote(shard, limit, async move {
             let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok((answer.documents, answer.bytes))
+        })
+        .await
+    }
+
+    async fn statistics(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<Option<ContainerStatistics>, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.statistics(shard, container, limit)).await.map(Some);
+        }
+        let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
+        let mut client = self.peers.client(&node.peer_address)?;
+        self.call_remote(shard, limit, async move {
+            match client.statistics(request).await {
+                Ok(answer) => Ok(Some(statistics_from_wire(answer.into_inner()))),
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                Err(status) => Err(error_from_wire(&status)),
+            }
         })
         .await
     }

@@ -7,6 +7,7 @@
 //! | [`lists`] | append to lists and read them in transactions |
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
+//! | [`totals`] | deletes documents, and checks cached sums and counts |
 //! | [`transactions`] | the steps of a transaction, for all of them |
 //! | `final_checks` | the checks of transactions and locks when no faults are left |
 //!
@@ -18,6 +19,7 @@ mod final_checks;
 pub mod keyed;
 pub mod lists;
 pub mod renewed;
+pub mod totals;
 pub mod transactions;
 
 use crate::history::History;

@@ -112,5 +112,7 @@ pub(super) fn cluster_map(config: ClusterConfig) -> ClusterMap {
         settings: Settings::default(),
         security: Default::default(),
         access: std::sync::Arc::default(),
+        restores: Default::default(),
+generation: phoenixmldb_types::GENERATION,
     }
 }

@@ -196,6 +196,17 @@ impl ShardTransport for Links {
         self.ask(&node.name, limit, count).await
     }
 
+    async fn statistics(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<Option<phoenixmldb_store::statistics::ContainerStatistics>, TransportError> {
+        let scan = move |replicas: Arc<Replicas>, _| async move { replicas.statistics(shard, container, limit).await };
+        self.ask(&node.name, limit, scan).await.map(Some)
+    }
+
     async fn index_counts(
         &self,
         node: &MapNode,
@@ -285,6 +296,14 @@ impl ShardTransport for Links {
 
     async fn kill_query(&self, node: &MapNode, number: u64, _: Duration) -> Result<bool, TransportError> {
         Ok(self.there(&node.name)?.coordinator.kill_own_query(number))
+    }
+
+    fn lost_contact(&self, shard: ShardId) -> Option<phoenixmldb_coordinator::transport::LostContact> {
+        self.local.lost_contact(shard)
+    }
+
+    async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
+        self.local.ping(node, limit).await
     }
 
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {

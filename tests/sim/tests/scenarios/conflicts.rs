@@ -83,6 +83,53 @@ fn a_late_message_cannot_apply_a_refused_put() {
 }
 
 #[test]
+fn retries_of_a_write_in_flight_are_not_logged_again() {
+    with_cluster(|world| async move {
+        const ATTEMPTS: u64 = 20;
+        let here = &coordinator(&world, 1);
+        let write = |sequence| {
+            let stamp = Some(SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 });
+            here.put_document(PutRequest { stamp, ..put(CONTAINER, "a.xml", "<a/>", true) }, LIMIT)
+        };
+        eventually(|| async { write(1).await.ok() }).await;
+        let group = world.leader_of(phoenixmldb_types::GroupId::shard(shard_of(here, "a.xml"))).unwrap();
+        let before = group.status().last_index;
+        let answers = futures::future::try_join_all((0..ATTEMPTS).map(|_| write(2))).await.unwrap();
+        assert!(answers.iter().all(|answer| answer.stored.version == answers[0].stored.version));
+        // The leader also appends entries of its own.
+        let appended = group.status().last_index - before;
+        assert!(appended < ATTEMPTS / 2, "{appended}");
+    });
+}
+
+#[test]
+fn a_partitioned_node_rejects_writes_to_every_shard_within_a_second() {
+    with_cluster(|world| async move {
+        let here = coordinator(&world, 1);
+        // The node has replicas of some of these shards only.
+        let names: Vec<String> = (0..20).map(|number| format!("{number}.xml")).collect();
+        for name in &names {
+            eventually(|| async { here.put_document(put(CONTAINER, name, "<a/>", true), LIMIT).await.ok() }).await;
+        }
+        world.network.isolate(&[1]);
+        let node = world.running(0).unwrap();
+        eventually(|| async { node.groups.all().iter().all(|group| group.is_cut_off()).then_some(()) }).await;
+        for name in &names {
+            let begun = tokio::time::Instant::now();
+            let error = here.put_document(put(CONTAINER, name, "<b/>", true), LIMIT).await.unwrap_err();
+            assert_eq!(error.code(), Code::NoQuorum, "{error}");
+            assert!(begun.elapsed().as_millis() < 1_000, "{:?}", begun.elapsed());
+        }
+        world.network.heal();
+        let other = coordinator(&world, 2);
+        for name in &names {
+            let found = eventually(|| async { text(&other, CONTAINER, name).await.ok() }).await;
+            assert_eq!(found.as_deref(), Some("<a/>"));
+        }
+    });
+}
+
+#[test]
 fn a_put_waits_for_a_lock_and_happens_once() {
     with_cluster(|world| async move {
         let write = |node: usize, sequence| {

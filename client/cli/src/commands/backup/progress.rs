@@ -32,6 +32,7 @@ impl<'a> Progress<'a> {
         self.next += EVERY;
         let of = if self.of > 0 { format!(" of {}", self.of) } else { String::new() };
         let (documents, size, done) = (self.documents, bytesize::ByteSize(self.bytes), self.done);
-        self.out.note(&format!("{documents}{of} documents {done}, {size}"));
+        let noun = if documents.max(self.of) == 1 { "document" } else { "documents" };
+        self.out.note(&format!("{documents}{of} {noun} {done}, {size}"));
     }
 }

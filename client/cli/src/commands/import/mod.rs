@@ -176,7 +176,7 @@ pub(crate) async fn patient(client: &Client) -> Result<Client, CliError> {
         Err(error) => return Err(error.into()),
     }
     let retry_policy =
-        RetryPolicy { max_retries: u32::MAX, retry_delay: Duration::from_millis(250), exponential_backoff: false };
+        RetryPolicy { max_retries: u32::MAX, retry_delay: Duration::from_millis(100), exponential_backoff: true };
     let nodes = client.nodes();
     Ok(Client::new(ClusterClientOptions { nodes, retry_policy, ..client.options().clone() })?)
 }

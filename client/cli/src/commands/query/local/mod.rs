@@ -13,7 +13,7 @@ mod files;
 use super::flags::{Query as Flags, Source};
 use super::printer::Printer;
 use super::variables;
-use crate::diagnostic::{Look, Problem, hint};
+use crate::diagnostic::{Problem, hint};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::read_input;
@@ -112,7 +112,7 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
         Err(Failure::ReaderGone) => Ok(Exit::Ok),
         Err(Failure::Other(error)) => Err(error),
         Err(Failure::Problem(problem, exit)) => {
-            report(problem.render(Look::of_stderr()).trim_end());
+            problem.report();
             Ok(exit)
         }
     }
@@ -143,7 +143,7 @@ impl Job {
         if self.flags.explain {
             let plan = query.explain();
             let compiled = Instant::now();
-            wrote(std::io::stdout().lock().write_all(format!("{}\n", plan.trim_end()).as_bytes()))?;
+            wrote(std::io::stdout().lock().write_all(&Printer::of_cluster(None).item(plan.trim_end())))?;
             return Ok(Done {
                 parse: parsed - started,
                 compile: compiled - parsed,

@@ -1,0 +1,168 @@
+//! `restore-node`: rebuilds a node that has lost its disk from a backup, and from the other nodes for what has changed
+//! since.
+//!
+//! ```text
+//!  verify ─► [refill shards without a replica] ─► give up the disk ─► stage the backup on the node ─► rebuild
+//! ```
+
+mod refill;
+mod stage;
+
+use super::backup::inspect::open_whole;
+use super::data_loss::{LostShard, accept};
+use super::rebuild_node::{is_back, replace_disk, wait_for_rebuild};
+use super::restore::store::Done;
+use crate::cluster::snapshot;
+use crate::command::Command;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::global::Global;
+use crate::output::Out;
+use bytesize::ByteSize;
+use phoenixmldb_backup::Archive;
+use phoenixmldb_client::Client;
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
+use phoenixmldb_client::v1::EndRestoreResponse;
+use phoenixmldb_status::format::plural;
+use phoenixmldb_types::NodeName;
+use refill::Refill;
+use stage::{POSTPONEMENT, stage};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Restore a node that lost its disk from a backup and the other nodes
+#[derive(clap::Parser)]
+#[command(after_help = "\
+Examples:
+  phoenixmldb-cluster restore-node node3 --from backup.tar
+  phoenixmldb-cluster restore-node node3 --from backup.tar --accept-data-loss shard=7,9
+
+Stop the node first if it is running, then start it with an empty data
+directory. Documents that have not changed come from the backup, and the other
+nodes send the rest. If a majority of the controllers is lost, restore the
+backup into a new cluster instead; see phoenixmldb-cluster restore --help.")]
+pub(crate) struct RestoreNode {
+    /// Node name; the restored node keeps it
+    node: NodeName,
+    /// Backup of this cluster
+    #[arg(long, value_name = "FILE")]
+    from: PathBuf,
+    /// Full backup that an incremental backup is based on
+    #[arg(long, value_name = "FILE")]
+    base: Option<PathBuf>,
+    /// Recover these shards (shard=7,9) from a permanent loss of quorum; one without a surviving replica is refilled
+    /// from the backup
+    #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
+    accept_data_loss: Vec<LostShard>,
+    /// Resume refilling these shards, which have already restarted empty; may bring back documents deleted since the
+    /// backup
+    #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
+    refill: Vec<LostShard>,
+}
+
+impl Command for RestoreNode {
+    fn aim(&self) -> String {
+        format!("restore {} from {}", self.node, self.from.display())
+    }
+
+    async fn run(self, global: Global) -> Result<Exit, CliError> {
+        let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
+        // Before anything changes: a node that is given up cannot be taken back.
+        let archive = open_whole(&self.from, self.base.as_deref())?;
+        let cluster = snapshot(&client).await?;
+        let source = &archive.manifest().source;
+        if source.incarnation != cluster.incarnation {
+            let why = format!("{} is from another cluster, {}", self.from.display(), source.cluster_id);
+            let next = format!("phoenixmldb-cluster rebuild-node {node} needs no backup");
+            return Err(CliError::new(Exit::Failed, why).next(next));
+        }
+        let mut emptied = accept(&out, &client, &self.accept_data_loss).await?;
+        emptied.extend(self.refill.iter().map(|shard| shard.0));
+        emptied.sort_unstable();
+        emptied.dedup();
+        let refilled = self.refill_shards(&out, &client, &cluster, &archive, &emptied).await?;
+
+        let postponed = client.postpone_rebuild(node, POSTPONEMENT).await;
+        let replaced = replace_disk(&client, node).await;
+        let staged = match (postponed, &replaced) {
+            (Ok(()), Ok(_)) => stage(&out, &client, node, &archive, global.timeout).await.map(Some),
+            (Ok(()), Err(_)) => Ok(None),
+            (Err(error), _) => Err(error.into()),
+        };
+        drop(client.postpone_rebuild(node, Duration::ZERO).await);
+        let RebuildNodeResponse { copies, former } = replaced?;
+        let address = staged.unwrap_or_else(|error| {
+            out.note(&format!("the backup cannot be used, so the other nodes send everything: {}", error.why));
+            None
+        });
+        wait_for_rebuild(&out, &client, node, &former, global.timeout).await?;
+        let seeded = match &address {
+            Some(address) => client.end_restore(address).await?,
+            None => EndRestoreResponse::default(),
+        };
+        seeded.problems.iter().for_each(|problem| out.note(&format!("replicated in full: {problem}")));
+
+        let accounted = [&seeded.shards[..], &emptied].concat();
+        let from_nodes = seeded.bytes_from_peers + bytes_on(&cluster, node, &accounted);
+        let from_backup = seeded.bytes_from_backup + refilled.bytes;
+        let started = is_back(&snapshot(&client).await?, node);
+        if out.json() {
+            let value = serde_json::json!({
+                "node": node, "copies": copies, "bytesFromNodes": from_nodes, "bytesFromBackup": from_backup,
+                "started": started, "seededShards": seeded.shards, "refilledShards": emptied,
+                "refilledDocuments": refilled.documents, "backupTime": source.time,
+            });
+            out.value("NodeRestore", &value)?;
+        } else {
+            let place = if started { "is restored" } else { "can rejoin; its replicas are on other nodes" };
+            out.line(&format!(
+                "{node} {place}: {} ({} from {}, {} from the other nodes)",
+                plural(copies as usize, "replica"),
+                ByteSize(from_backup),
+                self.from.display(),
+                ByteSize(from_nodes),
+            ))?;
+        }
+        Ok(if refilled.refused == 0 { Exit::Ok } else { Exit::Partial })
+    }
+}
+
+impl RestoreNode {
+    async fn refill_shards(
+        &self,
+        out: &Out,
+        client: &Client,
+        cluster: &ClusterSnapshot,
+        archive: &Archive<fs_err::File>,
+        shards: &[u32],
+    ) -> Result<Done, CliError> {
+        if shards.is_empty() {
+            return Ok(Done::default());
+        }
+        let list = shards.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        let resume = format!("repeat the command with --refill {list} in place of --accept-data-loss");
+        out.note(&format!("refilling from the backup; if this is interrupted, {resume}"));
+        let refill = Refill { shards, is_repeated: !self.refill.is_empty() };
+        let done = refill.run(out, client, cluster, archive).await;
+        let done = done.map_err(|error| if error.exit == Exit::Usage { error } else { error.next(resume) })?;
+        done.named.iter().for_each(|(what, why)| out.note(&format!("rejected: {what}: {why}")));
+        let subject = if shards.len() == 1 { format!("shard {list} reflects") } else { format!("shards {list} reflect") };
+        let summary = format!(
+            "{subject} the backup of {}: {} restored; later writes are lost",
+            archive.manifest().source.time,
+            plural(done.documents as usize, "document"),
+        );
+        if out.json() {
+            out.note(&summary);
+        } else {
+            out.line(&summary)?;
+        }
+        Ok(done)
+    }
+}
+
+/// The size of all documents in the shards of which the node has a replica, apart from those in `except`.
+fn bytes_on(cluster: &ClusterSnapshot, node: &str, except: &[u32]) -> u64 {
+    let shards = cluster.shards.iter().filter(|shard| !except.contains(&shard.id));
+    shards.filter(|shard| shard.replicas.iter().any(|copy| copy.node == node)).map(|shard| shard.bytes).sum()
+}

@@ -1,0 +1,81 @@
+//! The calls behind `phoenixmldb-cluster restore-node`.
+
+use crate::admin::cluster;
+use crate::error::{is_transport, root};
+use crate::limits::MESSAGE_BYTES_MAX;
+use crate::sign_in::Channel;
+use crate::{Client, ClientError};
+use futures::Stream;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::PostponeRebuildRequest;
+use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
+use phoenixmldb_proto::v1::{
+    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, StageBackupRequest,
+};
+use std::time::Duration;
+use tonic::Status;
+
+fn restore_client(channel: Channel) -> RestoreServiceClient<Channel> {
+    RestoreServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+fn failure(address: &str, status: &Status) -> ClientError {
+    let node = address.to_owned();
+    match is_transport(status) {
+        true => ClientError::Unreachable { tried: vec![(node, root(status))] },
+        false => ClientError::Refused { error: Box::new(PublicError::from(status)), node, attempts: 1 },
+    }
+}
+
+impl Client {
+    /// A client for one node only, because a staged backup belongs to the node that received it.
+    fn restore_client_of(&self, address: &str) -> Result<RestoreServiceClient<Channel>, ClientError> {
+        let picked = self.inner.pool.pick(Some(address), &[]);
+        if picked.address != address {
+            let reason = "it recently failed, or credentials cannot be sent to it".to_owned();
+            return Err(ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] });
+        }
+        Ok(restore_client(picked.channel))
+    }
+
+    /// Postpones the re-replication of a node's lost disk for up to one minute. Call it again to extend the
+    /// postponement, or with zero to end it.
+    pub async fn postpone_rebuild(&self, node: &str, duration: Duration) -> Result<(), ClientError> {
+        let postpone_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let message = PostponeRebuildRequest { node: node.to_owned(), postpone_ms };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { cluster(channel).postpone_rebuild(request).await.map(drop) }
+        })
+        .await
+    }
+
+    /// Stages the documents of a backup on the node at `address`, which builds its next replicas from them. Returns the
+    /// number of documents. The call is not retried.
+    pub async fn stage_backup(
+        &self,
+        address: &str,
+        messages: impl Stream<Item = StageBackupRequest> + Send + 'static,
+    ) -> Result<u64, ClientError> {
+        let staged = self.restore_client_of(address)?.stage_backup(messages).await;
+        Ok(staged.map_err(|status| failure(address, &status))?.into_inner().documents)
+    }
+
+    /// Discards the backup that is staged on the node at `address`, and reports where its replicas came from.
+    pub async fn end_restore(&self, address: &str) -> Result<EndRestoreResponse, ClientError> {
+        let ended = self.restore_client_of(address)?.end_restore(self.request(EndRestoreRequest {})).await;
+        Ok(ended.map_err(|status| failure(address, &status))?.into_inner())
+    }
+
+    /// Repairs one page of the name directory of a container with a shard key path, after shards have restarted empty.
+    pub async fn repair_directory(
+        &self,
+        message: RepairDirectoryRequest,
+    ) -> Result<RepairDirectoryResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(restore_client(channel).repair_directory(request).await?.into_inner()) }
+        })
+        .await
+    }
+}

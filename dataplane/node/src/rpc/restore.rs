@@ -1,0 +1,122 @@
+//! `RestoreService` on the client port: stages a backup for the new replicas of this node.
+
+use crate::error::status;
+use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
+use crate::replicas::Replicas;
+use phoenixmldb_coordinator::Coordinator;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::v1::restore_service_server::RestoreService;
+use phoenixmldb_proto::v1::{
+    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, StageBackupRequest,
+    StageBackupResponse, StagedPiece,
+};
+use phoenixmldb_raft::blocking;
+use phoenixmldb_store::KvError;
+use phoenixmldb_types::{Code, ShardId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tonic::{Request, Response, Status, Streaming};
+
+pub struct RestoreRpc {
+    coordinator: Coordinator,
+    replicas: Arc<Replicas>,
+}
+
+impl RestoreRpc {
+    #[must_use]
+    pub fn new(coordinator: Coordinator, replicas: Arc<Replicas>) -> Self {
+        Self { coordinator, replicas }
+    }
+}
+
+/// The pieces of a request stream, for a thread that may block.
+struct Pieces {
+    messages: Streaming<StageBackupRequest>,
+    buffered: std::vec::IntoIter<StagedPiece>,
+    runtime: Handle,
+}
+
+impl Pieces {
+    fn next(&mut self) -> Result<Option<StagedPiece>, Status> {
+        loop {
+            if let Some(piece) = self.buffered.next() {
+                return Ok(Some(piece));
+            }
+            let limit = Duration::from_millis(UPLOAD_SILENCE_MS_MAX);
+            let message = self.runtime.block_on(async { tokio::time::timeout(limit, self.messages.message()).await });
+            let silent = |_| Status::deadline_exceeded(format!("no message was received for {} s", limit.as_secs()));
+            let Some(message) = message.map_err(silent)?? else { return Ok(None) };
+            self.buffered = message.pieces.into_iter();
+        }
+    }
+}
+
+fn cannot_stage(error: KvError) -> Status {
+    let error = PublicError::new(Code::Internal, format!("cannot stage the backup: {error}"));
+    error.help("check the node's disk, or use: phoenixmldb-cluster rebuild-node").into()
+}
+
+/// Stages all documents of the stream, and returns their number.
+fn stage(replicas: &Replicas, mut pieces: Pieces) -> Result<u64, Status> {
+    let staging = replicas.seeds().begin_staging().map_err(cannot_stage)?;
+    let mut documents = 0;
+    while let Some(first) = pieces.next()? {
+        let mut ready = Some(first);
+        let mut has_ended = false;
+        let mut failure: Option<Status> = None;
+        let mut next_text = || {
+            if has_ended || failure.is_some() {
+                return None;
+            }
+            if replicas.is_disk_full() {
+                let error = PublicError::new(Code::ReadOnly, "the node's disk has no room to stage the backup");
+                failure = Some(error.help("free disk space, or use: phoenixmldb-cluster rebuild-node").into());
+                return None;
+            }
+            let piece = ready.take().or_else(|| pieces.next().map_err(|status| failure = Some(status)).ok()?);
+            has_ended = piece.as_ref().is_none_or(|piece| piece.ends_document);
+            piece.map(|piece| Vec::from(piece.text))
+        };
+        staging.blocks.add_document(&mut next_text).map_err(cannot_stage)?;
+        // The parser stops early at a malformed document.
+        while next_text().is_some() {}
+        failure.map_or(Ok(()), Err)?;
+        documents += 1;
+    }
+    staging.complete();
+    Ok(documents)
+}
+
+#[tonic::async_trait]
+impl RestoreService for RestoreRpc {
+    async fn stage_backup(
+        &self,
+        request: Request<Streaming<StageBackupRequest>>,
+    ) -> Result<Response<StageBackupResponse>, Status> {
+        let pieces =
+            Pieces { messages: request.into_inner(), buffered: Vec::new().into_iter(), runtime: Handle::current() };
+        let replicas = self.replicas.clone();
+        let staged = tokio::task::spawn_blocking(move || stage(&replicas, pieces)).await;
+        let documents = staged.map_err(|error| Status::internal(error.to_string()))??;
+        Ok(Response::new(StageBackupResponse { documents }))
+    }
+
+    async fn end_restore(&self, _: Request<EndRestoreRequest>) -> Result<Response<EndRestoreResponse>, Status> {
+        Ok(Response::new(blocking(|| self.replicas.seeds().end())))
+    }
+
+    async fn repair_directory(
+        &self,
+        request: Request<RepairDirectoryRequest>,
+    ) -> Result<Response<RepairDirectoryResponse>, Status> {
+        let coordinator = for_call(&self.coordinator, &request);
+        let RepairDirectoryRequest { container, shards, page_token } = request.into_inner();
+        let shards: BTreeSet<ShardId> = shards.into_iter().map(ShardId).collect();
+        let limit = Duration::from_millis(DIRECTORY_REPAIR_PAGE_MS_MAX);
+        let page = coordinator.repair_directory(&container, &shards, &page_token, limit).await.map_err(status)?;
+        let lost_names = page.lost.iter().map(ToString::to_string).collect();
+        Ok(Response::new(RepairDirectoryResponse { lost_names, next_page_token: page.next }))
+    }
+}

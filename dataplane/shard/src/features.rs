@@ -1,0 +1,80 @@
+//! Which shard commands a replica of an earlier release cannot apply. It would stop at such a log entry.
+
+use crate::change::Change;
+use crate::command::ShardCommand;
+use crate::txn::{Intent, TxnCommand};
+use phoenixmldb_types::{DocumentName, Feature};
+
+fn of_name(name: &DocumentName) -> Option<Feature> {
+    (!name.is_plain()).then_some(Feature::ExtendedNames)
+}
+
+fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 2] {
+    let shares_blocks = matches!(change, Change::Put(document) if document.references.is_some());
+    [of_name(name), shares_blocks.then_some(Feature::BlockStorage)]
+}
+
+fn of_intents(intents: &[Intent]) -> impl Iterator<Item = Option<Feature>> {
+    intents.iter().flat_map(|intent| of_change(&intent.name, &intent.change))
+}
+
+fn newest(features: impl Iterator<Item = Option<Feature>>) -> Option<Feature> {
+    features.flatten().max_by_key(|feature| feature.generation())
+}
+
+impl ShardCommand {
+    /// The newest feature that this command uses; `None` if every release can apply it. Every new command and step has
+    /// to be listed here.
+    #[must_use]
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub fn feature(&self) -> Option<Feature> {
+        match self {
+            Self::Write { ops, .. } => newest(ops.iter().flat_map(|op| of_change(&op.name, &op.change))),
+            Self::GiveUp { name, .. } => of_name(name),
+            Self::Upload(_) => Some(Feature::BlockStorage),
+            Self::Transaction(step) => match step {
+                TxnCommand::Prepare { intents, .. } => newest(of_intents(intents)),
+                TxnCommand::CommitOnePhase { intents, reads, .. } => {
+                    newest(of_intents(intents).chain(reads.documents.iter().map(|(_, name)| of_name(name))))
+                }
+                TxnCommand::Decide { .. }
+                | TxnCommand::Abort { .. }
+                | TxnCommand::Push { .. }
+                | TxnCommand::Resolve { .. }
+                | TxnCommand::Forget { .. } => None,
+            },
+            Self::AdvanceResolved { .. }
+            | Self::Configure { .. }
+            | Self::RetainContainers { .. }
+            | Self::ForgetSessions { .. } => None,
+            // A leader derives these from stored documents, and from indexes that the control plane has admitted by
+            // the same generation.
+            Self::CollectGarbage { .. } | Self::DefineIndexes(_) | Self::IndexDocuments(_) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::ReadSet;
+    use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp, TxnId};
+
+    #[test]
+    fn a_name_that_a_transaction_only_reads_needs_the_feature() {
+        let reading = |name: &str| {
+            let documents = vec![(ContainerId(1), DocumentName::parse(name).unwrap())];
+            ShardCommand::Transaction(TxnCommand::CommitOnePhase {
+                txn: TxnId { anchor: ShardId(0), start_ts: Timestamp(1) },
+                epoch: Epoch(1),
+                commit_ts: Timestamp(2),
+                deadline: Timestamp(3),
+                intents: Vec::new(),
+                reads: ReadSet { documents, containers: Vec::new() },
+                stamp: None,
+            })
+        };
+        assert_eq!(reading("order-1.xml").feature(), None);
+        assert_eq!(reading("order 1.xml").feature(), Some(Feature::ExtendedNames));
+    }
+}
