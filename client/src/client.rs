@@ -244,7 +244,11 @@ impl Client {
                 continue;
             }
             // A node that is shutting down has done nothing, and another node can serve the call without a delay.
-            if error.code == Code::ShuttingDown && is_first && effect == Effect::None && self.inner.options.retry_policy.max_retries > 0 {
+            if error.code == Code::ShuttingDown
+                && is_first
+                && effect == Effect::None
+                && self.inner.options.retry_policy.max_retries > 0
+            {
                 continue;
             }
             let again = match effect {

@@ -1,7 +1,7 @@
 //! The calls behind `phoenixmldb-cluster restore-node`.
 
-use crate::admin::cluster;
 use crate::error::{is_transport, root};
+use crate::leader_cache::cluster;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};

@@ -128,7 +128,12 @@ pub(crate) struct Link {
 
 impl Network {
     fn link(&self, target: u64, node: &Peer, lane: Lane) -> Link {
-        Link { network: self.clone(), peer: Peer { raft_id: target, ..node.clone() }, lane, may_be_ahead: Arc::new(AtomicBool::new(true)) }
+        Link {
+            network: self.clone(),
+            peer: Peer { raft_id: target, ..node.clone() },
+            lane,
+            may_be_ahead: Arc::new(AtomicBool::new(true)),
+        }
     }
 }
 
@@ -307,7 +312,8 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
             async move {
                 let prev = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).max(prev);
-                let answer = if is_held { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
+                let answer =
+                    if is_held { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
                 let complete = match &answer {
                     AppendEntriesResponse::Success => true,
                     AppendEntriesResponse::PartialSuccess(upto) => *upto == last,

@@ -52,9 +52,20 @@ pub const COMMANDS: &[Row] = &[
     ),
     row::<restore::Restore>(
         "restore",
-        &["GetCluster", "ListContainers", "GetContainer", "GetDocument", "MarkRestore", "CreateContainer", "PutDocument"],
+        &[
+            "GetCluster",
+            "ListContainers",
+            "GetContainer",
+            "GetDocument",
+            "MarkRestore",
+            "CreateContainer",
+            "PutDocument",
+        ],
     ),
-    row::<restore_node::RestoreNode>("restore-node", &["GetCluster", "RebuildNode", "PostponeRebuild", "StageBackup", "EndRestore"]),
+    row::<restore_node::RestoreNode>(
+        "restore-node",
+        &["GetCluster", "RebuildNode", "PostponeRebuild", "StageBackup", "EndRestore"],
+    ),
     row::<rm::Rm>("rm", &["ListDocuments", "DeleteDocument"]),
     row::<query::Query>("query", &["Execute", "Explain"]),
     row::<queries::Queries>("queries", &["ListQueries"]),

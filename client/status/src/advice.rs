@@ -48,9 +48,9 @@ pub fn out_of_service(cluster: &ClusterSnapshot, node: &NodeView) -> Option<Advi
 /// The next step for a node that is down because its server is running with an empty data directory.
 #[must_use]
 pub fn after_identity_loss(node: &NodeView) -> Option<String> {
-    node.cause.starts_with("identity lost").then(|| {
-        format!("reattach its disk, or if that is lost: phoenixmldb-cluster rebuild-node {}", node.name)
-    })
+    node.cause
+        .starts_with("identity lost")
+        .then(|| format!("reattach its disk, or if that is lost: phoenixmldb-cluster rebuild-node {}", node.name))
 }
 
 /// Why an even number of voters is a poor choice. `None`: the number is odd, or unknown.

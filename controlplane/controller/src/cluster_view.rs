@@ -400,7 +400,10 @@ fn node_views(
             round_trips: heartbeat
                 .iter()
                 .flat_map(|heartbeat| &heartbeat.round_trips_ms)
-                .map(|(peer, time_ms)| phoenixmldb_proto::admin::PeerRoundTrip { peer: peer.clone(), time_ms: *time_ms })
+                .map(|(peer, time_ms)| phoenixmldb_proto::admin::PeerRoundTrip {
+                    peer: peer.clone(),
+                    time_ms: *time_ms,
+                })
                 .collect(),
             last_seen_ms: silent_ms,
             raft_id: node.raft_id.to_string(),

@@ -115,8 +115,13 @@ impl DataDir {
             }
             return Ok(identity);
         }
-        let identity =
-            Identity { format: FORMAT, node_id: name.clone(), raft_id: RaftId(random()), answers_near_only: true, generation: None };
+        let identity = Identity {
+            format: FORMAT,
+            node_id: name.clone(),
+            raft_id: RaftId(random()),
+            answers_near_only: true,
+            generation: None,
+        };
         self.write(IDENTITY_FILE, &identity)?;
         Ok(identity)
     }
@@ -141,7 +146,9 @@ impl DataDir {
         let fault = |reason: String| StartError::DataDir { path: path.clone(), reason };
         match fs::read(&path) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
-                Ok(Format { format: Some(format) }) if format != FORMAT && (name, format) != (IDENTITY_FILE, MARKED_FORMAT) => {
+                Ok(Format { format: Some(format) })
+                    if format != FORMAT && (name, format) != (IDENTITY_FILE, MARKED_FORMAT) =>
+                {
                     Err(fault(format!("unsupported format {format}, expected {FORMAT}; use the version that wrote it")))
                 }
                 _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| fault(error.to_string())),

@@ -110,7 +110,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+            generation: phoenixmldb_types::GENERATION,
         };
         Router::new(NodeName::parse("n").unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe())
     }

@@ -4,8 +4,8 @@
 //! `query`.
 
 use crate::change::{DocumentKey, Write};
-use crate::generation::ProbedPeers;
 use crate::error::CoordinatorError;
+use crate::generation::ProbedPeers;
 use crate::kept_queries::KeptQueries;
 use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
@@ -339,7 +339,7 @@ impl Coordinator {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        self.admit(command).await?;
+        self.check_generation(command).await?;
         let transport = &self.transport;
         self.ask_leader(shard, deadline, RequestKind::IdempotentWrite, |node, left| async move {
             transport.write(&node, shard, command, left).await

@@ -119,7 +119,7 @@ impl Coordinator {
     }
 
     /// Fails unless every replica can apply the command. Every command passes here before it is sent.
-    pub(crate) async fn admit(&self, command: &ShardCommand) -> Result<(), CoordinatorError> {
+    pub(crate) async fn check_generation(&self, command: &ShardCommand) -> Result<(), CoordinatorError> {
         if self.router().map()?.generation >= GENERATION {
             return Ok(());
         }

@@ -302,8 +302,8 @@ fn map() -> ClusterMap {
         settings: Default::default(),
         security: Default::default(),
         access: Arc::default(),
-            restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+        restores: Default::default(),
+        generation: phoenixmldb_types::GENERATION,
     }
 }
 

@@ -9,18 +9,20 @@ use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
-use crate::rpc::{Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc, ShardRpc, TransactionRpc};
+use crate::rpc::{
+    Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc, ShardRpc, TransactionRpc,
+};
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, NodeTransport, Peers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
-use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::internal::shard_service_server::ShardServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
 use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
+use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
 use phoenixmldb_raft::host::{DiskSpace, write_buffer_bytes};
 use phoenixmldb_raft::{Groups, StateFault};
@@ -141,7 +143,17 @@ impl DataNode {
             }
         });
         let background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
-        Ok(Self { coordinator, replicas, timestamps, cluster_id, clock, counters, metrics, query_limits: config.query_limits, background_tasks })
+        Ok(Self {
+            coordinator,
+            replicas,
+            timestamps,
+            cluster_id,
+            clock,
+            counters,
+            metrics,
+            query_limits: config.query_limits,
+            background_tasks,
+        })
     }
 
     #[must_use]
@@ -181,9 +193,14 @@ impl DataNode {
         routes.add_service(RestoreServiceServer::new(RestoreRpc::new(self.coordinator.clone(), self.replicas.clone())));
         routes.add_service(IndexServiceServer::new(IndexRpc::new(self.coordinator.clone(), self.counters.clone())));
         routes.add_service(
-            QueryServiceServer::new(QueryRpc::new(self.coordinator.clone(), self.query_limits, self.clock.clone(), self.counters.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            QueryServiceServer::new(QueryRpc::new(
+                self.coordinator.clone(),
+                self.query_limits,
+                self.clock.clone(),
+                self.counters.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
         routes.add_service(Admission::new(
             self.counters.clone(),

@@ -76,7 +76,9 @@ impl RecentCommits {
         match self.listed(last_commit, place, (from, to))? {
             Some(listed) => Ok(Some(listed)),
             // Garbage collection removes tombstones below the safe point, so a scan would miss deletions.
-            None if !safe_point::is_readable(view, place.0, from)? && !planted::on(Bug::CacheOutlivesTombstones) => Ok(None),
+            None if !safe_point::is_readable(view, place.0, from)? && !planted::on(Bug::CacheOutlivesTombstones) => {
+                Ok(None)
+            }
             None => mvcc::changed(view, place.0, place.1, from, to).map(Some),
         }
     }

@@ -112,8 +112,8 @@ fn map() -> ClusterMap {
         settings: Settings::default(),
         security: Default::default(),
         access: Arc::default(),
-            restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+        restores: Default::default(),
+        generation: phoenixmldb_types::GENERATION,
     }
 }
 
@@ -138,7 +138,8 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
         counters: Arc::default(),
         spool: spool.to_owned(),
         history_ms: HISTORY_MS,
-        auto_index: true, recent_commits_bytes_max: phoenixmldb_node::limits::RECENT_COMMITS_BYTES_MAX,
+        auto_index: true,
+        recent_commits_bytes_max: phoenixmldb_node::limits::RECENT_COMMITS_BYTES_MAX,
     })
 }
 

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Label of this block. Blocks of content are numbered from 0.
-pub(crate) const LABEL: u32 = u32::MAX - 1;
+pub const LABEL: u32 = u32::MAX - 1;
 
 /// The part of an entry's key between container and document name: index, kind, value.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

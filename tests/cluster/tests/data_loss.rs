@@ -2,7 +2,7 @@
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, two_with_common_shards, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, two_with_common_shards, until};
 use phoenixmldb_local::LocalCluster;
 
 #[tokio::test]
@@ -92,4 +92,52 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
     assert!(before <= 60);
     write(&client, 2).await;
     check_documents(&client, 2).await;
+}
+
+#[tokio::test]
+async fn shards_without_any_replica_are_refilled_from_a_backup() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &args).unwrap();
+    let client = formed(&mut cluster).await;
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    let keyed = ContainerOptions { shard_key_path: "/k/@key".to_owned(), ..ContainerOptions::default() };
+    client.create_container("keyed", keyed, false).await.unwrap();
+    let put_keyed = async |round: u32| {
+        for number in 0..40 {
+            let text = format!("<k key=\"{number}\">{round}</k>");
+            client.put_document("keyed", &format!("{number}.xml"), text).await.unwrap();
+        }
+    };
+    write(&client, 1).await;
+    put_keyed(1).await;
+    let at = cluster.endpoints();
+    let file = folder.path().join("backup.tar").display().to_string();
+    drop(ok(&cli(&at, &["backup", "--to", &file])));
+    write(&client, 2).await;
+    put_keyed(2).await;
+
+    let seen = client.get_cluster().await.unwrap();
+    let dead = (1..=4).map(|number| format!("node{number}")).find(|name| !seen.clock_nodes.contains(name)).unwrap();
+    let lost: Vec<u32> =
+        seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id).collect();
+    cluster.node(&dead).unwrap().kill().unwrap();
+    std::fs::remove_dir_all(folder.path().join(&dead)).unwrap();
+    until("the node is down", || async { ok(&cli(&at, &["status"])).contains(&format!("{dead}: down")) }).await;
+    cluster.node(&dead).unwrap().start().unwrap();
+    let typed = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--accept-data-loss", &typed]));
+    assert!(said.starts_with(&format!("shards {typed} reflect the backup of 20")), "{said}");
+
+    // Documents of the lost shards are those of the backup, and all others are current.
+    let round_on = |shard: u32| if lost.contains(&shard) { 1 } else { 2 };
+    for number in 0..40 {
+        let name = format!("{number}.xml");
+        let round = round_on(client.locate("orders", &name).await.unwrap().shard);
+        assert_eq!(stored(&client, "orders", &name).await, Some(format!("<o>{round}</o>")));
+        let round = round_on(client.locate_key("keyed", &number.to_string()).await.unwrap().shard);
+        assert_eq!(stored(&client, "keyed", &name).await, Some(format!("<k key=\"{number}\">{round}</k>")));
+    }
+    assert_eq!(ok(&cli(&at, &["query", "count(collection('keyed'))"])), "40\n");
 }

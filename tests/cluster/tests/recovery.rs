@@ -4,7 +4,7 @@ use phoenixmldb_client::admin_v1::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_client::admin_v1::{GetTopologyRequest, Topology, WatchTopologyRequest};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, http, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use std::time::Duration;
@@ -19,18 +19,29 @@ async fn first_map(node: &str, after_epoch: u64, incarnation: &str) -> Option<To
 }
 
 #[tokio::test]
-async fn a_node_is_restored_with_a_backup_at_hand() {
+async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&client, 1).await;
+    client.create_container("texts", ContainerOptions::default(), false).await.unwrap();
+    let mut noise = 1_u64;
+    for number in 0..80 {
+        let values = (0..2_500).map(|_| {
+            noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            format!("<v>{noise:x}</v>")
+        });
+        let text = format!("<t>{}</t>", values.collect::<String>());
+        client.put_document("texts", &format!("{number}.xml"), text).await.unwrap();
+    }
     let at = cluster.endpoints();
     let file = folder.path().join("backup.tar").display().to_string();
     let said = ok(&cli(&at, &["backup", "--to", &file]));
-    assert!(said.starts_with("60 documents"), "{said}");
+    assert!(said.starts_with("140 documents"), "{said}");
     write(&client, 2).await;
+    drop(ok(&cli(&at, &["rm", "texts", "7.xml"])));
     cluster.node("node3").unwrap().kill().unwrap();
     std::fs::remove_dir_all(folder.path().join("node3")).unwrap();
 
@@ -44,9 +55,28 @@ async fn a_node_is_restored_with_a_backup_at_hand() {
     assert!(client.get_cluster().await.unwrap().nodes.iter().all(|node| !node.name.contains("old")));
 
     cluster.node("node3").unwrap().start().unwrap();
-    let said = ok(&cli(&at, &["restore-node", "node3", "--from", &file, "--timeout", "60s"]));
-    assert!(said.starts_with("node3 is restored: 17 replicas (") && said.contains(&file), "{said}");
+    let restored = cli(&at, &["restore-node", "node3", "--from", &file, "--timeout", "60s", "--json"]);
+    let said = ok(&restored);
+    let report: serde_json::Value = serde_json::from_str(&said).unwrap();
+    let report = report.get("data").unwrap_or(&report);
+    let from_backup = report["bytesFromBackup"].as_u64().unwrap();
+    assert!(from_backup > 4_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
+    assert!(report["bytesFromNodes"].as_u64().unwrap() < from_backup / 10, "{said}");
+    until("all replicas are equal", || async {
+        ok(&cli(&at, &["check", "--shards"])).matches("3 equal").count() == 16
+    })
+    .await;
+    // The leaders still have their whole logs, and must not have sent them after all.
+    let page = http::get(&at[2], "/metrics").await.body;
+    let logged = page.lines().find(|line| line.starts_with("phoenixmldb_raft_log_bytes_total")).unwrap();
+    let logged: f64 = logged.rsplit(' ').next().unwrap().parse().unwrap();
+    assert!(logged < from_backup as f64 / 10.0, "{logged}");
     check_documents(&client, 2).await;
+    assert_eq!(
+        ok(&cli(&at, &["query", "count(collection('texts'))"])),
+        "79
+"
+    );
 }
 
 #[tokio::test]

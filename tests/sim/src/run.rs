@@ -98,9 +98,9 @@ pub fn in_simulated_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_be_bytes()))
         // Queries run on their own threads.
         .on_thread_start(move || {
-collect_panics();
-inherit_bug();
-})
+            collect_panics();
+            inherit_bug();
+        })
         .build()
         .expect("a runtime of one thread can be made");
     runtime.block_on(work)

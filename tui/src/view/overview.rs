@@ -85,7 +85,11 @@ pub fn lines_wanted(model: &Model, cluster: &ClusterSnapshot, columns: u16) -> u
     let top = if items.is_empty() || narrow { 1 } else { attention_lines(&items) };
     let work = if narrow || !cluster.formed { 0 } else { WORK_LINES };
     let events = u16::try_from(model.events().len().clamp(1, 10)).unwrap_or(10) + 2;
-    top + operation_lines(cluster) + work + table_lines(model.nodes().len()) + super::round_trips::height(cluster, crate::limits::PLAIN_LINES_MAX) + events
+    top + operation_lines(cluster)
+        + work
+        + table_lines(model.nodes().len())
+        + super::round_trips::height(cluster, crate::limits::PLAIN_LINES_MAX)
+        + events
 }
 
 fn attention_lines(items: &[Item]) -> u16 {

@@ -6,18 +6,20 @@ use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, LEADER
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
     AcceptDataLossResponse, BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, LastBackup,
-    ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest, TransferLeadershipRequest,
+    ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest,
+    TransferLeadershipRequest,
 };
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
     ControlAcceptDataLossRequest, ControlChangeIndexesRequest, ControlChangeSettingsRequest,
-    ControlCreateContainerRequest, ControlDeleteContainerRequest, ControlMarkRestoreRequest, GetSnapshotRequest, Greeting, HeartbeatRequest,
-    HeartbeatResponse, InviteRequest, NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest,
-    RecordVerbRequest, RegisterRequest, RemoveRequest, RemoveResponse, ControlPostponeRebuildRequest, ReplaceDiskRequest, ReplaceDiskResponse,
-    SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, TransferControlRequest,
-    TransferControlResponse, WatchMapRequest, WatchMapResponse,
+    ControlCreateContainerRequest, ControlDeleteContainerRequest, ControlMarkRestoreRequest,
+    ControlPostponeRebuildRequest, GetSnapshotRequest, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest,
+    NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest, RecordVerbRequest, RegisterRequest,
+    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SetMaintenanceRequest,
+    ShardFinding, ShareAuthoritiesRequest, TransferControlRequest, TransferControlResponse, WatchMapRequest,
+    WatchMapResponse,
 };
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_connection::connect_lazily;

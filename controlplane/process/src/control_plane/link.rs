@@ -293,7 +293,11 @@ impl Link {
                 refusals: refusals.iter().map(|refused| refused.encode_to_vec().into()).collect(),
                 plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
                 load: load.encode_to_vec().into(),
-                round_trips_ms: groups.round_trips().into_iter().map(|(peer, time)| (peer, time.as_secs_f64() * 1e3)).collect(),
+                round_trips_ms: groups
+                    .round_trips()
+                    .into_iter()
+                    .map(|(peer, time)| (peer, time.as_secs_f64() * 1e3))
+                    .collect(),
                 groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
                 notes,
                 ..HeartbeatRequest::default()
@@ -363,7 +367,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+            generation: phoenixmldb_types::GENERATION,
         }
     }
 

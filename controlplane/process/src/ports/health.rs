@@ -20,7 +20,7 @@ use tonic::service::RoutesBuilder;
 use tonic_health::ServingStatus;
 
 /// The services that only nodes with the data role have.
-const DATA_SERVICES: [&str; 5] = [
+const DATA_SERVICES: [&str; 6] = [
     container_service_server::SERVICE_NAME,
     document_service_server::SERVICE_NAME,
     index_service_server::SERVICE_NAME,

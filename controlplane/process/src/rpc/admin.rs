@@ -19,9 +19,10 @@ use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, AcceptDataLossResponse, ChangeSettingsRequest, ChangeSettingsResponse, CheckShardsRequest,
     CheckShardsResponse, CreateJoinTokenRequest, CreateJoinTokenResponse, GetClusterRequest, GetClusterResponse,
     GetNodeMetricsRequest, GetNodeMetricsResponse, GetSecurityRequest, GetSecurityResponse, GetTopologyRequest,
-    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, MarkRestoreRequest, MarkRestoreResponse, PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest,
-    RebalanceResponse, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse,
-    RemoveNodeRequest, RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest,
+    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, MarkRestoreRequest,
+    MarkRestoreResponse, PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest, RebalanceResponse,
+    RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse, RemoveNodeRequest,
+    RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest,
     SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest,
     WatchClusterResponse, WatchTopologyRequest, WatchTopologyResponse,
 };

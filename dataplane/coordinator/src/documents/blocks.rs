@@ -93,10 +93,7 @@ impl Coordinator {
     }
 
     /// Whether a write of this document had better refer to the blocks that the shard has already.
-    pub(crate) async fn may_refer_to_blocks(
-        &self,
-        document: &EncodedDocument,
-    ) -> Result<bool, CoordinatorError> {
+    pub(crate) async fn may_refer_to_blocks(&self, document: &EncodedDocument) -> Result<bool, CoordinatorError> {
         Ok(document.blocks.len() >= phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN
             && self.supports(Feature::BlockStorage).await?)
     }

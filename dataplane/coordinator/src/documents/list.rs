@@ -169,7 +169,11 @@ impl Coordinator {
 }
 
 /// The first `count` documents of all pages, and whether there are more.
-pub(super) fn merge_pages(container: &ContainerName, pages: Vec<(ShardId, ShardPage)>, count: usize) -> (Vec<DocumentInfo>, bool) {
+pub(super) fn merge_pages(
+    container: &ContainerName,
+    pages: Vec<(ShardId, ShardPage)>,
+    count: usize,
+) -> (Vec<DocumentInfo>, bool) {
     // A shard with more documents than its page may have names right after the page. So the merged page ends where the
     // first such page ends.
     let mut complete_to: Option<DocumentName> = None;

@@ -21,13 +21,13 @@
 pub(crate) mod batch;
 pub(crate) mod blocks;
 pub(crate) mod containers;
+mod directory_repair;
 pub(crate) mod encode;
 pub(crate) mod index_order;
 pub(crate) mod index_values;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
-mod directory_repair;
 pub(crate) mod put;
 pub(crate) mod read;
 pub(crate) mod read_point;

@@ -214,7 +214,7 @@ impl Coordinator {
                 *epoch = shard.epoch;
             }
             let (transport, command) = (self.transport(), &*command);
-            self.admit(command).await?;
+            self.check_generation(command).await?;
             let outcome = self
                 .ask_leader(shard.id, deadline, kind, |node, left| async move {
                     transport.write(&node, shard.id, command, left).await

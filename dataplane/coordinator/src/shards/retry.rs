@@ -380,7 +380,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+            generation: phoenixmldb_types::GENERATION,
         };
         Router::new(name(1), watch::Sender::new(Some(Arc::new(map))).subscribe())
     }

@@ -257,10 +257,7 @@ impl Coordinator {
         let metadata = bounded_metadata(before.changed(request.remove, request.set))?;
         let content = EncodedDocument { metadata: Some(metadata.clone()), ..content };
         let mut content = self.with_fetched_postings(&container, &info, content, deadline).await?;
-        if info.stored.version != Timestamp::ZERO
-            && content.is_whole()
-            && self.may_refer_to_blocks(&content).await?
-        {
+        if info.stored.version != Timestamp::ZERO && content.is_whole() && self.may_refer_to_blocks(&content).await? {
             content = content.referring_to(info.stored.version).without_referred_blocks();
         }
         self.buffer_write(&mut guard, document, Change::Put(content))?;

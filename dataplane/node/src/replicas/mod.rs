@@ -121,7 +121,18 @@ impl Replicas {
     /// Opens no replica yet; [`Replicas::run`] does.
     #[must_use]
     pub fn new(config: ReplicasConfig) -> Arc<Self> {
-        let ReplicasConfig { own, groups, kv, clock, map, counters, spool, history_ms, auto_index, recent_commits_bytes_max } = config;
+        let ReplicasConfig {
+            own,
+            groups,
+            kv,
+            clock,
+            map,
+            counters,
+            spool,
+            history_ms,
+            auto_index,
+            recent_commits_bytes_max,
+        } = config;
         Arc::new(Self {
             own,
             groups,
@@ -288,7 +299,7 @@ impl Replicas {
 
     pub(crate) fn state_changes(&self, shard: ShardId) -> Arc<StateChanges> {
         let new = || Arc::new(StateChanges::new(self.recent_commits_bytes_max));
-self.state_changes.lock().entry(shard).or_insert_with(new).clone()
+        self.state_changes.lock().entry(shard).or_insert_with(new).clone()
     }
 
     /// Why this node cannot serve everything that the map places here; `None` if it can.

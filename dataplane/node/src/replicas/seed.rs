@@ -1,7 +1,7 @@
 //! Fetches the initial state of a new replica from the shard's leader while a backup is staged. See [`crate::seed`].
 
 use super::Replicas;
-use crate::limits::{CONNECT_TIMEOUT_MS, MESSAGE_BYTES_MAX, SEED_IDLE_MS_MAX, SEED_LEADER_SEARCH_MS, RECONCILE_MS};
+use crate::limits::{CONNECT_TIMEOUT_MS, MESSAGE_BYTES_MAX, RECONCILE_MS, SEED_IDLE_MS_MAX, SEED_LEADER_SEARCH_MS};
 use crate::seed::transfer::{Origin, SeededChunks, ToLeader};
 use crate::seed::{NextStep, Seeds, StagedBlocks};
 use crate::snapshot::SnapshotInstaller;

@@ -89,7 +89,11 @@ impl DocumentRpc {
             return Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }));
         }
         let _reservation = self.counters.reserve_put(bytes)?;
-        let info = coordinator.verbatim_if(request.verbatim).put_document(put_from_wire(&request)?, limit).await.map_err(status)?;
+        let info = coordinator
+            .verbatim_if(request.verbatim)
+            .put_document(put_from_wire(&request)?, limit)
+            .await
+            .map_err(status)?;
         Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
     }
 
@@ -113,7 +117,9 @@ impl DocumentRpc {
         let _reservation = self.counters.reserve_put_memory(UPLOAD_MEMORY_BYTES)?;
         let pieces = text_of(first, messages, self.uploads.clone().try_acquire_owned().map_err(busy)?);
         let info =
-            Box::pin(coordinator.verbatim_if(put.verbatim).put_document_stream(put_from_wire(&put)?, pieces, limit)).await.map_err(status)?;
+            Box::pin(coordinator.verbatim_if(put.verbatim).put_document_stream(put_from_wire(&put)?, pieces, limit))
+                .await
+                .map_err(status)?;
         Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
     }
 

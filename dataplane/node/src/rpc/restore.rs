@@ -1,5 +1,6 @@
 //! `RestoreService` on the client port: stages a backup for the new replicas of this node.
 
+use super::wire::for_caller;
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
 use crate::replicas::Replicas;
@@ -111,7 +112,7 @@ impl RestoreService for RestoreRpc {
         &self,
         request: Request<RepairDirectoryRequest>,
     ) -> Result<Response<RepairDirectoryResponse>, Status> {
-        let coordinator = for_call(&self.coordinator, &request);
+        let coordinator = for_caller(&self.coordinator, &request)?;
         let RepairDirectoryRequest { container, shards, page_token } = request.into_inner();
         let shards: BTreeSet<ShardId> = shards.into_iter().map(ShardId).collect();
         let limit = Duration::from_millis(DIRECTORY_REPAIR_PAGE_MS_MAX);

@@ -23,8 +23,8 @@ use phoenixmldb_proto::internal::{
     ScanResponse, ShardBlocksRequest, ShardBlocksResponse, ShardCountRequest, ShardCountResponse, ShardGetRequest,
     ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
     ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
-    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse,
-    TransactionsRequest, TransactionsResponse, Voter,
+    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
+    ShardWriteRequest, ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;

@@ -166,7 +166,8 @@ mod tests {
 
     /// About 8 KB of text that does not compress well.
     fn document(number: u64) -> Vec<u8> {
-        let values: String = (0..300).map(|n| format!("<v>{}</v>", digest(&(number * 1_000 + n).to_le_bytes()))).collect();
+        let values: String =
+            (0..300).map(|n| format!("<v>{}</v>", digest(&(number * 1_000 + n).to_le_bytes()))).collect();
         format!("<d>{values}</d>").into_bytes()
     }
 

@@ -113,6 +113,6 @@ pub(super) fn cluster_map(config: ClusterConfig) -> ClusterMap {
         security: Default::default(),
         access: std::sync::Arc::default(),
         restores: Default::default(),
-generation: phoenixmldb_types::GENERATION,
+        generation: phoenixmldb_types::GENERATION,
     }
 }

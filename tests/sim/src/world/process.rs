@@ -97,11 +97,19 @@ impl World {
         let (counters, spool) = (Arc::default(), self.folder.path().join(node.name.as_str()));
         let (clock, map, own) = (node.clock.clone(), node.map.subscribe(), node.name.clone());
         let (groups_here, history_ms) = (groups.clone(), self.config.history_ms);
-        let config =
-            ReplicasConfig { own, groups: groups_here, kv, clock, map, counters, spool, history_ms, auto_index: true,
-// Small, so that caches often have to do without the list.
-recent_commits_bytes_max: 2_048,
- };
+        let config = ReplicasConfig {
+            own,
+            groups: groups_here,
+            kv,
+            clock,
+            map,
+            counters,
+            spool,
+            history_ms,
+            auto_index: true,
+            // Small, so that caches often have to do without the list.
+            recent_commits_bytes_max: 2_048,
+        };
         let replicas = Replicas::new(config);
         let links = Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone());
         let timestamps = links.start();

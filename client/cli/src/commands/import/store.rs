@@ -246,7 +246,10 @@ impl<'a> Store<'a> {
                     let bytes = document.content.len() as u64;
                     outcomes.push(Outcome::Stored { bytes, has_replaced: has_replaced(stored) });
                 }
-                Some(Err(error)) if error.code.concerns_one_document() && !matches!(error.code, Code::TxnConflict | Code::TooLarge) => {
+                Some(Err(error))
+                    if error.code.concerns_one_document()
+                        && !matches!(error.code, Code::TxnConflict | Code::TooLarge) =>
+                {
                     outcomes.push(Outcome::Refused(refusal(document.what, error)));
                 }
                 // Alone it may succeed, or say what is wrong.

@@ -146,7 +146,8 @@ impl RestoreNode {
         let done = refill.run(out, client, cluster, archive).await;
         let done = done.map_err(|error| if error.exit == Exit::Usage { error } else { error.next(resume) })?;
         done.named.iter().for_each(|(what, why)| out.note(&format!("rejected: {what}: {why}")));
-        let subject = if shards.len() == 1 { format!("shard {list} reflects") } else { format!("shards {list} reflect") };
+        let subject =
+            if shards.len() == 1 { format!("shard {list} reflects") } else { format!("shards {list} reflect") };
         let summary = format!(
             "{subject} the backup of {}: {} restored; later writes are lost",
             archive.manifest().source.time,

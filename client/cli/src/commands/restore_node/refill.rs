@@ -6,9 +6,9 @@ use crate::commands::restore::targets::Target;
 use crate::error::CliError;
 use crate::output::Out;
 use phoenixmldb_backup::{Archive, Container, Entry};
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::RepairDirectoryRequest;
-use phoenixmldb_client::Client;
 use phoenixmldb_types::shard_map::document_hash;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
@@ -31,7 +31,7 @@ impl Refill<'_> {
         let ranges = self.ranges(cluster)?;
         let mut done = Done::default();
         let mut progress = Progress::new(out, "restored", 0);
-        for live in client.list_containers().await? {
+        for live in client.list_containers(false).await? {
             let is_keyed = live.options.as_ref().is_some_and(|options| !options.shard_key_path.is_empty());
             let lost = if is_keyed { self.repair_directory(client, &live.name).await? } else { HashSet::new() };
             let containers = &archive.manifest().containers;
@@ -54,7 +54,8 @@ impl Refill<'_> {
             let ends = shard.and_then(|shard| shard.range.split_once('-'));
             let hash = |text| u64::from_str_radix(text, 16).ok();
             let range = ends.and_then(|(first, last)| Some(hash(first)?..=hash(last)?));
-            range.ok_or_else(|| CliError::usage(format!("shard {id} does not exist")).next("phoenixmldb-cluster shards"))
+            range
+                .ok_or_else(|| CliError::usage(format!("shard {id} does not exist")).next("phoenixmldb-cluster shards"))
         };
         self.shards.iter().map(range).collect()
     }
