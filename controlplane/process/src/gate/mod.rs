@@ -272,6 +272,12 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
                 .help("retry shortly; check with: phoenixmldb-cluster ready");
             return refuse(error, is_grpc(&request));
         }
+        if gate.map.borrow().is_none() && rules::changes_cluster(needed) {
+            let message = "this node has not received the cluster map yet, and cannot check permissions";
+            let error = PublicError::new(Code::Forming, message)
+                .help("retry shortly, or use another node; check with: phoenixmldb-cluster ready");
+            return refuse(error, is_grpc(&request));
+        }
         if let Err(error) = rules::check_connection(&gate.rules, false, request.extensions().get()) {
             return refuse(error, is_grpc(&request));
         }

@@ -27,6 +27,16 @@ pub(super) fn reveals_plain_client(path: &str, needed: Need) -> bool {
     !is_for_admins && !matches!(method, "GetSecurity" | "GetNodeMetrics" | "GetTopology" | "WhoAmI")
 }
 
+/// Whether a call makes the control plane change something. A node without a cluster map does not know the cluster's
+/// users, so it must not pass such a call on.
+pub(super) fn changes_cluster(needed: Need) -> bool {
+    match needed {
+        Need::Cluster(needed) => needed.has(Permission::Operate) || needed.has(Permission::Admin),
+        Need::Container(needed) => needed.has(Permission::Container),
+        Need::Nobody | Need::Login => false,
+    }
+}
+
 /// Whether others depend on what a call changes, or the operator wants to know of it.
 pub(super) fn audited(rules: &CallerRules, path: &str, needed: Need) -> Audited {
     let yes_if = |is_wanted: bool| if is_wanted { Audited::Yes } else { Audited::No };
@@ -94,6 +104,18 @@ mod tests {
         ] {
             let all = [rules(false, false), rules(true, false), rules(false, true)];
             assert_eq!(all.map(|rules| audited(&rules, path, need(path))), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn changes_of_the_cluster_need_a_map() {
+        for (path, expected) in [
+            ("/phoenixmldb.admin.v1.AccessService/AddUser", true),
+            ("/phoenixmldb.admin.v1.ClusterService/RemoveNode", true),
+            ("/phoenixmldb.v1.ContainerService/DeleteContainer", true),
+            ("/phoenixmldb.admin.v1.ClusterService/GetCluster", false),
+        ] {
+            assert_eq!(changes_cluster(need(path)), expected, "{path}");
         }
     }
 

@@ -9,7 +9,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{access_service_server, cluster_service_server};
 use phoenixmldb_proto::v1::{
     container_service_server, document_service_server, index_service_server, query_service_server,
-    transaction_service_server,
+    restore_service_server, transaction_service_server,
 };
 use phoenixmldb_types::{ClusterMap, Code};
 use std::future::{Ready, ready};
@@ -25,6 +25,7 @@ const DATA_SERVICES: [&str; 6] = [
     document_service_server::SERVICE_NAME,
     index_service_server::SERVICE_NAME,
     query_service_server::SERVICE_NAME,
+    restore_service_server::SERVICE_NAME,
     transaction_service_server::SERVICE_NAME,
 ];
 
