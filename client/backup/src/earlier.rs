@@ -18,7 +18,7 @@ use std::path::Path;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Version {
     pub name: DocumentName,
-    /// Its commit timestamp.
+    /// The commit timestamp of the version.
     pub version: u64,
 }
 

@@ -64,7 +64,7 @@ pub const COMMANDS: &[Row] = &[
     ),
     row::<restore_node::RestoreNode>(
         "restore-node",
-        &["GetCluster", "RebuildNode", "PostponeRebuild", "StageBackup", "EndRestore"],
+        &["GetCluster", "AcceptDataLoss", "ListContainers", "PostponeRebuild", "RebuildNode", "StageBackup"],
     ),
     row::<rm::Rm>("rm", &["ListDocuments", "DeleteDocument"]),
     row::<query::Query>("query", &["Execute", "Explain"]),

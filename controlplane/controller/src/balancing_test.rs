@@ -265,7 +265,7 @@ fn leaders_that_an_operator_has_chosen_stay_for_a_while() {
     cluster.apply(&Command::Arrange { shards: arranged, clock: Vec::new(), now_ms });
     cluster.settle();
     assert_eq!(cluster.load()[1], (16, 16));
-    assert!(cluster.view().waits_for.starts_with("an operator has pinned leaders for another 9m"));
+    assert!(cluster.view().waits_for.starts_with("an operator has pinned leaders for another "));
     cluster.now += Duration::from_secs(600);
     cluster.settle();
     let mut leads: Vec<usize> = cluster.load().iter().map(|(_, leads)| *leads).collect();

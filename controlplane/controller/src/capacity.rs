@@ -1,7 +1,7 @@
 //! Decides which nodes have the disk space for another replica. Pure.
 
+use crate::disk_space::{is_read_only, reserve, room};
 use crate::heartbeats::{Heartbeats, has_vote};
-use crate::problems::{is_read_only, reserve, room};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::NodeName;
 use std::collections::BTreeMap;

@@ -218,7 +218,11 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
             let has_vote = led.is_none_or(|(_, report)| has_vote(report, replica.raft_id));
             // A new leader reports 0 for a replica until it answers. Only a new replica really has nothing.
             let is_empty = !has_vote && own.is_none_or(|report| report.last_index == 0);
-            let lag_unknown = led.is_none() || (matched == 0 && leader_last > 0 && !is_empty);
+            // A replica that has been away may be silent towards the leader for a while, but knows its own position.
+            let far_behind =
+                own.map(|report| report.last_index).filter(|last| leader_last.saturating_sub(*last) > LAGGING_ENTRIES);
+            let lag_unknown = led.is_none() || (matched == 0 && leader_last > 0 && !is_empty && far_behind.is_none());
+            let matched = far_behind.filter(|_| matched == 0).unwrap_or(matched);
             let lag_entries = if lag_unknown { 0 } else { leader_last.saturating_sub(matched) };
             let lag_ms = if lag_entries == 0 { 0 } else { trends.lag_ms(group, matched, reported) };
             let state = match (health, own) {

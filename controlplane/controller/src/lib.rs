@@ -45,6 +45,7 @@ mod control_votes;
 pub mod controller;
 mod copies;
 mod data_loss;
+pub mod disk_space;
 pub mod durable_file;
 mod event_text;
 #[cfg(test)]

@@ -3,11 +3,9 @@
 //! The levels are `notice`, nothing is missing yet; `warn`, something is missing and service goes on; `error`, service
 //! is missing.
 
+use crate::disk_space::{is_read_only, room};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
-use crate::limits::{
-    CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, DISK_FULL_BYTES_MAX, DISK_FULL_BYTES_MIN,
-    DISK_FULL_PERCENT, PROBLEM_REPEATED_AFTER_MS,
-};
+use crate::limits::{CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS};
 use crate::time_span::span;
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{NodeLoad, Problem};
@@ -48,41 +46,6 @@ pub(crate) fn size(bytes: u64) -> String {
         bytes if bytes >= 1 << 30 => format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30)),
         bytes => format!("{} MiB", bytes >> 20),
     }
-}
-
-/// Free bytes of a disk, and all that it has for programs. Blocks that are reserved for the system count as used, as in
-/// `df`. `None`: the node does not say.
-pub(crate) fn room(load: &NodeLoad) -> Option<(u64, u64)> {
-    let free = match load.wall_ms {
-        // Older releases say only how much is used.
-        0 => load.disk_total_bytes.saturating_sub(load.disk_used_bytes),
-        _ => load.disk_free_bytes,
-    };
-    (load.disk_total_bytes > 0).then_some((free, load.disk_used_bytes + free))
-}
-
-/// Whether a node has to stop writing, because its disk is nearly full. One that `was_full` needs twice as much room.
-#[must_use]
-pub fn is_disk_full(load: &NodeLoad, was_full: bool) -> bool {
-    let factor = if was_full { 2 } else { 1 };
-    room(load).is_some_and(|(free, all)| free < reserve(all) * factor)
-}
-
-/// Whether half of the room is gone that is left on a full disk.
-#[must_use]
-pub fn is_disk_exhausted(load: &NodeLoad) -> bool {
-    room(load).is_some_and(|(free, all)| free < reserve(all) / 2)
-}
-
-/// What is to stay free of a disk, in bytes.
-#[must_use]
-pub fn reserve(all: u64) -> u64 {
-    (all / 100 * DISK_FULL_PERCENT).clamp(DISK_FULL_BYTES_MIN, DISK_FULL_BYTES_MAX)
-}
-
-/// Whether a node rejects writes because of its disk. Older releases report only their free space.
-pub(crate) fn is_read_only(load: &NodeLoad) -> bool {
-    load.read_only || is_disk_full(load, false)
 }
 
 /// `disk full, 12 MiB left`; `None` while there is room.

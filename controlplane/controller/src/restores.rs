@@ -1,6 +1,5 @@
 //! Reports restores that are running or were interrupted.
 
-use crate::problems::problem;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_state::ClusterState;
 use std::collections::BTreeMap;
@@ -19,7 +18,8 @@ pub(crate) fn unfinished(state: &ClusterState) -> Vec<Problem> {
         let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
         let text = format!("the restore of the backup of {time} is unfinished, so documents may be missing");
         let next = "if the restore is not running, repeat its command to finish it, or delete the containers";
-        problem("restore", "notice", named.join(", ") + &more, text, next.to_owned())
+        let subject = named.join(", ") + &more;
+        Problem { kind: "restore".to_owned(), level: "notice".to_owned(), subject, text, next: next.to_owned() }
     };
     by_backup.into_iter().map(report).collect()
 }

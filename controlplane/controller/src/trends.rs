@@ -4,12 +4,12 @@
 //! The last log entry of a leader becomes the mark that each of its copies has to reach. A copy that reaches its mark
 //! gets the next one. A copy that does not is behind, whether it stands still or is only too slow.
 
+use crate::disk_space::is_read_only;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_SAMPLES_MAX, CLOCK_SAMPLES_MIN, DATABASE_AHEAD_MS, HEARTBEAT_INTERVAL_MS, JOINT_AFTER_MS,
 };
 use crate::log_ages::LogAges;
-use crate::problems::is_read_only;
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::{GroupId, NodeName, RaftId, Timestamp};

@@ -2,7 +2,7 @@
 //! logs within their budget.
 
 use crate::ballast::Ballast;
-use phoenixmldb_controller::problems::{is_disk_exhausted, is_disk_full, reserve};
+use phoenixmldb_controller::disk_space::{is_disk_exhausted, is_disk_full, reserve};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_raft::{Groups, LogBudget};

@@ -173,7 +173,10 @@ impl ClusterState {
             settings: self.settings.clone(),
             security: self.security.clone(),
             access: self.access.clone(),
-            generation: self.cluster_generation(),
+            // Earlier generations are reached without a new version of the map.
+            generation: Some(self.cluster_generation())
+                .filter(|reached| *reached >= FIRST_PUBLISHED_GENERATION)
+                .unwrap_or(0),
         })
     }
 

@@ -5,7 +5,6 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::error::CoordinatorError;
-use crate::generation::ProbedPeers;
 use crate::kept_queries::KeptQueries;
 use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
@@ -17,10 +16,12 @@ use crate::shards::router::Router;
 use crate::shards::transport::{ControlPlane, Read, ReadConsistency, ShardTransport, TransportError};
 use crate::slow_queries::SlowQueries;
 use crate::transactions::table::TransactionTable;
+use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
-use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
+use std::collections::HashSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +39,8 @@ pub struct Coordinator {
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
     kept_queries: Arc<KeptQueries<CompileKey, CompiledQuery>>,
-    probed_peers: Arc<ProbedPeers>,
+    /// The disks of the peers that have answered the generation probe.
+    probed_peers: Arc<Mutex<HashSet<RaftId>>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
     /// A strong read that finds no leader is repeated as a stale read.
     has_stale_fallback: bool,
@@ -109,7 +111,7 @@ impl Coordinator {
         self.queries.reservation()
     }
 
-    pub(crate) fn probed_peers(&self) -> &ProbedPeers {
+    pub(crate) fn probed_peers(&self) -> &Mutex<HashSet<RaftId>> {
         &self.probed_peers
     }
 

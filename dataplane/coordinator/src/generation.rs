@@ -10,19 +10,12 @@ use crate::error::CoordinatorError;
 use crate::limits::GENERATION_PROBE_MS_MAX;
 use crate::shards::transport::{BlocksRequest, OLDER_RELEASE, TransportError};
 use futures::future::join_all;
-use parking_lot::Mutex;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::{
-    ClusterMap, Code, ContainerId, DocumentName, Feature, GENERATION, MapNode, NodeName, RaftId, ShardId, Timestamp,
-    boxed,
+    ClusterMap, Code, ContainerId, DocumentName, Feature, GENERATION, MapNode, NodeName, ShardId, Timestamp, boxed,
 };
-use std::collections::HashSet;
 use std::time::Duration;
-
-/// The disks of the peers that have answered the probe.
-#[derive(Default)]
-pub(crate) struct ProbedPeers(Mutex<HashSet<RaftId>>);
 
 /// Why a feature cannot be used.
 enum Obstacle {
@@ -73,7 +66,7 @@ impl Coordinator {
 
     async fn probe(&self, map: &ClusterMap) -> Option<Obstacle> {
         let is_open = |node: &&MapNode| {
-            node.data && node.name != *self.router().own() && !self.probed_peers().0.lock().contains(&node.raft_id)
+            node.data && node.name != *self.router().own() && !self.probed_peers().lock().contains(&node.raft_id)
         };
         let open: Vec<&MapNode> = map.nodes.iter().filter(is_open).collect();
         // No container has this number, so no document is read.
@@ -91,7 +84,7 @@ impl Coordinator {
         for (node, answer) in open.into_iter().zip(&answers) {
             match Obstacle::of_answer(&node.name, answer) {
                 Some(obstacle) => first = first.or(Some(obstacle)),
-                None => drop(self.probed_peers().0.lock().insert(node.raft_id)),
+                None => drop(self.probed_peers().lock().insert(node.raft_id)),
             }
         }
         first

@@ -339,9 +339,6 @@ pub const SEED_IDLE_MS_MAX: u64 = 30_000;
 /// Longest search for the leader that seeds a replica, in milliseconds: enough for several elections.
 pub const SEED_LEADER_SEARCH_MS: u64 = 5_000;
 
-/// The zstd level of a seed transfer: the default, which keeps up with a disk.
-pub const SEED_COMPRESSION_LEVEL: i32 = 3;
-
 /// How long a staged backup is kept without being used, in milliseconds: its command may have been interrupted, but
 /// replicas are assigned a few at a time.
 pub const STAGED_BACKUP_IDLE_MS_MAX: u64 = 600_000;

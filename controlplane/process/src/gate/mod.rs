@@ -29,6 +29,7 @@ mod streams;
 
 use crate::audit::AuditLog;
 use crate::config::{CallerRules, ProcessConfig};
+use crate::ports::encryption::GET_TOKEN;
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
 use axum::extract::{Request, State};
@@ -226,7 +227,8 @@ impl Gate {
 /// Turns the answer of a node that the others no longer talk to into one that sends its caller to a member. Clients may have the
 /// address of a removed node for a long time.
 fn elsewhere_if_removed(gate: &Gate, answer: Response) -> Response {
-    let Some(error) = refusal(answer.headers()).filter(|error| error.code == Code::IdentityMismatch) else {
+    let is_shut_out = |error: &PublicError| error.code == Code::IdentityMismatch || error.help == GET_TOKEN;
+    let Some(error) = refusal(answer.headers()).filter(is_shut_out) else {
         return answer;
     };
     let map = gate.map.borrow();

@@ -23,7 +23,7 @@ use std::sync::Arc;
 const PLAIN: &[&str] = &["/health", "/live", "/ready", "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"];
 
 /// How a node without a certificate gets one.
-const GET_TOKEN: &str =
+pub(crate) const GET_TOKEN: &str =
     "on a member, run: phoenixmldb-cluster token --for NODE; then start the new node with the token";
 
 /// What a caller without a certificate may ask a raft port that wants one. `Certify` refuses those without a join token.

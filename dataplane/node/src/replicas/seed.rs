@@ -26,7 +26,6 @@ use tonic::transport::Endpoint;
 
 const IDLE_MAX: Duration = Duration::from_millis(SEED_IDLE_MS_MAX);
 
-/// An open transfer.
 struct LeaderStream {
     requests: mpsc::Sender<SeedRequest>,
     responses: Streaming<SeedResponse>,

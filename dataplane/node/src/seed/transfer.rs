@@ -5,7 +5,7 @@
 
 use super::outline::{SplitChunk, digest, join, split};
 use super::staged::StagedBlocks;
-use crate::limits::{MESSAGE_BYTES_MAX, SEED_COMPRESSION_LEVEL};
+use crate::limits::MESSAGE_BYTES_MAX;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_proto::internal::SeedOutline;
@@ -44,7 +44,7 @@ fn text(error: impl std::fmt::Display) -> String {
 }
 
 fn compress(bytes: &[u8]) -> Result<Bytes, String> {
-    zstd::bulk::compress(bytes, SEED_COMPRESSION_LEVEL).map(Bytes::from).map_err(text)
+    zstd::bulk::compress(bytes, zstd::DEFAULT_COMPRESSION_LEVEL).map(Bytes::from).map_err(text)
 }
 
 /// Output beyond the size of a message is cut off, and then fails to decode.
