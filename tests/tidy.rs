@@ -306,6 +306,7 @@ fn every_limit_has_a_unit_and_a_reason() {
         "_DEFAULT",
         "_BITS",
         "_PERCENT",
+        "_FACTOR",
         "_ATTEMPTS",
         "_ITEMS",
         "_PIECES",

@@ -146,7 +146,11 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     let (code, error) = refused(&run(&["secure", "--new-authority"]));
     assert!(code == 8 && error.contains("node3") && error.contains("the CA was not changed"), "{code} {error}");
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
-    until("it has a new certificate", || async { !ok(&run(&["secure"])).contains("it ") }).await;
+    until("it has a new certificate", || async {
+        let shown = ok(&run(&["secure"]));
+        !misses(&shown) && !shown.contains("it ")
+    })
+    .await;
     assert!(ok(&run(&["secure", "peers", "--timeout", "60s"])).contains("Level: peers"));
     healthy(&client).await;
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
