@@ -18,7 +18,7 @@ impl FromStr for LostShard {
     }
 }
 
-/// Lets these shards go on, and says with what. Returns those that restart empty.
+/// Recovers these shards from a loss of quorum, and reports the outcome of each. Returns those that restart empty.
 pub(super) async fn accept(out: &Out, client: &Client, shards: &[LostShard]) -> Result<Vec<u32>, CliError> {
     let mut emptied = Vec::new();
     if shards.is_empty() {

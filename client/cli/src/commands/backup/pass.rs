@@ -89,7 +89,7 @@ enum Change {
 /// The result of a call that runs beside others.
 enum Fetched {
     Line(Document),
-    /// The document has to be read by itself: it is large, or needs a later timestamp.
+    /// The document must be read separately, because it is large or needs a later timestamp.
     Deferred(DocumentInfo),
 }
 
@@ -107,7 +107,7 @@ struct Listing {
 pub(super) async fn new_timestamp(client: &Client) -> Result<u64, CliError> {
     let txn = client.begin(TransactionOptions { read_only: true, ..TransactionOptions::default() }).await?;
     let timestamp = txn.info().start_timestamp;
-    // It holds nothing. If this fails, it ends by itself.
+    // The transaction holds no locks, and expires if the rollback fails.
     drop(txn.rollback().await);
     Ok(timestamp)
 }

@@ -145,7 +145,7 @@ impl Import {
         Err(CliError::new(Exit::Refused, shortened(&pairs)).next(next))
     }
 
-    /// The command line that goes on with this import. `input_prefix` is where standard input was stored, if it moved.
+    /// The command line that resumes this import. `input_prefix` is where standard input was stored, if it moved.
     fn again(&self, input_prefix: Option<&str>) -> String {
         let Some(input_prefix) = input_prefix else { return self.resume_command(&self.paths, &self.prefix) };
         let (input, files): (Vec<PathBuf>, Vec<PathBuf>) =
