@@ -20,19 +20,11 @@ use crate::network::MUST_CATCH_UP;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
 use crate::transport::Kind;
-use crate::type_config::{C, Command, Entry, Snapshot, SnapshotMeta, Vote, decode, decode_more, encode};
+use crate::type_config::{C, Snapshot, SnapshotMeta, Vote, command_bytes, decode, decode_more, encode};
 use bytes::Bytes;
-use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use phoenixmldb_types::{GroupId, boxed};
-
-fn command_bytes(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(Command(command)) => command.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    }
-}
 
 impl Groups {
     /// Answers a request frame, that is what the sender gave to [`Transport::call`](crate::transport::Transport::call).

@@ -16,7 +16,7 @@ use crate::limits::{APPLY_BATCH_BYTES_MAX, APPLY_BATCH_ENTRIES_MAX, APPLY_IN_PLA
 use crate::meter::{GroupMeter, count};
 use crate::priority::gently;
 use crate::snapshot::{SnapshotData, SnapshotReader};
-use crate::type_config::{C, Command, LogId, Membership, Snapshot, SnapshotMeta, decode, encode};
+use crate::type_config::{C, Command, LogId, Membership, Snapshot, SnapshotMeta, command_bytes, decode, encode};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use openraft::EntryPayload;
@@ -236,12 +236,12 @@ impl RaftStateMachine<C> for Machine {
         let mut entries = entries.fuse();
         while let Some(first) = entries.next().await {
             let first = first?;
-            let mut bytes = size(&first);
+            let mut bytes = command_bytes(&first.0);
             let mut batch = vec![first];
             while batch.len() < APPLY_BATCH_ENTRIES_MAX && bytes < APPLY_BATCH_BYTES_MAX {
                 let Some(Some(next)) = entries.next().now_or_never() else { break };
                 let next = next?;
-                bytes += size(&next);
+                bytes += command_bytes(&next.0);
                 batch.push(next);
             }
             let begun = tokio::time::Instant::now();
@@ -296,12 +296,5 @@ impl RaftSnapshotBuilder<C> for Machine {
         let meta = self.with("flushing the state", Inner::flush)?;
         count(&self.meter.snapshots_built);
         Ok(Snapshot { meta, snapshot: SnapshotData::default() })
-    }
-}
-
-fn size((entry, _): &EntryResponder<C>) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(Command(command)) => command.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }

@@ -25,7 +25,7 @@ use crate::quorum::repeat_until_answered;
 use crate::snapshot::{SnapshotData, SnapshotReader};
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::SharedTuning;
-use crate::type_config::{C, Snapshot, Vote, decode, encode};
+use crate::type_config::{C, Snapshot, Vote, command_bytes, decode, encode};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
@@ -203,17 +203,14 @@ impl Link {
     }
 
     /// Asks whether the member already has the entries of a large append, until it is found to lack one. By the log
-    /// matching property, it has them all if it accepts an empty append behind the last.
-    async fn has_entries(&self, request: &AppendEntriesRequest<C>, option: &RPCOption) -> bool {
+    /// matching property, it has them all if it accepts an empty append behind the last. A failed probe fails the
+    /// append: a replica that is still being seeded would otherwise be sent the same entries at every retry.
+    async fn has_entries(&self, request: &AppendEntriesRequest<C>, option: &RPCOption) -> Result<bool, RPCError<C>> {
         let Some(last) = request.entries.last().filter(|_| self.may_be_ahead.load(Ordering::Relaxed)) else {
-            return false;
+            return Ok(false);
         };
-        let bytes = request.entries.iter().map(|entry| match &entry.payload {
-            openraft::EntryPayload::Normal(command) => command.0.len(),
-            openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
-        });
-        if bytes.sum::<usize>() < APPEND_PROBED_BYTES_MIN {
-            return false;
+        if request.entries.iter().map(command_bytes).sum::<usize>() < APPEND_PROBED_BYTES_MIN {
+            return Ok(false);
         }
         let probe = AppendEntriesRequest {
             vote: request.vote,
@@ -221,11 +218,11 @@ impl Link {
             entries: Vec::new(),
             leader_commit: request.leader_commit,
         };
-        let answer = self.append(probe, option).await;
-        if matches!(answer, Ok(AppendEntriesResponse::Conflict)) {
+        let answer = self.append(probe, option).await?;
+        if matches!(answer, AppendEntriesResponse::Conflict) {
             self.may_be_ahead.store(false, Ordering::Relaxed);
         }
-        matches!(answer, Ok(AppendEntriesResponse::Success))
+        Ok(matches!(answer, AppendEntriesResponse::Success))
     }
 
     /// Sends one append. openraft's time limit is that of a heartbeat. A large append needs more, and would be repeated
@@ -313,7 +310,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
                 let prev = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).max(prev);
                 let answer =
-                    if is_held { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
+                    if is_held? { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
                 let complete = match &answer {
                     AppendEntriesResponse::Success => true,
                     AppendEntriesResponse::PartialSuccess(upto) => *upto == last,

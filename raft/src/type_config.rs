@@ -43,6 +43,14 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<C>;
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<C, crate::snapshot::SnapshotData>;
 pub(crate) type Raft = openraft::Raft<C, crate::machine::Machine>;
 
+/// The size of an entry's command. Blank and membership entries count as empty.
+pub(crate) fn command_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        openraft::EntryPayload::Normal(Command(command)) => command.len(),
+        openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
+    }
+}
+
 /// Version of the encoding. It is the first byte of every value.
 const ENCODING: u8 = 1;
 

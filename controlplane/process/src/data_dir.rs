@@ -144,12 +144,14 @@ impl DataDir {
     pub fn read<T: for<'a> Deserialize<'a>>(&self, name: &str) -> Result<Option<T>, StartError> {
         let path = self.path.join(name);
         let fault = |reason: String| StartError::DataDir { path: path.clone(), reason };
+        let newest_format = if name == IDENTITY_FILE { MARKED_FORMAT } else { FORMAT };
         match fs::read(&path) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
-                Ok(Format { format: Some(format) })
-                    if format != FORMAT && (name, format) != (IDENTITY_FILE, MARKED_FORMAT) =>
-                {
-                    Err(fault(format!("unsupported format {format}, expected {FORMAT}; use the version that wrote it")))
+                Ok(Format { format: Some(format) }) if !(FORMAT..=newest_format).contains(&format) => {
+                    let expected = if newest_format > FORMAT { "at most " } else { "" };
+                    Err(fault(format!(
+                        "unsupported format {format}, expected {expected}{newest_format}; use the version that wrote it"
+                    )))
                 }
                 _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| fault(error.to_string())),
             },
@@ -216,7 +218,7 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(file), text).unwrap();
             let message = open.read::<Identity>(file).unwrap_err().to_string();
-            assert!(message.contains(file) && message.contains("unsupported format 3, expected 1"), "{message}");
+            assert!(message.contains(file) && message.contains("unsupported format 3, expected"), "{message}");
         }
     }
 
