@@ -50,17 +50,25 @@ impl Client {
         .await
     }
 
-    /// Lists a container's indexes in declaration order.
+    /// Lists a container's declared indexes in declaration order.
     ///
     /// Errors: `CONTAINER_NOT_FOUND`.
     pub async fn list_indexes(&self, container: &str) -> Result<Vec<IndexInfo>, ClientError> {
-        self.list(ListIndexesRequest { container: container.to_owned(), with_counts: false }).await
+        self.list(ListIndexesRequest { container: container.to_owned(), with_counts: false, with_automatic: false })
+            .await
     }
 
     /// Like [`Client::list_indexes`], but also counts the documents that each index cannot filter. The counts come from
     /// the shard leaders, so the request fails without a quorum.
     pub async fn list_indexes_with_counts(&self, container: &str) -> Result<Vec<IndexInfo>, ClientError> {
-        self.list(ListIndexesRequest { container: container.to_owned(), with_counts: true }).await
+        self.list(ListIndexesRequest { container: container.to_owned(), with_counts: true, with_automatic: false })
+            .await
+    }
+
+    /// Lists a container's declared and automatic indexes. `with_counts` adds the counts of
+    /// [`Client::list_indexes_with_counts`].
+    pub async fn list_all_indexes(&self, container: &str, with_counts: bool) -> Result<Vec<IndexInfo>, ClientError> {
+        self.list(ListIndexesRequest { container: container.to_owned(), with_counts, with_automatic: true }).await
     }
 
     async fn list(&self, message: ListIndexesRequest) -> Result<Vec<IndexInfo>, ClientError> {

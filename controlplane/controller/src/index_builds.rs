@@ -44,13 +44,13 @@ pub(crate) fn complete(state: &ClusterState, heartbeats: &Heartbeats, now: Durat
     building.filter(is_complete).map(complete).collect()
 }
 
-/// One operation for each container whose indexes are being built, with its steps. A cancelled one says by itself why it waits.
+/// One operation for each container whose declared indexes are being built, with its steps. A cancelled one says by itself why it waits.
 pub(crate) fn views(
     state: &ClusterState,
     heartbeats: &Heartbeats,
     now: Duration,
 ) -> Vec<(OperationView, Vec<OperationStep>)> {
-    let building = state.containers.values().filter(|container| container.index_changes.is_building());
+    let building = state.containers.values().filter(|container| container.index_changes.is_building_declared());
     building.map(|container| view(state, heartbeats, now, container)).collect()
 }
 
@@ -81,7 +81,7 @@ fn view(
         }
     }
     let changes = &container.index_changes;
-    let new = container.all_indexes().into_iter().filter(|index| index.since > changes.built);
+    let new = container.declared_indexes().into_iter().filter(|index| index.since > changes.built);
     let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
     let waits_for = match changes.is_cancelled {
         true => format!("the build was canceled; to resume it: phoenixmldb-cluster index rebuild {}", container.name),

@@ -3,7 +3,7 @@
 use crate::controller::Controller;
 use crate::index_builds::{complete, outdated_data_node};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_state::{ClusterState, Command, Outcome};
+use phoenixmldb_state::{ClusterState, Command, Outcome, is_ageing_due};
 use phoenixmldb_types::{CallId, Code, ContainerName, IndexChange, MapContainer, boxed};
 
 impl Controller {
@@ -31,6 +31,17 @@ impl Controller {
             Outcome::Container(container, changed) => Ok((container, changed)),
             other => Err(PublicError::new(Code::Internal, format!("changing indexes: {other:?}"))),
         }
+    }
+
+    /// Counts the idle time of automatic indexes, and drops those that are no longer needed. Handles one container per
+    /// round, so that the other duties are not held up.
+    pub(crate) async fn age_indexes(&self, state: &ClusterState, now_ms: u64) -> Result<(), PublicError> {
+        if let Some(due) = state.containers.values().find(|container| is_ageing_due(container, now_ms)) {
+            let container = due.name.clone();
+            self.propose(&Command::ChangeIndexes { container, change: IndexChange::Age, call_id: None, now_ms })
+                .await?;
+        }
+        Ok(())
     }
 
     /// Records which indexes all shards have completed.

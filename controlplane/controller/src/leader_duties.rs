@@ -77,7 +77,8 @@ impl Controller {
         self.complete_indexes(&state, now_ms).await?;
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
-        self.record_problems(&found, &state, now_ms).await
+        self.record_problems(&found, &state, now_ms).await?;
+        self.age_indexes(&state, now_ms).await
     }
 
     /// Records that all nodes know the newest commands, as soon as that is so. Later, when one of them is lost, nobody could

@@ -298,6 +298,7 @@ impl Command {
             Self::SetMaintenance { .. } | Self::RecordBackup { .. } => 3,
             Self::AcceptDataLoss { .. } => 4,
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => definition.generation(),
+            Self::ChangeIndexes { change: IndexChange::Observe { .. } | IndexChange::Age, .. } => 11,
             Self::ChangeIndexes { .. } => 5,
             // Says that nodes know definitions of this generation, so that it belongs to it.
             Self::CompleteIndexes { known_by_all, .. } => 5.max(*known_by_all),

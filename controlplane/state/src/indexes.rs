@@ -3,15 +3,15 @@
 //! Every change gives the container a new index version. Shards learn of it from the cluster map, and build what they lack. An
 //! index is used once [`complete`] has heard that every shard has it.
 
+use crate::automatic_indexes;
 use crate::cluster::ClusterState;
 use crate::command::CompleteIndexes;
+use crate::index_list::{add, remove};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{
-    ContainerName, DeclaredIndex, IndexChange, IndexDefinition, IndexKey, IndexType, MapContainer,
-};
+use phoenixmldb_types::{ContainerName, Feature, IndexChange, MapContainer};
 
 /// Changes the indexes of a container. The outcome says whether anything was left to change.
 pub(crate) fn change(
@@ -20,19 +20,27 @@ pub(crate) fn change(
     change: &IndexChange,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
+    let extends = state.cluster_generation() >= Feature::AutomaticIndexes.generation();
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
+    let before = container.index_changes.clone();
     let text = change_container(container, change, now_ms)?;
+    for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
+        index.is_extended |= extends;
+    }
     let changed = container.clone();
-    if let Some(text) = &text {
+    if text.is_some() || changed.index_changes != before {
         state.version += 1;
-        state.record(now_ms, Level::Info, "control", text, "operator");
+    }
+    if let Some(text) = &text {
+        let is_automatic = matches!(change, IndexChange::Observe { .. } | IndexChange::Age);
+        state.record(now_ms, Level::Info, "control", text, if is_automatic { "control" } else { "operator" });
     }
     Ok(Outcome::Container(changed, text.is_some()))
 }
 
-/// Carries out a change on the container alone. Returns the event that tells of it; `None`: nothing was left to change.
+/// Carries out a change on the container alone. Returns the event that tells of it; `None`: no index was affected.
 pub fn change_container(
     container: &mut MapContainer,
     change: &IndexChange,
@@ -45,10 +53,10 @@ pub fn change_container(
         name: wanted.to_owned(),
         known: all.iter().map(|index| index.definition.name().to_owned()).collect(),
     };
-    let was_building = container.index_changes.is_building();
+    let was_building = container.index_changes.is_building_declared();
     let text = match change {
         IndexChange::Create { definition, if_not_exists, words_version } => {
-            match named(definition.name()) {
+            match named(definition.name()).filter(|known| !known.is_automatic()) {
                 Some(known) if *if_not_exists && known.definition == *definition => return Ok(None),
                 Some(known) => {
                     return Err(Refusal::IndexExists {
@@ -56,18 +64,26 @@ pub fn change_container(
                         definition: known.definition.to_string(),
                     });
                 }
-                None if all.len() >= INDEXES_MAX => {
+                None if container.declared_indexes().len() >= INDEXES_MAX => {
                     return Err(Refusal::TooMany { what: "indexes".to_owned(), max: INDEXES_MAX });
                 }
-                None => add(container, definition.clone(), *words_version),
+                None => {}
             }
-            format!("index {} of {name} is to be built", definition.name())
+            if automatic_indexes::hand_over(container, definition, *words_version) {
+                format!("index {} of {name} replaces an automatic index", definition.name())
+            } else {
+                add(container, definition.clone(), *words_version);
+                format!("index {} of {name} is to be built", definition.name())
+            }
         }
         IndexChange::Drop { name: wanted, if_exists } => {
             match named(wanted) {
                 None if *if_exists => return Ok(None),
                 None => return Err(missing(wanted)),
-                Some(index) => remove(container, &index),
+                Some(index) => {
+                    remove(container, &index);
+                    automatic_indexes::decline(container, &index, now_ms);
+                }
             }
             container.index_changes.version += 1;
             format!("index {wanted} of {name} dropped")
@@ -75,7 +91,7 @@ pub fn change_container(
         IndexChange::Rebuild { name: wanted, words_version } => {
             let chosen = match wanted {
                 Some(wanted) => vec![named(wanted).ok_or_else(|| missing(wanted))?],
-                None => all.clone(),
+                None => container.declared_indexes(),
             };
             if chosen.is_empty() {
                 return Ok(None);
@@ -85,7 +101,7 @@ pub fn change_container(
             if !goes_on {
                 for index in &chosen {
                     remove(container, index);
-                    add(container, index.definition.clone(), *words_version);
+                    add(container, index.definition.clone(), *words_version).idle_hours = index.idle_hours;
                 }
             }
             match wanted {
@@ -100,6 +116,21 @@ pub fn change_container(
             container.index_changes.is_cancelled = true;
             return Ok(Some(format!("the building of indexes of {name} is cancelled")));
         }
+        IndexChange::Observe { wanted, used, words_version } => {
+            automatic_indexes::mark_used(container, used);
+            let names = automatic_indexes::create(container, wanted, *words_version, now_ms);
+            if names.is_empty() {
+                return Ok(None);
+            }
+            format!("building automatic indexes of {name}: {}", names.join(", "))
+        }
+        IndexChange::Age => {
+            let names = automatic_indexes::age(container, now_ms);
+            if names.is_empty() {
+                return Ok(None);
+            }
+            format!("dropped automatic indexes of {name} that are no longer needed: {}", names.join(", "))
+        }
     };
     let built = container.index_changes.built;
     let is_complete = container.all_indexes().iter().all(|index| index.since <= built);
@@ -111,34 +142,11 @@ pub fn change_container(
         if !was_building {
             changes.since_ms = now_ms;
         }
+    } else if !changes.is_building_declared() {
+        // Nobody would resume the build of the automatic indexes that are left.
+        changes.is_cancelled = false;
     }
     Ok(Some(text))
-}
-
-fn remove(container: &mut MapContainer, index: &DeclaredIndex) {
-    container.index_changes.added.retain(|known| known.key != index.key);
-    if index.since == 0
-        && let Some(first) = index.definition.only_path()
-        && container.indexes.remove(first)
-    {
-        container.index_changes.dropped.push(index.key);
-    }
-}
-
-/// Adds an index under a new version and a key that no other index of the container has had.
-fn add(container: &mut MapContainer, definition: IndexDefinition, words_version: u32) {
-    let first: Vec<IndexKey> = container.indexes.iter().map(|index| index.first_key()).collect();
-    let changes = &mut container.index_changes;
-    let key = loop {
-        changes.version += 1;
-        let key = IndexKey(changes.version as u32);
-        if !first.contains(&key) && !changes.dropped.contains(&key) {
-            break key;
-        }
-    };
-    let is_text = matches!(definition.value_type(), IndexType::Text { .. });
-    let words_version = if is_text { words_version } else { 0 };
-    changes.added.push(DeclaredIndex { definition, key, since: changes.version, words_version });
 }
 
 /// Notes that all shards have completed indexes. A container that has changed since, or is gone, is left out.
@@ -163,7 +171,8 @@ pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_types::{ContainerId, Index};
+    use phoenixmldb_types::limits::{AUTOMATIC_INDEX_IDLE_HOURS_MAX, AUTOMATIC_INDEXES_MAX};
+    use phoenixmldb_types::{ContainerId, Index, IndexDefinition};
 
     fn orders() -> MapContainer {
         MapContainer {
@@ -232,5 +241,106 @@ mod tests {
         assert_eq!((&container.all_indexes()[0], container.index_changes.is_cancelled), (&first, false), "it goes on");
         assert!(done(&mut container, &rebuild(None)));
         assert_ne!(container.all_indexes()[0].key, first.key);
+    }
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// Reports wanted indexes, and completes their build.
+    fn observe(container: &mut MapContainer, wanted: &[&str]) -> bool {
+        let wanted = wanted.iter().map(|text| definition(text)).collect();
+        let is_changed = done(container, &IndexChange::Observe { wanted, used: Vec::new(), words_version: 1 });
+        container.index_changes.built = container.index_changes.version;
+        is_changed
+    }
+
+    fn pass_hours(container: &mut MapContainer, hours: u32) {
+        for _ in 0..hours {
+            change_container(container, &IndexChange::Age, container.index_changes.aged_ms + HOUR_MS).unwrap();
+        }
+    }
+
+    #[test]
+    fn automatic_indexes_get_unique_names_and_are_created_once() {
+        let mut container = orders();
+        let wanted = ["a/@id as string", "b/@id as string", "a/@id as string", "größe as number", "metadata(a:b)"];
+        assert!(observe(&mut container, &wanted) && !observe(&mut container, &wanted));
+        assert_eq!(used(&container), ["total", "auto-id", "auto-id-2", "auto-gr__e", "auto-a_b"]);
+        assert_eq!((container.declared_indexes().len(), container.options().indexes.len()), (1, 1));
+    }
+
+    #[test]
+    fn automatic_and_declared_indexes_have_separate_limits() {
+        let mut container = orders();
+        (0..=AUTOMATIC_INDEXES_MAX).for_each(|number| drop(observe(&mut container, &[&format!("a{number}")])));
+        (1..INDEXES_MAX).for_each(|number| assert!(done(&mut container, &create(&format!("b{number}")))));
+        assert_eq!(container.all_indexes().len(), AUTOMATIC_INDEXES_MAX + INDEXES_MAX);
+    }
+
+    #[test]
+    fn a_declared_index_takes_over_or_displaces_an_automatic_one() {
+        for (declared, names, is_built) in [
+            ("o/@id as string", &["total", "o/@id"][..], false),
+            ("auto-id: o/@id as string", &["total", "auto-id"], false),
+            ("auto-id: other", &["total"], true),
+            ("other", &["total", "auto-id"], true),
+        ] {
+            let mut container = orders();
+            observe(&mut container, &["o/@id as string"]);
+            let change =
+                IndexChange::Create { definition: definition(declared), if_not_exists: false, words_version: 1 };
+            assert!(done(&mut container, &change));
+            assert_eq!(used(&container), names, "{declared}");
+            assert_eq!((container.index_changes.is_building(), container.declared_indexes().len()), (is_built, 2));
+        }
+    }
+
+    #[test]
+    fn an_automatic_index_goes_once_a_declared_one_does_its_work() {
+        let mut container = orders();
+        observe(&mut container, &["o/@id as string"]);
+        done(&mut container, &create("@id"));
+        container.index_changes.added[1].is_extended = true;
+        assert!(!done(&mut container, &IndexChange::Age), "the declared index is incomplete");
+        container.index_changes.built = container.index_changes.version;
+        assert!(done(&mut container, &IndexChange::Age));
+        assert_eq!(used(&container), ["total", "@id"]);
+    }
+
+    #[test]
+    fn automatic_indexes_and_the_builds_of_users_leave_each_other_alone() {
+        let mut container = orders();
+        let wanted = IndexChange::Observe { wanted: vec![definition("a")], used: Vec::new(), words_version: 1 };
+        done(&mut container, &create("b"));
+        assert!(!done(&mut container, &wanted), "it would restart the user's build");
+        container.index_changes.built = container.index_changes.version;
+        assert!(done(&mut container, &wanted) && !container.index_changes.is_building_declared());
+        assert!(!done(&mut container, &IndexChange::Cancel));
+    }
+
+    #[test]
+    fn a_dropped_automatic_index_stays_away_for_the_idle_period() {
+        let mut container = orders();
+        observe(&mut container, &["o/@id as string"]);
+        done(&mut container, &IndexChange::Drop { name: "auto-id".to_owned(), if_exists: false });
+        pass_hours(&mut container, AUTOMATIC_INDEX_IDLE_HOURS_MAX - 1);
+        assert!(!observe(&mut container, &["o/@id as string", "@id as string"]));
+        pass_hours(&mut container, 1);
+        assert!(observe(&mut container, &["o/@id as string"]));
+    }
+
+    #[test]
+    fn only_hours_of_operation_without_use_expire_an_index() {
+        let mut container = orders();
+        observe(&mut container, &["a", "b"]);
+        for now_ms in [HOUR_MS / 2, 10_000 * HOUR_MS, 10_000 * HOUR_MS + 1] {
+            change_container(&mut container, &IndexChange::Age, now_ms).unwrap();
+        }
+        assert_eq!(container.index_changes.added[0].idle_hours, Some(1), "a long shutdown counts as one hour");
+        pass_hours(&mut container, AUTOMATIC_INDEX_IDLE_HOURS_MAX - 2);
+        let keys = vec![container.index_changes.added[0].key];
+        done(&mut container, &IndexChange::Observe { wanted: Vec::new(), used: keys, words_version: 1 });
+        pass_hours(&mut container, 1);
+        assert_eq!(used(&container), ["total", "auto-a"]);
+        assert!(!container.index_changes.is_building());
     }
 }

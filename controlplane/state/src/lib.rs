@@ -39,6 +39,7 @@
 pub mod access;
 mod access_change;
 pub mod apply;
+mod automatic_indexes;
 mod balancing;
 mod balancing_mode;
 mod certificates;
@@ -46,6 +47,7 @@ pub mod cluster;
 pub mod command;
 mod controllers;
 mod encoding;
+mod index_list;
 mod indexes;
 pub mod limits;
 mod lost_disks;
@@ -65,6 +67,7 @@ mod apply_test;
 
 pub use access_change::{AccessChange, AccessRefusal};
 pub use apply::apply;
+pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;
 pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord};
 pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, GENERATION, LeaderChange, Relocation};

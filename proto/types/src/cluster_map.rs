@@ -7,11 +7,12 @@
 //! understand each other.
 
 use crate::access::Access;
-use crate::declared_index::{DeclaredIndex, IndexChanges};
+use crate::declared_index::{DeclaredIndex, IndexChanges, IndexDefinition};
 use crate::generation::Feature;
 use crate::ids::{ClusterId, ContainerId, NodeName, RaftId};
 use crate::index::Index;
 use crate::key_path::ShardKeyPath;
+use crate::limits::AUTOMATIC_INDEXES_MAX;
 use crate::name::ContainerName;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
@@ -147,12 +148,7 @@ impl MapContainer {
     /// All indexes, complete or not.
     #[must_use]
     pub fn all_indexes(&self) -> Vec<DeclaredIndex> {
-        let first = self.indexes.iter().map(|index| DeclaredIndex {
-            definition: index.clone().into(),
-            key: index.first_key(),
-            since: 0,
-            words_version: 0,
-        });
+        let first = self.indexes.iter().map(|index| DeclaredIndex::new(index.clone().into(), index.first_key(), 0));
         first.chain(self.index_changes.added.iter().cloned()).collect()
     }
 
@@ -162,6 +158,33 @@ impl MapContainer {
         let mut all = self.all_indexes();
         all.retain(|index| index.since <= self.index_changes.built);
         all
+    }
+
+    /// The indexes that users have declared, complete or not.
+    #[must_use]
+    pub fn declared_indexes(&self) -> Vec<DeclaredIndex> {
+        let mut all = self.all_indexes();
+        all.retain(|index| !index.is_automatic());
+        all
+    }
+
+    /// The complete indexes that a node's queries use, declared ones first.
+    #[must_use]
+    pub fn usable_indexes(&self, with_automatic: bool) -> Vec<DeclaredIndex> {
+        let mut all = self.complete_indexes();
+        all.retain(|index| with_automatic || !index.is_automatic());
+        all.sort_by_key(DeclaredIndex::is_automatic);
+        all
+    }
+
+    /// Whether there is room for this automatic index, no user has declined it, and no other index does its work.
+    #[must_use]
+    pub fn admits_automatic_index(&self, wanted: &IndexDefinition) -> bool {
+        let IndexChanges { added, declined, .. } = &self.index_changes;
+        let is_related = |other: &IndexDefinition| other.covers(wanted) || wanted.covers(other);
+        added.iter().filter(|index| index.is_automatic()).count() < AUTOMATIC_INDEXES_MAX
+            && !declined.iter().any(|declined| is_related(&declined.definition))
+            && !added.iter().any(|index| index.is_extended && index.definition.covers(wanted))
     }
 
     /// True if a value in each document decides its shard, and not the document's name.

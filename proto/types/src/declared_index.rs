@@ -192,6 +192,28 @@ impl IndexDefinition {
 }
 
 impl IndexDefinition {
+    /// The same definition under another name. Error: as for [`Self::parse`].
+    pub fn renamed(&self, name: &str) -> Result<Self, NameError> {
+        Self::parse(&Self { name: name.to_owned(), ..self.clone() }.to_string())
+    }
+
+    /// Whether both have the same entries, whatever they are called.
+    #[must_use]
+    pub fn has_same_entries(&self, other: &Self) -> bool {
+        self.paths == other.paths && self.value_type == other.value_type
+    }
+
+    /// Whether this index answers every condition that the other one answers.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        let has_type = match (self.value_type, other.value_type) {
+            (IndexType::Any, IndexType::String | IndexType::Number)
+            | (IndexType::Text { without_stop_words: false, .. }, IndexType::Text { stems_of: None, .. }) => true,
+            (own, wanted) => own == wanted,
+        };
+        has_type && other.paths.iter().all(|wanted| self.paths.iter().any(|path| path.covers(wanted)))
+    }
+
     /// The path of an index that has one path and no other name, as those that a container is created with.
     #[must_use]
     pub fn only_path(&self) -> Option<&Index> {
@@ -253,13 +275,43 @@ pub struct DeclaredIndex {
     /// without words.
     #[serde(default, skip_serializing_if = "is_no_version")]
     pub words_version: u32,
+    /// It also has the values of each text child of its elements, and of nodes with the same local name in other
+    /// namespaces, so it can answer `a/text() = 1` and `*:a = 1`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_extended: bool,
+    /// Set for an automatic index: the hours of cluster operation since a query last needed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_hours: Option<u32>,
+}
+
+impl DeclaredIndex {
+    /// A user's index that has no words and is not extended.
+    #[must_use]
+    pub const fn new(definition: IndexDefinition, key: IndexKey, since: u64) -> Self {
+        Self { definition, key, since, words_version: 0, is_extended: false, idle_hours: None }
+    }
+
+    /// Whether the cluster created the index, and will drop it when it is unused.
+    #[must_use]
+    pub const fn is_automatic(&self) -> bool {
+        self.idle_hours.is_some()
+    }
+}
+
+/// An automatic index that a user has dropped. It is not created again for some time.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug)]
+pub struct DeclinedIndex {
+    /// What was in it.
+    pub definition: IndexDefinition,
+    /// Hours of cluster operation since it was dropped.
+    pub hours: u32,
 }
 
 fn is_no_version(version: &u32) -> bool {
     *version == 0
 }
 
-/// What an operator wants of the indexes of a container.
+/// A change to the indexes of a container.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum IndexChange {
@@ -290,6 +342,17 @@ pub enum IndexChange {
     },
     /// Stops the building. Indexes that are not complete stay, and are not used.
     Cancel,
+    /// A node reports what its queries need.
+    Observe {
+        /// Automatic indexes to add, as far as the container admits them. Their names are ignored.
+        wanted: Vec<IndexDefinition>,
+        /// Automatic indexes that queries have needed.
+        used: Vec<IndexKey>,
+        /// As in [`DeclaredIndex`].
+        words_version: u32,
+    },
+    /// The control leader counts an hour of operation, and drops automatic indexes that are unused or redundant.
+    Age,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -316,6 +379,12 @@ pub struct IndexChanges {
     /// Indexes that the container was created with and has lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<IndexKey>,
+    /// Automatic indexes that users have dropped, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub declined: Vec<DeclinedIndex>,
+    /// When the last hour of operation was counted, in milliseconds since 1970.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub aged_ms: u64,
 }
 
 impl IndexChanges {
@@ -329,6 +398,12 @@ impl IndexChanges {
     #[must_use]
     pub const fn is_building(&self) -> bool {
         self.built < self.version
+    }
+
+    /// Whether a user is waiting for an index.
+    #[must_use]
+    pub fn is_building_declared(&self) -> bool {
+        self.added.iter().any(|index| index.since > self.built && !index.is_automatic())
     }
 }
 

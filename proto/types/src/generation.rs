@@ -18,6 +18,10 @@ pub enum Feature {
     ExtendedNames,
     /// Uploads in several log entries, versions that share blocks, and reads of single blocks.
     BlockStorage,
+    /// Indexes that the cluster creates itself, and [extended](crate::DeclaredIndex::is_extended) indexes.
+    AutomaticIndexes,
+    /// One request for the fragments of all shards of a node, which may ask for keys, documents or an estimate.
+    NodeFragments,
 }
 
 impl Feature {
@@ -26,6 +30,8 @@ impl Feature {
     pub const fn generation(self) -> u32 {
         match self {
             Self::ExtendedNames | Self::BlockStorage => 10,
+            Self::AutomaticIndexes => 11,
+            Self::NodeFragments => 11,
         }
     }
 
@@ -35,6 +41,8 @@ impl Feature {
         match self {
             Self::ExtendedNames => "a document name with characters other than letters, digits, '-', '_', '.' and '/'",
             Self::BlockStorage => "a streamed document",
+            Self::AutomaticIndexes => "an automatic index",
+            Self::NodeFragments => "a query request for several shards",
         }
     }
 }

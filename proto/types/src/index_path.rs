@@ -54,6 +54,17 @@ impl IndexPath {
         Ok(Self::Nodes { is_rooted, parents, node: Index::parse(rest).map_err(|_| wrong())? })
     }
 
+    /// Whether every value at the other path is also at this one.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Nodes { is_rooted: false, parents, node }, Self::Nodes { parents: around, node: wanted, .. }) => {
+                node == wanted && around.ends_with(parents)
+            }
+            _ => self == other,
+        }
+    }
+
     /// The name, if the path is nothing but that.
     #[must_use]
     pub fn only_name(&self) -> Option<&Index> {

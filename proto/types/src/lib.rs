@@ -59,7 +59,9 @@ pub use access::Access;
 pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Settings, UnfinishedRestore};
 pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
-pub use declared_index::{DeclaredIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES};
+pub use declared_index::{
+    DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
+};
 pub use generation::{Feature, GENERATION};
 pub use ids::{CallId, ClusterId, ContainerId, GroupId, NodeName, RaftId, SessionId, ShardId, TxnHandle, TxnId};
 pub use index::{Index, IndexKey};

@@ -14,6 +14,16 @@ pub const DOCUMENT_NAME_BYTES_MAX: usize = 1024;
 /// Most indexes of a container: every write has to look up the values of all of them.
 pub const INDEXES_MAX: usize = 32;
 
+/// Most automatic indexes of a container, in indexes, beside the declared ones: each adds to the cost of every write.
+pub const AUTOMATIC_INDEXES_MAX: usize = 16;
+
+/// Time for which an unused automatic index is kept, and a dropped one is not created again, in hours of cluster
+/// operation: eight days, so that a weekly report keeps its index.
+pub const AUTOMATIC_INDEX_IDLE_HOURS_MAX: u32 = 8 * 24;
+
+/// Dropped automatic indexes that a container remembers, in indexes: every node holds them in the cluster map.
+pub const DECLINED_INDEXES_MAX: usize = 4 * AUTOMATIC_INDEXES_MAX;
+
 /// Most elements and attributes whose values are in one index, in paths: more are rather several indexes.
 pub const INDEX_PATHS_MAX: usize = 16;
 

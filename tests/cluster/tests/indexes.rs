@@ -6,6 +6,7 @@ use phoenixmldb_client::documents::{NewDocument, PutOptions};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, turn, until};
 use phoenixmldb_local::LocalCluster;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -122,6 +123,57 @@ async fn a_building_that_was_cancelled_goes_on() {
     let rebuilt = ok(&cli(&endpoints, &["index", "rebuild", "orders"]));
     assert_eq!(rebuilt, "index total of orders is complete\n");
     assert_eq!(count(&client, 7).await.0, OLD / 100);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeated_filters_get_indexes_that_survive_a_restart() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (mut node, client) = single(folder.path()).await;
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    put_many(&client, 0..OLD).await;
+    let endpoints = [node.client.clone()];
+    let run = |args: &[&str]| tokio::task::block_in_place(|| ok(&cli(&endpoints, args)));
+    let lookup = "collection('orders')/order[@id = '77'][line/price >= 0]/total/string()";
+    let by_text = "count(collection('orders')/order[*:total/text() = '7'])";
+    let complete = async || {
+        let listed = client.list_all_indexes("orders", false).await.unwrap_or_default();
+        let complete = listed.into_iter().filter(|index| index.state == "complete");
+        complete.map(|index| index.definition).collect::<BTreeSet<String>>()
+    };
+    let expected = ["auto-id: order/@id as string", "auto-total: order/total as string"].map(str::to_owned);
+    until("the selective conditions, and only they, have indexes", || async {
+        client.query(lookup).await.unwrap();
+        client.query(by_text).await.unwrap();
+        complete().await == expected.clone().into()
+    })
+    .await;
+    assert!(run(&["index", "ls", "orders"]).contains("order/@id as string (automatic)"));
+    assert!(run(&["index", "ls", "orders", "--json"]).contains("\"automatic\""));
+    assert_eq!(client.list_indexes("orders").await.unwrap(), []);
+    assert!(!run(&["container", "info", "orders", "--json"]).contains("auto-"), "backups copy these options");
+    client.put_document("orders", "mixed.xml", "<order><total xmlns='u'>7<!---->1</total></order>").await.unwrap();
+
+    node.kill().unwrap();
+    node.start().unwrap();
+    healthy(&client).await;
+    for (query, result, documents) in [(lookup, "77", 1), (by_text, "31", 31)] {
+        let found = client.query(query).await.unwrap();
+        let looked_at: u64 = found.summary.shards.iter().map(|shard| shard.documents).sum();
+        assert_eq!((found.items[0].text.as_str(), looked_at), (result, documents), "{query}");
+    }
+
+    let taken_over = client.create_index("orders", "order/@id as string", false).await.unwrap().index.unwrap();
+    assert_eq!((taken_over.state.as_str(), taken_over.automatic), ("complete", false));
+    run(&["index", "drop", "orders", "auto-total"]);
+    // The dropped index would be back no later than another condition gets its first.
+    let expected = ["order/@id as string", "auto-price: line/price as string"].map(str::to_owned);
+    until("a new condition has an index, and the dropped one has none", || async {
+        client.query(by_text).await.unwrap();
+        client.query("collection('orders')/order[line/price = '5']").await.unwrap();
+        complete().await == expected.clone().into()
+    })
+    .await;
 }
 
 /// Values of every kind, also some that are none of the type of their index.

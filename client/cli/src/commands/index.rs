@@ -111,8 +111,10 @@ impl Command for Index {
                 Ok(Exit::Ok)
             }
             Self::Ls { container } => {
-                let indexes = match client.list_indexes_with_counts(&container).await {
-                    Err(error) if error.code() == Some(Code::NoQuorum) => client.list_indexes(&container).await?,
+                let indexes = match client.list_all_indexes(&container, true).await {
+                    Err(error) if error.code() == Some(Code::NoQuorum) => {
+                        client.list_all_indexes(&container, false).await?
+                    }
                     counted => counted?,
                 };
                 list(&out, &indexes)
@@ -126,8 +128,11 @@ impl Command for Index {
 }
 
 fn value(index: &IndexInfo) -> serde_json::Value {
-    let IndexInfo { name, definition, state, version, unfit, unspecific } = index;
+    let IndexInfo { name, definition, state, version, unfit, unspecific, automatic } = index;
     let mut value = json!({ "name": name, "definition": definition, "state": state, "version": version });
+    if *automatic {
+        value["automatic"] = json!(true);
+    }
     for (key, count) in [("unfit", unfit), ("unspecific", unspecific)] {
         if let (Some(count), Some(fields)) = (count, value.as_object_mut()) {
             fields.insert(key.to_owned(), json!(count));
@@ -146,7 +151,8 @@ fn list(out: &Out, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
         let count = |count: Option<u64>| count.map_or_else(|| "-".to_owned(), |count| count.to_string());
         let row = |index: &IndexInfo| {
             let paths = index.definition.strip_prefix(&format!("{}: ", index.name)).unwrap_or(&index.definition);
-            vec![index.name.clone(), index.state.clone(), count(index.unfit), paths.to_owned()]
+            let mark = if index.automatic { " (automatic)" } else { "" };
+            vec![index.name.clone(), index.state.clone(), count(index.unfit), format!("{paths}{mark}")]
         };
         out.text(&table(&[head].into_iter().chain(indexes.iter().map(row)).collect::<Vec<_>>()))?;
     }
@@ -198,7 +204,7 @@ async fn wait(
             out.note(&text);
             (deadline, last) = (Instant::now() + limit, text);
         }
-        let known = client.list_indexes(container).await?;
+        let known = client.list_all_indexes(container, false).await?;
         // A node whose map is older lists what there was before.
         match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
             Some(known) if known.state == "cancelled" => {

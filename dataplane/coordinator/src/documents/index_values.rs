@@ -8,6 +8,9 @@
 //! The values are read once, from the events of the encoded document, by the node that the client asked. Replicas only
 //! store the postings. An element's value is all the text inside the element, which is also what a comparison in a
 //! query sees.
+//!
+//! An extended index also gets *additional* values: each text child of an element with several children, and the values
+//! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
 
 use crate::documents::shard_key::has_name;
 use crate::error::CoordinatorError;
@@ -63,9 +66,14 @@ pub fn indexed_conditions(
 
 /// The values to look for in an index to find all documents that one range of a condition accepts. `None`: the index may lack some.
 fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) -> Option<ValueRange> {
+    let needs_extended = condition.is_text_node || condition.any_namespace;
+    if needs_extended && !index.is_extended {
+        return None;
+    }
     index.definition.paths().iter().find(|path| has_all(path, condition))?;
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
-    let exists = *range == ValueRange::Texts(None, None);
+    // A typed index has no entry for an additional value that is not of its type.
+    let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
     let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
     match (index.definition.value_type(), condition.compared_as) {
         (IndexType::Any, ComparedAs::Untyped) => Some(values()),
@@ -134,7 +142,8 @@ fn has_all(path: &IndexPath, condition: &Condition) -> bool {
         IndexPath::Nodes { is_rooted, parents, node } => {
             !condition.is_metadata
                 && node.is_attribute == condition.is_attribute
-                && has_name(&condition.name, &node.name)
+                && *condition.name.local == *node.name.local
+                && (condition.any_namespace || has_name(&condition.name, &node.name))
                 && is_inside(parents, condition.parents.iter())
                 && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
         }
@@ -146,6 +155,24 @@ fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName
     parents.iter().rev().all(|parent| around.next().is_some_and(|name| has_name(name, parent)))
 }
 
+/// An index that gets the value of a node.
+#[derive(Clone, Copy)]
+struct Target {
+    /// Its place in [`ValueCollector::found`].
+    place: usize,
+    /// The definition does not name this value, so it does not count as unfit.
+    is_additional: bool,
+}
+
+/// An open element that has an index.
+struct IndexedElement {
+    /// Where its text begins in [`ValueCollector::text`].
+    from: usize,
+    /// Where its current text child begins there.
+    child_from: usize,
+    targets: Vec<Target>,
+}
+
 /// Collects the values of indexed elements and attributes from the events of a document.
 pub struct ValueCollector {
     index_version: u64,
@@ -153,9 +180,8 @@ pub struct ValueCollector {
     found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
-    /// One entry for each open element. If it has an index: where its text begins in `text`, and its indexes by their places in
-    /// `found`.
-    open: Vec<Option<(usize, Vec<usize>)>>,
+    /// One entry for each open element.
+    open: Vec<Option<IndexedElement>>,
     /// Names of the open elements, the outermost first.
     names: Vec<QName>,
 }
@@ -167,7 +193,8 @@ impl ValueCollector {
         let index_version = container.index_changes.version;
         let mut collector = Self { index_version, found, text: String::new(), open: Vec::new(), names: Vec::new() };
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
-            let indexes = collector.indexes_with(|path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            let indexes =
+                collector.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
             collector.add(&indexes, value);
         }
         collector
@@ -185,36 +212,52 @@ impl ValueCollector {
         Postings { entries, index_version: self.index_version }
     }
 
-    /// The places in `found` of the indexes with such a path.
-    fn indexes_with(&self, is_wanted: impl Fn(&IndexPath) -> bool) -> Vec<usize> {
-        let has_it = |place: &usize| self.found[*place].0.definition.paths().iter().any(&is_wanted);
-        (0..self.found.len()).filter(has_it).collect()
+    /// The indexes with such a path. The second argument of `is_wanted` says whether any namespace will do.
+    fn indexes_with(&self, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
+        let target = |(place, (index, _)): (usize, &(DeclaredIndex, BTreeSet<Posting>))| {
+            let has = |any_namespace: bool| index.definition.paths().iter().any(|path| is_wanted(path, any_namespace));
+            has(index.is_extended).then(|| Target { place, is_additional: !has(false) })
+        };
+        self.found.iter().enumerate().filter_map(target).collect()
     }
 
-    /// The places in `found` of the indexes of an element or attribute inside the open elements.
-    fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<usize> {
-        self.indexes_with(|path| match path {
+    /// The indexes of an element or attribute inside the open elements.
+    fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
+        self.indexes_with(|path, any_namespace| match path {
             IndexPath::Metadata(_) => false,
             IndexPath::Nodes { is_rooted, parents, node } => {
                 node.is_attribute == is_attribute
-                    && has_name(name, &node.name)
+                    && *name.local == *node.name.local
+                    && (any_namespace || has_name(name, &node.name))
                     && is_inside(parents, self.names.iter().rev())
                     && (!is_rooted || self.names.len() == parents.len())
             }
         })
     }
 
-    fn add(&mut self, indexes: &[usize], value: &str) {
-        for place in indexes {
-            let (index, postings) = &mut self.found[*place];
-            add_postings(index, postings, value);
+    fn add(&mut self, targets: &[Target], value: &str) {
+        for target in targets {
+            let (index, postings) = &mut self.found[target.place];
+            add_postings(index, postings, value, target.is_additional);
+        }
+    }
+
+    /// Ends the current text child of the innermost element, and adds its value to the extended indexes.
+    fn end_text_child(&mut self) {
+        let Some(Some(element)) = self.open.last_mut() else { return };
+        let value = &self.text[std::mem::replace(&mut element.child_from, self.text.len())..];
+        for target in &element.targets {
+            let (index, postings) = &mut self.found[target.place];
+            if index.is_extended && !value.is_empty() {
+                add_postings(index, postings, value, true);
+            }
         }
     }
 }
 
 /// Adds the postings of one value. A document with too many values gets a single posting instead, which every condition
 /// finds.
-fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str) {
+fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str, is_additional: bool) {
     let key = index.key;
     if postings.contains(&Posting::any(key)) {
         return;
@@ -234,7 +277,7 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
         let posting = match number_of(value, compared_as) {
             Some(number) if number.is_nan() => None,
             Some(number) => Some(Posting::number(key, number)),
-            None => Some(Posting::no_number(key)),
+            None => (!is_additional).then(|| Posting::no_number(key)),
         };
         postings.extend(posting);
     }
@@ -245,9 +288,11 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
 
 impl EventSink for ValueCollector {
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
-        let indexes = self.indexes_of(name, false);
+        self.end_text_child();
+        let targets = self.indexes_of(name, false);
         self.names.push(name.clone());
-        self.open.push((!indexes.is_empty()).then_some((self.text.len(), indexes)));
+        let from = self.text.len();
+        self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
         Ok(())
     }
 
@@ -258,15 +303,32 @@ impl EventSink for ValueCollector {
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.names.pop();
-        if let Some((from, indexes)) = self.open.pop().flatten() {
+        // Otherwise the last text child is the whole value.
+        if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
+            self.end_text_child();
+        }
+        if let Some(IndexedElement { from, targets, .. }) = self.open.pop().flatten() {
             // Taken out, because `add` changes all of this.
             let text = std::mem::take(&mut self.text);
-            self.add(&indexes, &text[from..]);
+            self.add(&targets, &text[from..]);
             self.text = text;
         }
         if self.open.iter().all(Option::is_none) {
             self.text.clear();
         }
+        if let Some(Some(parent)) = self.open.last_mut() {
+            parent.child_from = self.text.len();
+        }
+        Ok(())
+    }
+
+    fn comment(&mut self, _: &str) -> Result<(), SinkError> {
+        self.end_text_child();
+        Ok(())
+    }
+
+    fn processing_instruction(&mut self, _: &str, _: &str) -> Result<(), SinkError> {
+        self.end_text_child();
         Ok(())
     }
 
@@ -276,8 +338,8 @@ impl EventSink for ValueCollector {
         }
         // Only a stream has so much. The document then matches every condition of these indexes.
         if self.text.len() > DOCUMENT_BYTES_MAX {
-            for place in self.open.iter_mut().filter_map(Option::take).flat_map(|(_, indexes)| indexes) {
-                let (index, postings) = &mut self.found[place];
+            for target in self.open.iter_mut().filter_map(Option::take).flat_map(|element| element.targets) {
+                let (index, postings) = &mut self.found[target.place];
                 *postings = BTreeSet::from([Posting::any(index.key)]);
             }
             self.text = String::new();
@@ -291,16 +353,28 @@ mod tests {
     use super::*;
     use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinition, IndexKey, Metadata};
     use phoenixmldb_xdm::ParseOptions;
-    use phoenixmldb_xquery::distribute::index_predicates::conditions;
+    use phoenixmldb_xquery::distribute::FragmentPlan;
+
+    fn conditions(query: &str) -> Vec<Condition> {
+        let fragment = query.replace("$D", "$Q{urn:phoenixmldb:fragment}documents");
+        FragmentPlan::analyze(&fragment).unwrap().conditions(&[], crate::time::utc(0))
+    }
+
+    fn extended(definition: &str) -> DeclaredIndex {
+        DeclaredIndex { is_extended: true, ..declared(1, definition) }
+    }
 
     fn declared(key: u32, definition: &str) -> DeclaredIndex {
         let definition = IndexDefinition::parse(definition).unwrap();
-        DeclaredIndex { definition, key: IndexKey(key), since: 1, words_version: WORDS_VERSION }
+        DeclaredIndex { words_version: WORDS_VERSION, ..DeclaredIndex::new(definition, IndexKey(key), 1) }
     }
 
     /// The entries of a document in indexes with these definitions; the first one has the key 1.
     fn entries(definitions: &[&str], xml: &str) -> BTreeSet<Posting> {
-        let added = (1..).zip(definitions).map(|(key, text)| declared(key, text)).collect();
+        entries_in((1..).zip(definitions).map(|(key, text)| declared(key, text)).collect(), xml)
+    }
+
+    fn entries_in(added: Vec<DeclaredIndex>, xml: &str) -> BTreeSet<Posting> {
         let container = MapContainer {
             name: ContainerName::parse("orders").unwrap(),
             id: ContainerId(1),
@@ -381,8 +455,7 @@ mod tests {
     #[test]
     fn an_index_answers_conditions_on_all_of_its_nodes_alone() {
         let answers = |definition: &str, query: &str| {
-            let fragment = query.replace("$D", "$Q{urn:phoenixmldb:fragment}documents");
-            !indexed_conditions(&[declared(1, definition)], &conditions(&fragment, &[])).is_empty()
+            !indexed_conditions(&[declared(1, definition)], &conditions(query)).is_empty()
         };
         for (definition, query, expected) in [
             ("price", "$D//line[price = 1]", true),
@@ -414,6 +487,33 @@ mod tests {
             ("note as text", "$D//a[note = 'red']", false),
         ] {
             assert_eq!(answers(definition, query), expected, "{definition}: {query}");
+        }
+    }
+
+    #[test]
+    fn an_extended_index_has_text_children_and_other_namespaces() {
+        for (xml, values) in [
+            ("<a>x</a>", &["x"][..]),
+            ("<a>x<b>y</b>z</a>", &["xyz", "x", "z"]),
+            ("<a><b>y</b>z</a>", &["yz", "z"]),
+            ("<a>x<!---->y<?p?>z</a>", &["xyz", "x", "y", "z"]),
+            ("<r>w<a>x<a>y<b/>z</a></a></r>", &["xyz", "x", "yz", "y", "z"]),
+            ("<a xmlns='u'>x</a>", &["x"]),
+        ] {
+            let expected: BTreeSet<Posting> = values.iter().map(|value| Posting::text(IndexKey(1), value)).collect();
+            assert_eq!(entries_in(vec![extended("a as string")], xml), expected, "{xml}");
+        }
+        let numbers = entries_in(vec![extended("a as number")], "<r><a> <b>5</b> </a><a xmlns='u'>x</a></r>");
+        assert_eq!(numbers, [Posting::number(IndexKey(1), 5.0)].into(), "additional values are never unfit");
+    }
+
+    #[test]
+    fn only_extended_indexes_answer_text_nodes_and_wildcards() {
+        for (definition, query) in
+            [("a", "$D/r[a/text() = 'x']"), ("r/a", "$D/r[*:a = 1]"), ("Q{u}a", "$D/*:r[*:a/text() = 'x']")]
+        {
+            let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &conditions(query)).is_empty();
+            assert!(answers(extended(definition)) && !answers(declared(1, definition)), "{definition}: {query}");
         }
     }
 

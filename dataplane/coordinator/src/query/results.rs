@@ -6,26 +6,37 @@
 //!  shard C ─┘                                     └─► all tuples, sorted by their keys ─► ResultSender
 //! ```
 //!
-//! Merging keeps one part of each shard in memory, and a slow reader makes the shards wait. Sorting keeps the whole
-//! result in memory.
+//! Merging keeps one part of each shard in memory, and a slow reader makes the shards wait. A sort that exceeds its
+//! share of memory spills to disk.
 
+use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
 use crate::item_size;
-use crate::limits::FETCHED_BYTES_MAX;
+use crate::limits::{FETCHED_BYTES_MAX, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN};
 use crate::memory_pool::MemoryReservation;
 use crate::query::batch::ItemBatch;
+use crate::query::evaluate::run_engine;
+pub(crate) use crate::query::partial_groups::PartialColumn;
+use crate::query::partial_groups::{Partial, folded, size_of_tuple, sort_by_document};
 use crate::query::request::{ResultPart, Summary};
+use crate::query::spill::{Order, Row, SpilledRows};
 use crate::running_queries::Sent;
 use crate::shards::items::{OutputForm, ResultItem};
-use crate::shards::transport::{FragmentPart, FragmentStream, Tuple};
+use crate::shards::transport::{FragmentPart, FragmentStream, TransportError, Tuple};
+use crate::spill_space::SpillSpace;
 use futures::StreamExt;
 use phoenixmldb_types::ShardId;
-use phoenixmldb_xdm::{AtomicType, Str, size};
-use phoenixmldb_xquery::distribute::{Fragment, SortKeys};
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::budget::bytes_text;
+use phoenixmldb_xdm::{AtomicType, Str};
+use phoenixmldb_xquery::distribute::{SortKeys, Sorting};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use tokio::sync::mpsc;
+
+/// Turns the failure of a shard's stream into the error of the query.
+pub(crate) type ErrorMapper = Arc<dyn Fn(ShardId, TransportError) -> CoordinatorError + Send + Sync>;
 
 /// Sends a result to its reader, counts the items, and enforces the bound.
 pub(crate) struct ResultSender {
@@ -94,17 +105,11 @@ pub(crate) fn cut_off(shard: ShardId) -> CoordinatorError {
     CoordinatorError::ShardUnavailable { shard, tried: "the shard's result stream was interrupted".to_owned() }
 }
 
-/// Estimate of the memory that a tuple without items takes, in bytes.
-fn size_of_tuple(keys: &SortKeys) -> u64 {
-    let size = |value| size::ITEM_BYTES + size::of_atomic(value);
-    size::places(2) + keys.iter().flatten().map(size).sum::<u64>()
-}
-
-fn check_size(bytes: u64) -> Result<(), CoordinatorError> {
+fn check_size(what: &str, bytes: u64) -> Result<(), CoordinatorError> {
     if bytes <= FETCHED_BYTES_MAX {
         return Ok(());
     }
-    let what = format!("the result exceeds the sort limit of {FETCHED_BYTES_MAX} bytes");
+    let what = format!("the {what} of the query exceed the memory limit of {}", bytes_text(FETCHED_BYTES_MAX));
     Err(CoordinatorError::QueryLimit { what })
 }
 
@@ -125,17 +130,15 @@ impl ShardResult {
 }
 
 /// Merges the results of the shards in the order of document names.
-pub(crate) struct Merge<'a> {
+pub(crate) struct Merge {
     shards: Vec<ShardResult>,
-    fragment: &'a Fragment,
-    query: &'a str,
+    errors: ErrorMapper,
 }
 
-impl<'a> Merge<'a> {
-    /// `fragment` is what runs on the shards, `query` the text of the whole query.
-    pub(crate) fn new(streams: Vec<(ShardId, FragmentStream)>, fragment: &'a Fragment, query: &'a str) -> Self {
+impl Merge {
+    pub(crate) fn new(streams: Vec<(ShardId, FragmentStream)>, errors: ErrorMapper) -> Self {
         let result = |(shard, stream)| ShardResult { shard, stream, next: None, complete: false };
-        Self { shards: streams.into_iter().map(result).collect(), fragment, query }
+        Self { shards: streams.into_iter().map(result).collect(), errors }
     }
 
     /// The next part; `None` after the last one. Adds the summaries of the shards to `summary`.
@@ -144,10 +147,11 @@ impl<'a> Merge<'a> {
         while let Some(result) = self.shards.get_mut(index) {
             while result.next.is_none() {
                 let Some(part) = result.stream.next().await else { break };
-                let mut part = part.map_err(|error| error.for_query(result.shard, self.query, Some(self.fragment)))?;
+                let mut part = part.map_err(|error| (self.errors)(result.shard, error))?;
                 result.complete |= part.summary.is_some();
                 summary.shards.extend(part.summary.take().map(|done| (result.shard, done)));
-                result.next = Some(part).filter(|part| !part.items.is_empty() || !part.tuples.is_empty());
+                let is_empty = part.items.is_empty() && part.tuples.is_empty() && part.documents.is_empty();
+                result.next = (!is_empty).then_some(part);
             }
             if result.next.is_some() {
                 index += 1;
@@ -161,82 +165,289 @@ impl<'a> Merge<'a> {
         Ok(least.and_then(|result| result.next.take()))
     }
 
-    /// Partial results in the order of their documents. With `is_distinct`, only the first of equal ones is kept. Errors:
-    /// those of [`Self::tuples`] about memory.
+    /// Partial results in the order of their documents. With `is_distinct`, only the first of equal ones is kept. Error:
+    /// they exceed the memory of one query, or what is left of the memory of all queries.
     pub(crate) async fn partial_results(
-        mut self,
+        self,
         is_distinct: bool,
         memory: &MemoryReservation,
         summary: &mut Summary,
     ) -> Result<Vec<SortKeys>, CoordinatorError> {
-        // With the document, and a number that rises within it.
-        let mut found: Vec<((String, u64), SortKeys)> = Vec::new();
+        self.partials(if is_distinct { Repeats::Dropped } else { Repeats::Kept }, memory, summary).await
+    }
+
+    /// Like [`Self::partial_results`], for partial groups. When memory runs short, those with identical keys are folded;
+    /// the caller still has to group the result.
+    pub(crate) async fn partial_groups(
+        self,
+        columns: &[PartialColumn],
+        current: Moment,
+        memory: &MemoryReservation,
+        summary: &mut Summary,
+    ) -> Result<Vec<SortKeys>, CoordinatorError> {
+        self.partials(Repeats::Folded { columns, current }, memory, summary).await
+    }
+
+    async fn partials(
+        mut self,
+        repeats: Repeats<'_>,
+        memory: &MemoryReservation,
+        summary: &mut Summary,
+    ) -> Result<Vec<SortKeys>, CoordinatorError> {
+        let mut found: Vec<Partial> = Vec::new();
         // Values that look the same are the same. The query finds out about the others.
         let mut places: HashMap<Vec<(AtomicType, Str)>, usize> = HashMap::new();
-        let (mut bytes, mut number) = (0, 0);
+        let mut bytes: u64 = 0;
+        let mut folded_bytes: u64 = 0;
+        let mut number: u64 = 0;
         while let Some(part) = self.next(summary).await? {
             for Tuple { keys, document, .. } in part.tuples {
                 number += 1;
                 let document = if document.is_empty() { part.document.clone() } else { document };
-                if is_distinct {
+                if matches!(repeats, Repeats::Dropped) {
                     let values = keys.iter().flatten().map(|value| (value.type_of(), value.to_str())).collect();
                     match places.entry(values) {
                         Entry::Vacant(place) => {
                             place.insert(found.len());
                         }
                         Entry::Occupied(place) => {
-                            let first = &mut found[*place.get()].0;
-                            if document < first.0 {
-                                *first = (document, number);
+                            let first = &mut found[*place.get()];
+                            if document < first.document {
+                                (first.document, first.number) = (document, number);
                             }
                             continue;
                         }
                     }
                 }
-                bytes += size_of_tuple(&keys) + document.len() as u64;
-                found.push(((document, number), keys));
+                let partial = Partial { document, number, columns: keys };
+                bytes += partial.bytes();
+                found.push(partial);
             }
-            check_size(bytes)?;
+            let is_short = bytes > FETCHED_BYTES_MAX || memory.resize(bytes).is_err();
+            // Folding only after some growth keeps its total cost linear.
+            let is_due = match is_short {
+                true => bytes > folded_bytes + folded_bytes / 8,
+                false => bytes > SORT_MEMORY_BYTES_MAX.max(2 * folded_bytes),
+            };
+            if is_due && let Repeats::Folded { columns, current } = repeats {
+                let columns = columns.to_vec();
+                found = run_engine(move || folded(found, &columns, current)).await?;
+                folded_bytes = found.iter().map(Partial::bytes).sum();
+                bytes = folded_bytes;
+            }
+            check_size("groups or distinct values", bytes)?;
             memory.resize(bytes)?;
         }
         // Those of one document come from one shard, in their order.
-        found.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(found.into_iter().map(|(_, keys)| keys).collect())
+        sort_by_document(&mut found);
+        Ok(found.into_iter().map(|partial| partial.columns).collect())
     }
 
-    /// The whole result, as the sort keys and the items of each tuple. Errors: there are more than `items_max` items;
-    /// the result exceeds the memory of one query, or what is left of the memory of all queries.
-    pub(crate) async fn tuples(
+    /// Sorts the whole result and sends it. Errors: those of the sort keys, without a position; the result has too many
+    /// items; there is no room for its temporary file.
+    pub(crate) async fn send_sorted(
+        self,
+        coordinator: &Coordinator,
+        sorting: &Sorting,
+        current: Moment,
+        output: &mut ResultSender,
+    ) -> Result<(), CoordinatorError> {
+        let sorting = sorting.clone();
+        let order: Order = Arc::new(move |keys| {
+            sorting.order(keys, current).map_err(|error| crate::error::engine_error(&error, "", None))
+        });
+        self.sort(order, coordinator.spill_space(), &coordinator.query_memory(), output).await
+    }
+
+    async fn sort(
         mut self,
-        items_max: u64,
+        order: Order,
+        space: Option<&Arc<SpillSpace>>,
         memory: &MemoryReservation,
-        summary: &mut Summary,
-    ) -> Result<(Vec<SortKeys>, Vec<Vec<ResultItem>>), CoordinatorError> {
-        let (mut keys, mut results): (Vec<SortKeys>, Vec<Vec<ResultItem>>) = (Vec::new(), Vec::new());
-        let (mut items, mut bytes) = (0, 0);
-        while let Some(part) = self.next(summary).await? {
-            let mut tuples = part.tuples.into_iter().peekable();
-            // The position after the last item counts too, because a tuple without items can begin there.
-            for (position, item) in part.items.into_iter().map(Some).chain([None]).enumerate() {
-                while let Some(tuple) = tuples.next_if(|tuple| tuple.first <= position) {
-                    bytes += size_of_tuple(&tuple.keys);
-                    keys.push(tuple.keys);
-                    results.push(Vec::new());
-                }
-                let Some(item) = item else { break };
-                (items, bytes) = (items + 1, bytes + size::places(2) + item.text.len() as u64);
-                let Some(tuple) = results.last_mut() else {
-                    let reason = "a shard gave results without keys: its node may run an older release".to_owned();
-                    return Err(CoordinatorError::Internal { what: "sorting results", reason });
+        output: &mut ResultSender,
+    ) -> Result<(), CoordinatorError> {
+        let mut pending = PendingRows::default();
+        let mut spilled: Option<SpilledRows> = None;
+        let mut items: u64 = 0;
+        while let Some(part) = self.next(&mut output.summary).await? {
+            items += part.items.len() as u64;
+            if !output.truncate && items > output.items_max {
+                return Err(CoordinatorError::TooManyResults { max: output.items_max });
+            }
+            pending.add(part)?;
+            let reserved = memory.resize(pending.bytes);
+            let share = if reserved.is_ok() { SORT_MEMORY_BYTES_MAX } else { SPILL_RUN_BYTES_MIN };
+            let Some(space) = space.filter(|_| pending.bytes >= share).cloned() else {
+                reserved?;
+                check_size("sorted items", pending.bytes)?;
+                continue;
+            };
+            let rows = pending.take();
+            let order = order.clone();
+            let spill = move || -> Result<SpilledRows, CoordinatorError> {
+                let mut spilled = match spilled {
+                    Some(spilled) => spilled,
+                    None => SpilledRows::new(space.create_file()?, order),
                 };
-                tuple.push(item);
-            }
-            if items > items_max {
-                return Err(CoordinatorError::TooManyResults { max: items_max });
-            }
-            check_size(bytes)?;
-            memory.resize(bytes)?;
+                spilled.add_run(rows)?;
+                Ok(spilled)
+            };
+            spilled = Some(run_engine(spill).await??);
         }
-        Ok((keys, results))
+        match spilled {
+            Some(spilled) => send_spilled(spilled, pending.rows, memory, output).await,
+            None => {
+                let (keys, mut results): (Vec<SortKeys>, Vec<Vec<ResultItem>>) =
+                    pending.rows.into_iter().map(|row| (row.keys, row.items)).unzip();
+                let positions = run_engine(move || order(keys)).await??;
+                output.send_all(positions.into_iter().flat_map(|at| std::mem::take(&mut results[at]))).await
+            }
+        }
+    }
+}
+
+/// What becomes of partial results that look the same.
+#[derive(Clone, Copy)]
+enum Repeats<'a> {
+    Kept,
+    Dropped,
+    Folded { columns: &'a [PartialColumn], current: Moment },
+}
+
+/// The rows of a sorted result that are in memory.
+#[derive(Default)]
+struct PendingRows {
+    rows: Vec<Row>,
+    bytes: u64,
+    /// The keys of the last row that was taken. Its items may continue in the next part.
+    open_keys: Option<SortKeys>,
+}
+
+impl PendingRows {
+    fn begin_row(&mut self, keys: SortKeys) {
+        self.bytes += size_of_tuple(&keys);
+        self.rows.push(Row { keys, items: Vec::with_capacity(1) });
+    }
+
+    fn add(&mut self, part: FragmentPart) -> Result<(), CoordinatorError> {
+        let mut tuples = part.tuples.into_iter().peekable();
+        for (position, item) in part.items.into_iter().enumerate() {
+            while let Some(tuple) = tuples.next_if(|tuple| tuple.first <= position) {
+                self.begin_row(tuple.keys);
+            }
+            if let Some(keys) = self.open_keys.take().filter(|_| self.rows.is_empty()) {
+                self.begin_row(keys);
+            }
+            let Some(row) = self.rows.last_mut() else {
+                let reason = "a shard gave results without keys: its node may run an older release".to_owned();
+                return Err(CoordinatorError::Internal { what: "sorting results", reason });
+            };
+            self.bytes += (size_of::<ResultItem>() + item.text.len() + item.kind.len() + item.document.len()) as u64;
+            row.items.push(item);
+        }
+        tuples.for_each(|tuple| self.begin_row(tuple.keys));
+        Ok(())
+    }
+
+    fn take(&mut self) -> Vec<Row> {
+        self.open_keys = self.rows.last().map(|row| row.keys.clone());
+        self.bytes = 0;
+        std::mem::take(&mut self.rows)
+    }
+}
+
+/// Runs one blocking step of a spilled sort. A query that is canceled stops between two steps.
+async fn step<T: Send + 'static>(
+    mut spilled: SpilledRows,
+    work: impl FnOnce(&mut SpilledRows) -> Result<T, CoordinatorError> + Send + 'static,
+) -> Result<(SpilledRows, T), CoordinatorError> {
+    run_engine(move || work(&mut spilled).map(|result| (spilled, result))).await?
+}
+
+async fn send_spilled(
+    mut spilled: SpilledRows,
+    last_run: Vec<Row>,
+    memory: &MemoryReservation,
+    output: &mut ResultSender,
+) -> Result<(), CoordinatorError> {
+    (spilled, ()) = step(spilled, |spilled| spilled.add_run(last_run)).await?;
+    let mut has_more = true;
+    while has_more {
+        (spilled, has_more) = step(spilled, SpilledRows::sort_next_run).await?;
+    }
+    let mut batch = ItemBatch::default();
+    loop {
+        memory.resize(spilled.merge_bytes())?;
+        let items;
+        (spilled, items) = step(spilled, |spilled| spilled.next_items(16 * SPILL_RECORD_BYTES)).await?;
+        let Some(items) = items else { return output.send(batch).await.map(drop) };
+        for item in items {
+            batch.push(item);
+            if batch.is_full() && output.send(std::mem::take(&mut batch)).await?.is_err() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory_pool::MemoryPool;
+    use crate::time::utc;
+    use phoenixmldb_xdm::Atomic;
+    use phoenixmldb_xquery::distribute::Combine;
+
+    fn merge(mut parts: Vec<FragmentPart>) -> Merge {
+        parts.push(FragmentPart { summary: Some(Default::default()), ..FragmentPart::default() });
+        let stream: FragmentStream = Box::pin(futures::stream::iter(parts.into_iter().map(Ok)));
+        Merge::new(vec![(ShardId(0), stream)], Arc::new(|shard, _| cut_off(shard)))
+    }
+
+    #[tokio::test]
+    async fn a_result_larger_than_the_query_memory_is_sorted_on_disk() {
+        // Each tuple spans three parts, so runs end in the middle of tuples.
+        let part =
+            |number: usize| FragmentPart {
+                items: vec![ResultItem { text: "x".repeat((1 << 20) + number), ..ResultItem::default() }],
+                tuples: Vec::from_iter(number.is_multiple_of(3).then(|| Tuple {
+                    keys: vec![vec![Atomic::string((9 - number / 3).to_string())]],
+                    ..Tuple::default()
+                })),
+                ..FragmentPart::default()
+            };
+        let order: Order = Arc::new(|keys| {
+            let mut positions: Vec<usize> = (0..keys.len()).collect();
+            positions.sort_by_key(|at| keys[*at][0][0].to_str().to_string());
+            Ok(positions)
+        });
+        let (sender, mut receiver) = mpsc::channel(100);
+        let summary = Summary::default();
+        let mut output =
+            ResultSender { sender, items_max: 99, truncate: false, form: None, summary, sent: Arc::default() };
+        let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
+        let memory = MemoryPool::new("queries", 10 << 20).reservation();
+        let parts = || merge((0..15).map(part).collect());
+        let in_memory = parts().sort(order.clone(), None, &memory, &mut output).await;
+        assert!(matches!(in_memory, Err(CoordinatorError::Overloaded { .. })));
+        parts().sort(order, Some(&space), &memory, &mut output).await.unwrap();
+        let mut numbers: Vec<u64> = Vec::new();
+        while let Ok(Ok(ResultPart::Items(batch))) = receiver.try_recv() {
+            numbers.extend(batch.lengths.iter().map(|length| u64::from(*length) - (1 << 20)));
+        }
+        assert_eq!(numbers, [12, 13, 14, 9, 10, 11, 6, 7, 8, 3, 4, 5, 0, 1, 2]);
+    }
+
+    #[tokio::test]
+    async fn repeated_groups_need_only_the_memory_of_distinct_ones() {
+        let group =
+            |key: i64| Tuple { keys: vec![vec![Atomic::integer(key)], vec![Atomic::integer(1)]], ..Tuple::default() };
+        let part = |_| FragmentPart { tuples: (0..10).map(group).collect(), ..FragmentPart::default() };
+        let memory = MemoryPool::new("queries", 20_000).reservation();
+        let columns = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];
+        let merge = merge((0..500).map(part).collect());
+        let groups = merge.partial_groups(&columns, utc(0), &memory, &mut Summary::default()).await.unwrap();
+        let total: f64 = groups.iter().flat_map(|columns| &columns[1]).filter_map(Atomic::to_double).sum();
+        assert_eq!(total, 5_000.0);
     }
 }

@@ -2,10 +2,12 @@
 
 use crate::change::{DocumentKey, Write, Writes};
 use crate::error::CoordinatorError;
+use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
 use crate::memory_pool::{MemoryPool, MemoryReservation};
 use crate::transactions::calls::Calls;
 use phoenixmldb_shard::Change;
-use phoenixmldb_types::{ContainerId, ContainerName, Metadata};
+use phoenixmldb_store::posting::Posting;
+use phoenixmldb_types::{ContainerId, ContainerName, IndexKey, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -28,6 +30,8 @@ pub(crate) struct Buffer {
     pub(crate) calls: Calls,
     /// The memory of `writes`, reserved as long as a copy of this buffer exists.
     memory: Arc<MemoryReservation>,
+    /// Entries of automatic indexes in the changes so far, in bytes. They do not count against the transaction's limit.
+    automatic_bytes: u64,
 }
 
 /// The memory of one change, in bytes.
@@ -43,7 +47,22 @@ impl Buffer {
     /// An empty buffer, which takes its memory from a pool.
     pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
         let (writes, first_written, reads, calls) = Default::default();
-        Self { writes, first_written, reads, calls, memory: Arc::new(pool.reservation()) }
+        Self { writes, first_written, reads, calls, memory: Arc::new(pool.reservation()), automatic_bytes: 0 }
+    }
+
+    /// Makes room for the entries that a change has in the automatic indexes with these keys. Once the allowance is used
+    /// up, replaces them by entries that match every condition.
+    pub(crate) fn allow_for_automatic(&mut self, change: &mut Change, keys: &[IndexKey]) {
+        let Change::Put(document) = change else { return };
+        let all_bytes = document.posting_bytes();
+        let entries = &mut document.postings.entries;
+        let automatic: Vec<Posting> = entries.extract_if(.., |posting| keys.contains(&posting.index())).collect();
+        let declared_bytes = document.posting_bytes();
+        let fits =
+            self.automatic_bytes + (all_bytes - declared_bytes) as u64 <= TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
+        let kept = automatic.into_iter().map(|posting| if fits { posting } else { Posting::any(posting.index()) });
+        document.postings.entries.extend(kept);
+        self.automatic_bytes += (document.posting_bytes() - declared_bytes) as u64;
     }
 
     /// Adds changes, all or none. A put without metadata keeps the document's metadata. Error: the changes would take
@@ -70,7 +89,7 @@ impl Buffer {
             let before = self.writes.get(key).map_or(0, |known| size(key, &known.change));
             bytes = bytes - before + size(key, &write.change);
         }
-        if bytes > bytes_max {
+        if bytes.saturating_sub(self.automatic_bytes.min(2 * TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX)) > bytes_max {
             return Err(CoordinatorError::TransactionTooLarge { bytes, max: bytes_max });
         }
         self.memory.resize(bytes)?;
@@ -86,8 +105,7 @@ impl Buffer {
 mod tests {
     use super::*;
     use phoenixmldb_store::EncodedDocument;
-    use phoenixmldb_store::posting::Posting;
-    use phoenixmldb_types::{DocumentName, IndexKey};
+    use phoenixmldb_types::DocumentName;
     use phoenixmldb_xdm::ParseOptions;
 
     fn put(name: &str, bytes: usize) -> (DocumentKey, Write) {
@@ -117,6 +135,20 @@ mod tests {
         let Change::Put(document) = &mut write.change else { panic!("a put") };
         document.postings.entries.insert(posting);
         assert!(size(&key, &write.change) >= without + 50);
+    }
+
+    #[test]
+    fn entries_of_automatic_indexes_never_exceed_the_limit() {
+        for (postings, kept) in [(100, 100), (TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX / 60, 1)] {
+            let (key, mut write) = put("a", 10);
+            let limit = size(&key, &write.change);
+            let Change::Put(document) = &mut write.change else { panic!("a put") };
+            document.postings.entries.extend((0..postings).map(|n| Posting::text(IndexKey(1), &format!("{n:060}"))));
+            let mut buffer = Buffer::new(&MemoryPool::new("tests", u64::MAX));
+            buffer.allow_for_automatic(&mut write.change, &[IndexKey(1)]);
+            assert!(matches!(&write.change, Change::Put(document) if document.postings.entries.len() == kept));
+            buffer.add(vec![(key, write)], limit).unwrap();
+        }
     }
 
     #[test]

@@ -311,7 +311,7 @@ impl Coordinator {
     pub(crate) fn buffer_writes(
         &self,
         guard: &mut TransactionGuard,
-        changes: Vec<(DocumentKey, Write)>,
+        mut changes: Vec<(DocumentKey, Write)>,
     ) -> Result<(), CoordinatorError> {
         let mut shards = Vec::with_capacity(changes.len());
         for (key, write) in &changes {
@@ -321,6 +321,14 @@ impl Coordinator {
                 Change::Delete => self.router().locate(&write.container, &key.name)?,
             };
             shards.push(shard.id);
+        }
+        let map = self.router().map()?;
+        for (_, write) in &mut changes {
+            let indexes = map.container(&write.container).into_iter().flat_map(|known| &known.index_changes.added);
+            let automatic: Vec<_> = indexes.filter(|index| index.is_automatic()).map(|index| index.key).collect();
+            if !automatic.is_empty() {
+                guard.buffer().allow_for_automatic(&mut write.change, &automatic);
+            }
         }
         guard.buffer().add(changes, self.transaction_bytes_max())?;
         let documents = guard.buffer().writes.len();

@@ -30,7 +30,7 @@ enum PageError {
 }
 
 /// The index entries of a version, and the bytes of its blocks. Reads block by block, because a document may be larger than the memory.
-fn postings_of(
+pub(crate) fn postings_of(
     view: &dyn Snapshot,
     document: &[u8],
     info: &VersionInfo,
@@ -240,12 +240,7 @@ mod tests {
 
     #[test]
     fn a_shard_builds_page_by_page_and_is_complete_after_the_last_one() {
-        let index = DeclaredIndex {
-            definition: IndexDefinition::parse("v").unwrap(),
-            key: IndexKey(1),
-            since: 1,
-            words_version: 0,
-        };
+        let index = DeclaredIndex::new(IndexDefinition::parse("v").unwrap(), IndexKey(1), 1);
         let container = MapContainer {
             name: ContainerName::parse("c").unwrap(),
             id: ContainerId(1),

@@ -39,6 +39,7 @@ struct Gauges {
     latches_waiting: u64,
     writes_in_flight: u64,
     data_bytes: u64,
+    automatic_indexes: u64,
     /// For each copy here, how far it is behind its leader in time.
     lag_ms: BTreeMap<ShardId, u64>,
 }
@@ -123,7 +124,10 @@ impl NodeMetrics {
         let mut prepared = self.replicas.unfinished().unwrap_or_default();
         prepared.retain(|transaction| transaction.locks > 0);
         let is_in_doubt = |deadline: Option<Timestamp>| deadline.is_some_and(|deadline| deadline < now);
+        let map = self.replicas.map();
+        let indexes = map.iter().flat_map(|map| &map.containers).flat_map(|container| &container.index_changes.added);
         Gauges {
+            automatic_indexes: indexes.filter(|index| index.is_automatic()).count() as u64,
             transactions_prepared: prepared.len() as u64,
             transactions_in_doubt: prepared.iter().filter(|part| is_in_doubt(part.deadline)).count() as u64,
             latches_waiting,
@@ -182,6 +186,7 @@ fn families(counters: &NodeCounters, gauges: &Gauges) -> Vec<Family> {
             "Undecided writes on the shards led by this node.",
             gauges.writes_in_flight,
         ),
+        gauge("phoenixmldb_automatic_indexes", "Automatic indexes in the cluster.", gauges.automatic_indexes),
         gauge("phoenixmldb_data_bytes", "Size of the document database, on disk and in memory.", gauges.data_bytes),
     ]);
     families

@@ -39,7 +39,7 @@ fn container_to_wire(
     let options = ContainerOptions {
         shard_key_path: container.shard_key_path.as_ref().map(ToString::to_string).unwrap_or_default(),
         preserve_whitespace: Some(!container.strip_whitespace),
-        indexes: container.all_indexes().iter().map(|index| index.definition.to_string()).collect(),
+        indexes: container.declared_indexes().iter().map(|index| index.definition.to_string()).collect(),
     };
     ContainerInfo {
         name: container.name.to_string(),
@@ -86,7 +86,7 @@ impl ContainerRpc {
         let created = coordinator.create_container(name, &options, request.if_not_exists, call_id, limit).await;
         let (mut container, created) = created.map_err(status)?;
         for definition in definitions.into_iter().filter(|definition| definition.only_path().is_none()) {
-            let is_there = container.all_indexes().iter().any(|index| index.definition == definition);
+            let is_there = container.declared_indexes().iter().any(|index| index.definition == definition);
             match (created, is_there) {
                 (_, true) => {}
                 (false, false) => {

@@ -43,6 +43,7 @@ fn to_wire(container: &MapContainer) -> Vec<IndexInfo> {
         definition: index.definition.to_string(),
         state: state(index.since).to_owned(),
         version: index.since,
+        automatic: index.is_automatic(),
         ..IndexInfo::default()
     })
     .collect()
@@ -72,7 +73,7 @@ impl IndexRpc {
 
     async fn list(&self, request: Request<ListIndexesRequest>) -> Result<Response<ListIndexesResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let ListIndexesRequest { container, with_counts } = request.into_inner();
+        let ListIndexesRequest { container, with_counts, with_automatic } = request.into_inner();
         let container = coordinator.described_container(&container).await.map_err(status)?;
         let mut indexes = to_wire(&container);
         if with_counts {
@@ -83,6 +84,7 @@ impl IndexRpc {
                 index.unspecific = Some(unspecific);
             }
         }
+        indexes.retain(|index| with_automatic || !index.automatic);
         Ok(Response::new(ListIndexesResponse { indexes }))
     }
 
@@ -92,11 +94,11 @@ impl IndexRpc {
     ) -> Result<Response<RebuildIndexesResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let RebuildIndexesRequest { container, name, call_id: id } = request.into_inner();
-        let change =
-            IndexChange::Rebuild { name: Some(name).filter(|name| !name.is_empty()), words_version: WORDS_VERSION };
+        let chosen = Some(name.clone()).filter(|name| !name.is_empty());
+        let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION };
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let mut indexes = to_wire(&changed.map_err(status)?.0);
-        indexes.retain(|index| index.state == "building");
+        indexes.retain(|index| index.state == "building" && (!index.automatic || index.name == name));
         Ok(Response::new(RebuildIndexesResponse { indexes }))
     }
 

@@ -1,0 +1,188 @@
+//! Asks the control plane for indexes that this node's queries would benefit from, and tells it which are still in use.
+//!
+//! ```text
+//!  queries ─► advisor: counts conditions ─► sample: selectivity and size ─► control plane ─► the usual index build
+//! ```
+//!
+//! Counts live in memory, because a few uses restore them. The control plane stores the indexes and their idle time.
+
+mod advisor;
+mod sample;
+
+use crate::limits::{
+    AUTOMATIC_INDEX_USES_MIN, INDEX_REPORT_MS_MAX, INDEX_REVIEW_INTERVAL_MS, WELL_INDEXED_DOCUMENTS_MAX,
+};
+use crate::replicas::Replicas;
+use advisor::{Advisor, Candidate, definition_for, is_worthwhile};
+use parking_lot::Mutex;
+use phoenixmldb_coordinator::{ControlPlane, indexed_conditions, run_at_process_priority};
+use phoenixmldb_executor::{Access, AccessObserver};
+use phoenixmldb_store::{KvError, Snapshot};
+use phoenixmldb_types::{ClusterMap, ContainerId, Feature, IndexChange, IndexDefinition, IndexKey, MapContainer};
+use phoenixmldb_xquery::fulltext::WORDS_VERSION;
+use sample::Sample;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A condition that no index answers, and the index that would.
+struct Proposal {
+    candidate: Candidate,
+    definition: IndexDefinition,
+}
+
+pub(crate) struct AutomaticIndexes {
+    started: Instant,
+    advisor: Mutex<Advisor>,
+    /// Indexes that queries have needed since the last report.
+    used: Mutex<BTreeMap<ContainerId, BTreeSet<IndexKey>>>,
+}
+
+impl AccessObserver for AutomaticIndexes {
+    fn observe(&self, access: &Access<'_>) {
+        if !access.indexes.is_empty() {
+            self.used.lock().entry(access.container).or_default().extend(access.indexes);
+            if access.candidates.is_some_and(|candidates| candidates <= WELL_INDEXED_DOCUMENTS_MAX) {
+                return;
+            }
+        }
+        let now_ms = self.now_ms();
+        let mut advisor = self.advisor.lock();
+        for condition in access.conditions {
+            advisor.record(access.shard, access.container, condition, now_ms);
+        }
+    }
+}
+
+/// The proposed indexes that are worth building. Blocks.
+fn worthwhile(
+    view: &dyn Snapshot,
+    container: &MapContainer,
+    proposals: &[Proposal],
+    shards: u64,
+) -> Result<Vec<IndexDefinition>, KvError> {
+    let Some(first) = proposals.first() else { return Ok(Vec::new()) };
+    let sample = Sample::draw(view, first.candidate.shard, container)?;
+    let mut wanted = Vec::new();
+    for Proposal { candidate, definition } in proposals {
+        if is_worthwhile(candidate.uses, &sample.best_case(shards))
+            && is_worthwhile(
+                candidate.uses,
+                &sample.estimate(view, container, definition, &candidate.examples, shards)?,
+            )
+        {
+            wanted.push(definition.clone());
+        }
+    }
+    Ok(wanted)
+}
+
+impl AutomaticIndexes {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), advisor: Mutex::default(), used: Mutex::default() })
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Runs until the node stops.
+    pub(crate) async fn run(self: Arc<Self>, replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(INDEX_REVIEW_INTERVAL_MS)).await;
+            let Some(map) = replicas.map().filter(|map| map.supports(Feature::AutomaticIndexes)) else { continue };
+            let mut proposals = self.proposals(&map);
+            let mut used = std::mem::take(&mut *self.used.lock());
+            for container in &map.containers {
+                let proposals = proposals.remove(&container.id).unwrap_or_default();
+                let used = used.remove(&container.id).unwrap_or_default();
+                let idle = container.index_changes.added.iter().filter(|index| index.idle_hours > Some(0));
+                let used: Vec<IndexKey> = idle.map(|index| index.key).filter(|key| used.contains(key)).collect();
+                let wanted = self.review(&replicas, &map, container, proposals).await;
+                if !wanted.is_empty() || !used.is_empty() {
+                    self.report(&*control, container, wanted, used).await;
+                }
+            }
+        }
+    }
+
+    /// The conditions that need a sample, by container. Settles the other due ones.
+    fn proposals(&self, map: &ClusterMap) -> BTreeMap<ContainerId, Vec<Proposal>> {
+        let mut proposals: BTreeMap<ContainerId, Vec<Proposal>> = BTreeMap::new();
+        let due = self.advisor.lock().due(self.now_ms());
+        for candidate in due {
+            let container = map.containers.iter().find(|container| container.id == candidate.container);
+            match container.and_then(|container| self.missing_index(container, &candidate)) {
+                Some(definition) => {
+                    proposals.entry(candidate.container).or_default().push(Proposal { candidate, definition })
+                }
+                None => self.advisor.lock().settle(&candidate),
+            }
+        }
+        proposals
+    }
+
+    /// The index that a repeated condition lacks. An existing one counts as used even if a cache answered in its place,
+    /// because it would answer after a restart.
+    fn missing_index(&self, container: &MapContainer, candidate: &Candidate) -> Option<IndexDefinition> {
+        let answering = indexed_conditions(&container.all_indexes(), &candidate.examples);
+        if !answering.is_empty() {
+            self.used.lock().entry(container.id).or_default().extend(answering.iter().map(|(index, _)| index.key));
+            return None;
+        }
+        let definition = definition_for(candidate.examples.first()?)?;
+        (candidate.uses >= AUTOMATIC_INDEX_USES_MIN && container.admits_automatic_index(&definition))
+            .then_some(definition)
+    }
+
+    /// Samples the container, and returns the indexes to ask for.
+    async fn review(
+        &self,
+        replicas: &Replicas,
+        map: &ClusterMap,
+        container: &MapContainer,
+        proposals: Vec<Proposal>,
+    ) -> Vec<IndexDefinition> {
+        if proposals.is_empty() || container.index_changes.is_building() || replicas.is_disk_full() {
+            return Vec::new();
+        }
+        let started_ms = self.now_ms();
+        let candidates: Vec<Candidate> = proposals.iter().map(|proposal| proposal.candidate.clone()).collect();
+        let kv = replicas.kv().clone();
+        let sampled = container.clone();
+        let shards = map.shards.shards.len() as u64;
+        let work = move || worthwhile(&*kv.snapshot(), &sampled, &proposals, shards).map_err(|error| error.to_string());
+        let found = tokio::task::spawn_blocking(|| run_at_process_priority(work)).await;
+        let wanted = found.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(|error| {
+            tracing::debug!(container = %container.name, %error, "sampling for automatic indexes failed");
+            Vec::new()
+        });
+        let now_ms = self.now_ms();
+        let mut advisor = self.advisor.lock();
+        for candidate in &candidates {
+            advisor.pause(candidate, now_ms - started_ms, now_ms);
+            // Wanted ones stay due until the map has their index, in case the request is lost or meets a build.
+            if !definition_for(&candidate.examples[0]).is_some_and(|definition| wanted.contains(&definition)) {
+                advisor.settle(candidate);
+            }
+        }
+        wanted
+    }
+
+    async fn report(
+        &self,
+        control: &dyn ControlPlane,
+        container: &MapContainer,
+        wanted: Vec<IndexDefinition>,
+        used: Vec<IndexKey>,
+    ) {
+        let change = IndexChange::Observe { wanted, used: used.clone(), words_version: WORDS_VERSION };
+        let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
+        let reported = tokio::time::timeout(limit, control.change_indexes(&container.name, &change, None)).await;
+        if !matches!(reported, Ok(Ok(_))) {
+            tracing::debug!(container = %container.name, "reporting automatic indexes failed; will retry");
+            self.used.lock().entry(container.id).or_default().extend(used);
+        }
+    }
+}
