@@ -7,7 +7,7 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{Atomic, Item, QName, QueryBudget, Sequence};
-use phoenixmldb_xquery::distribute::{self, Source};
+use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::syntax::parse_module;
 use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, Query};
 use std::sync::Arc;
@@ -422,16 +422,8 @@ fn the_highest_queries_are_planned_and_explained() {
             format!("D/{}", nested("a[", "b = 1", "]")),
             format!("for $d in D return {}", nested("<a>{", "$d/b", "}</a>")),
         ] {
-            let text = body.replace('D', "collection('c')");
-            let module = parse_module(&text, None).unwrap();
-            let source = Source { text: &text, module: &module, default_container: "" };
-            assert_eq!(distribute::shard_pruning::only_value(&source, &|_| None, &[]), None);
-            drop(distribute::split(&source));
-            let fragment = body.replace('D', "$Q{urn:phoenixmldb:fragment}documents");
-            std::hint::black_box(distribute::needs(&fragment));
-            std::hint::black_box(distribute::index_predicates::conditions(&fragment, &[]));
-            std::hint::black_box(distribute::projection::projected(&fragment));
-            std::hint::black_box(distribute::leading_path::leading_path(&fragment));
+            let plan = FragmentPlan::analyze(&body.replace('D', "$Q{urn:phoenixmldb:fragment}documents")).unwrap();
+            std::hint::black_box(plan.conditions(&[], Moment::DEFAULT));
         }
         let query = Query::compile(&format!(".{}", " + 1".repeat(500)), &Options::default(), &NoResolver).unwrap();
         assert!(query.explain().lines().all(|line| line.len() < 300));

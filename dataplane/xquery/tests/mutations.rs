@@ -5,7 +5,7 @@ use phoenixmldb_fuzz::Target;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::{Atomic, Node, NodeKind, ParseOptions, QName, QueryBudget, Sequence, parse_xml};
-use phoenixmldb_xquery::distribute::index_predicates::conditions;
+use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::syntax::parse_module;
 use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, Query};
 use std::sync::Arc;
@@ -288,7 +288,11 @@ fn check_search(text: &str) {
     ] {
         drop(run(&format!("declare variable $t external; {search}"), Some(text)));
     }
-    drop(conditions(&format!("$Q{{urn:phoenixmldb:fragment}}documents/a[b contains text {text}]"), &[]));
+    let fragment = format!("$Q{{urn:phoenixmldb:fragment}}documents/a[b contains text {text}]");
+    match FragmentPlan::analyze(&fragment) {
+        Ok(plan) => drop(plan.conditions(&[], Moment::DEFAULT)),
+        Err(error) => assert!(!error.is(ENGINE_FAULT), "{fragment}: {error}"),
+    }
 }
 
 fn fuzz(kind: &str, seeds: &[&str], pieces: &[&str], check: fn(&str)) {

@@ -1,82 +1,198 @@
-//! The values that conditions compare nodes with, and the ranges in which an index looks for them.
+//! Turns a test and its values into the ranges in which an index looks for nodes.
+//!
+//! Soundness: the value of every node that passes the test lies in one of the ranges. Ranges include their bounds, and
+//! those of numbers and dates are slightly wider than the test, which covers rounding and the implicit time zone.
 
-use super::Source;
-use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, number_of, typed_number};
-use crate::context::FN_NAMESPACE;
-use crate::syntax::ast::{Argument, BinaryOp, Expr, ExprKind};
-use phoenixmldb_xdm::ValueRange;
-use phoenixmldb_xdm::atomic::{Atomic, SCHEMA_NAMESPACE};
+use super::nodes::Conversion;
+use super::requirements::{Relation, Test};
+use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, typed_number};
+use crate::fulltext::{NeededWord, Search, needed_words, plain};
+use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS_MAX};
+use crate::syntax::parse_selection;
+use phoenixmldb_xdm::atomic::compare::Op;
+use phoenixmldb_xdm::item::atomize_node;
+use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, ValueRange};
 
+/// The values that a test accepts. Without ranges it accepts none.
 #[derive(Clone)]
-pub(super) enum Value {
-    Number(f64),
-    Text(String),
-    /// A date, a time or a boolean, as a number.
-    Typed(ComparedAs, f64),
+pub(super) struct Accepted {
+    pub(super) compared_as: ComparedAs,
+    pub(super) ranges: Vec<ValueRange>,
 }
 
-impl Value {
-    /// The value of a literal, of `true()` or `false()`, or of a date that is made of a literal.
-    pub(super) fn of_literal(source: &Source<'_>, expr: &Expr) -> Option<Self> {
-        match &expr.kind {
-            ExprKind::String(text) => Some(Self::Text(text.to_string())),
-            ExprKind::Integer(digits) | ExprKind::Decimal(digits) | ExprKind::Double(digits) => {
-                digits.parse().ok().map(Self::Number)
+impl Accepted {
+    /// Narrows this to the values that another test of the same node accepts too. `None`: they are not one range.
+    pub(super) fn intersect(&mut self, other: &Self) -> Option<()> {
+        // One node has many words.
+        let is_words = matches!(self.compared_as, ComparedAs::Word | ComparedAs::Stem(_));
+        let both = match (self.ranges.as_slice(), other.ranges.as_slice()) {
+            _ if is_words || self.compared_as != other.compared_as => return None,
+            ([ValueRange::Numbers(from, to)], [ValueRange::Numbers(low, high)]) => {
+                let (from, to) = (from.max(*low), to.min(*high));
+                (from <= to).then_some(ValueRange::Numbers(from, to))
             }
-            ExprKind::Call { name, args } => {
-                let function = source.function(name)?;
-                match (&*function.uri, &*function.local, args.as_slice()) {
-                    (FN_NAMESPACE, "true", []) => Some(Self::Typed(ComparedAs::Boolean, 1.0)),
-                    (FN_NAMESPACE, "false", []) => Some(Self::Typed(ComparedAs::Boolean, 0.0)),
-                    (SCHEMA_NAMESPACE, wanted @ ("date" | "dateTime"), [Argument::Expr(text)]) => {
-                        let ExprKind::String(text) = &text.kind else { return None };
-                        let compared_as = if wanted == "date" { ComparedAs::Date } else { ComparedAs::DateTime };
-                        number_of(text, compared_as).map(|number| Self::Typed(compared_as, number))
-                    }
-                    _ => None,
-                }
+            ([ValueRange::Texts(from, to)], [ValueRange::Texts(low, high)]) => {
+                let from = from.max(low);
+                let to = to.iter().chain(high).min();
+                to.is_none_or(|to| from.as_ref() <= Some(to)).then(|| ValueRange::Texts(from.clone(), to.cloned()))
             }
-            _ => None,
-        }
-    }
-
-    /// The value of an external variable. If that `is_typed`, an untyped value takes the declared type, which may be a number.
-    pub(super) fn of_atomic(value: &Atomic, is_typed: bool) -> Option<Self> {
-        match value {
-            Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_) => {
-                value.to_str().parse().ok().map(Self::Number)
-            }
-            Atomic::Date(_) | Atomic::DateTime(..) | Atomic::Boolean(_) => {
-                typed_number(value).map(|(compared_as, number)| Self::Typed(compared_as, number))
-            }
-            Atomic::String(..) => Some(Self::Text(value.to_str().to_string())),
-            Atomic::Untyped(_) if !is_typed => Some(Self::Text(value.to_str().to_string())),
-            _ => None,
-        }
-    }
-
-    /// The values `v` for which `v op self` holds, or a few more, and what they are compared as.
-    pub(super) fn range(self, op: BinaryOp) -> (ComparedAs, ValueRange) {
-        // Only general comparisons get here; what is left is equality.
-        let (from, to) = match op {
-            BinaryOp::GeneralGt | BinaryOp::GeneralGe => (true, false),
-            BinaryOp::GeneralLt | BinaryOp::GeneralLe => (false, true),
-            _ => (true, true),
+            _ => return None,
         };
-        let numbers = |low: f64, high: f64| {
-            ValueRange::Numbers(if from { low } else { f64::NEG_INFINITY }, if to { high } else { f64::INFINITY })
+        self.ranges = vec![both?];
+        Some(())
+    }
+}
+
+/// What a node must satisfy, all of it, to pass a test with one of these values. `None`: an index cannot tell, or the
+/// test raises a type error that the query should report. `room_bytes` is what the ranges may still take.
+pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize) -> Option<Vec<Accepted>> {
+    let takes_one = matches!(test.relation, Relation::Value(_) | Relation::StartsWith);
+    let count = values.iter().fold(0, |count: usize, value| count.saturating_add(value.len()));
+    if count > CONDITION_VALUES_MAX || takes_one && values.iter().any(|value| value.len() > 1) {
+        return None;
+    }
+    let op = match test.relation {
+        Relation::Search | Relation::Selection => return words(test, values),
+        Relation::General(op) | Relation::Value(op) => op,
+        // The empty sequence is a prefix of every string.
+        Relation::StartsWith if values.iter().any(Sequence::is_empty) => return None,
+        Relation::StartsWith | Relation::Key => Op::Eq,
+    };
+    let mut compared_as = None;
+    let mut ranges: Vec<ValueRange> = Vec::new();
+    for item in values.iter().flat_map(Sequence::iter) {
+        let value = match item {
+            Item::Atomic(value) => value,
+            Item::Node(node) => atomize_node(&node),
+            Item::Function(_) => return None,
         };
-        match self {
-            Self::Number(number) => (ComparedAs::Untyped, numbers(number.next_down(), number.next_up())),
-            Self::Typed(ComparedAs::Boolean, number) => (ComparedAs::Boolean, numbers(number, number)),
-            Self::Typed(compared_as, number) => {
-                // A second more, because doubles do not have all fractions.
-                let around = ZONE_SECONDS_MAX + 1.0;
-                (compared_as, numbers(number - around, number + around))
-            }
-            Self::Text(text) => {
-                (ComparedAs::Untyped, ValueRange::Texts(from.then(|| text.clone()), to.then_some(text)))
-            }
+        *room_bytes =
+            room_bytes.checked_sub(size_of::<ValueRange>() + 2 * value.as_text().map_or(0, |text| text.len()))?;
+        let (this, range) = range(test, op, &value)?;
+        if *compared_as.get_or_insert(this) != this {
+            return None;
+        }
+        match (range, ranges.last_mut()) {
+            (ValueRange::Numbers(from, to), _) if from.is_nan() || to.is_nan() => {}
+            (range, Some(widest)) if op != Op::Eq => *widest = hull(widest, &range)?,
+            (range, _) => ranges.push(range),
         }
     }
+    Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges }])
+}
+
+/// The smallest range that includes both.
+fn hull(one: &ValueRange, other: &ValueRange) -> Option<ValueRange> {
+    match (one, other) {
+        (ValueRange::Numbers(from, to), ValueRange::Numbers(low, high)) => {
+            Some(ValueRange::Numbers(from.min(*low), to.max(*high)))
+        }
+        (ValueRange::Texts(from, to), ValueRange::Texts(low, high)) => {
+            let to = to.as_ref().zip(high.as_ref()).map(|(to, high)| to.max(high).clone());
+            Some(ValueRange::Texts(from.min(low).clone(), to))
+        }
+        _ => None,
+    }
+}
+
+/// The values `v` of a node for which `v op value` may hold.
+fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
+    let is_general = matches!(test.relation, Relation::General(_));
+    match (test.conversion, value) {
+        // A general comparison converts an untyped operand to the type of the other one.
+        (Conversion::Cast(target), Atomic::Untyped(_)) if is_general => {
+            let target = if target.is_numeric() { AtomicType::Double } else { target };
+            typed_range(op, &value.cast_as(target, &|_| None).ok()?)
+        }
+        (Conversion::Cast(_), _) if matches!(test.relation, Relation::Key | Relation::StartsWith) => None,
+        (Conversion::Cast(target), _) => {
+            let actual = value.type_of();
+            let is_comparable = actual.derives_from(target) || actual.is_numeric() && target.is_numeric();
+            typed_range(op, value).filter(|_| is_comparable)
+        }
+        (_, Atomic::Untyped(text) | Atomic::String(text, _)) => {
+            Some((ComparedAs::Untyped, text_range(test, op, text)?))
+        }
+        (Conversion::Node | Conversion::Untyped, _) if is_general => typed_range(op, value),
+        _ => None,
+    }
+}
+
+fn typed_range(op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
+    let (compared_as, low, high) = match (value, typed_number(value)) {
+        (_, Some((ComparedAs::Boolean, number))) => (ComparedAs::Boolean, number, number),
+        // One second more, because a double does not have every fraction.
+        (_, Some((typed, number))) => (typed, number - ZONE_SECONDS_MAX - 1.0, number + ZONE_SECONDS_MAX + 1.0),
+        // A decimal is rounded to a float before it is compared with one.
+        (Atomic::Float(number), _) => (ComparedAs::Untyped, number.next_down().into(), number.next_up().into()),
+        (Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_), _) => {
+            let number = value.to_double()?;
+            (ComparedAs::Untyped, number.next_down(), number.next_up())
+        }
+        _ => return None,
+    };
+    let from = if matches!(op, Op::Lt | Op::Le) { f64::NEG_INFINITY } else { low };
+    let to = if matches!(op, Op::Gt | Op::Ge) { f64::INFINITY } else { high };
+    Some((compared_as, ValueRange::Numbers(from, to)))
+}
+
+fn text_range(test: &Test, op: Op, text: &str) -> Option<ValueRange> {
+    let is_prefix = test.conversion == Conversion::Prefix || test.relation == Relation::StartsWith;
+    // A missing node reads as the empty string here, and no index lists the documents that lack a node.
+    let matches_missing = (test.has_default || is_prefix) && op.holds(Some("".cmp(text)));
+    if matches_missing || !test.by_codepoints {
+        return None;
+    }
+    let bound = || Some(text.to_owned());
+    match op {
+        Op::Gt | Op::Ge => Some(ValueRange::Texts(bound(), None)),
+        Op::Eq if is_prefix => Some(ValueRange::Texts(bound(), after_prefix(text))),
+        Op::Eq => Some(ValueRange::Texts(bound(), bound())),
+        Op::Lt | Op::Le if !is_prefix => Some(ValueRange::Texts(None, bound())),
+        Op::Lt | Op::Le | Op::Ne => None,
+    }
+}
+
+/// The first text above all that begin with a prefix.
+fn after_prefix(prefix: &str) -> Option<String> {
+    let mut text = prefix.trim_end_matches(char::MAX).to_owned();
+    let last = text.pop()?;
+    text.push((last..=char::MAX).nth(1)?);
+    Some(text)
+}
+
+/// The words that a node must contain for a full-text search to succeed.
+fn words(test: &Test, values: &[Sequence]) -> Option<Vec<Accepted>> {
+    let ([arguments], Conversion::Node | Conversion::Untyped | Conversion::Text) = (values, test.conversion) else {
+        return None;
+    };
+    let Item::Function(Function::Array(arguments)) = arguments.single()? else { return None };
+    let mut room_bytes = CONDITION_SEARCH_BYTES_MAX;
+    let mut text = |item: Item| {
+        let text = item.string_value().ok()?;
+        room_bytes = room_bytes.checked_sub(text.len() + 1)?;
+        Some(text.to_string())
+    };
+    let mut texts: Vec<Vec<String>> =
+        arguments.iter().map(|member| member.iter().map(&mut text).collect()).collect::<Option<_>>()?;
+    let [search] = <[String; 1]>::try_from(texts.remove(0)).ok()?;
+    let (selection, texts) = match test.relation {
+        Relation::Selection => (parse_selection(&search).ok()?, texts),
+        _ => plain::parse(&search).ok()?,
+    };
+    // An invalid search is an error that the query must raise.
+    Search::new(&selection, &texts).ok()?;
+    let only = |word: String| ValueRange::Texts(Some(word.clone()), Some(word));
+    let accepted = |word: NeededWord| {
+        let (compared_as, range) = match word {
+            NeededWord::Word(word) => (ComparedAs::Word, only(word)),
+            NeededWord::Stem(language, stem) => (ComparedAs::Stem(language), only(stem)),
+            NeededWord::Prefix(prefix) => {
+                let last = format!("{prefix}{}", char::MAX);
+                (ComparedAs::Word, ValueRange::Texts(Some(prefix), Some(last)))
+            }
+        };
+        Accepted { compared_as, ranges: vec![range] }
+    };
+    Some(needed_words(&selection, &texts).into_iter().take(CONDITIONS_MAX).map(accepted).collect())
 }

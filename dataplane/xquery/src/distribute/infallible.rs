@@ -1,167 +1,198 @@
-//! Expressions that raise no error, whatever is in a document. Only for these it makes no difference that a document is left out.
+//! Expressions that raise no error, whatever a document contains.
 //!
 //! ```text
 //!  $o/customer, string($o/@id), $o[@status = 'paid']     never fail
 //!  string($o/customer)                                   fails for two customers
-//!  $o[total > 5]                                         fails for a total that is no number
+//!  $o[total > 5]                                         fails for a total that is not a number
 //! ```
+//!
+//! Soundness: an accepted expression cannot fail as long as the prolog variables in it hold strings. A comparison with a
+//! variable of another type may fail in a document that is skipped, which XQuery 3.1 §2.3.4 permits.
 
-use super::locality::inner;
-use super::{Source, is_documents};
-use crate::context::FN_NAMESPACE;
-use crate::syntax::ast::{
-    Argument, AttributePart, Axis, AxisStep, BinaryOp, ContentPart, DirectElement, Expr, ExprKind, Name, NameTest,
-    NodeTest, PathExpr, Qualifier,
-};
+use super::nodes::{is_position, name_test, standard_call};
+use crate::compile::plan::{Construct, Naming, Op, Plan, Predicate, Slot, Step};
+use phoenixmldb_xdm::axes::Axis;
+use phoenixmldb_xdm::types::NameTest;
+use phoenixmldb_xdm::{Atomic, Item, Sequence};
+use std::collections::HashMap;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Items {
+enum Type {
     /// Nodes of the document.
     Nodes,
-    /// Strings, or values without a type.
+    /// Strings or untyped values.
     Texts,
     Booleans,
-    /// Anything else but functions.
+    /// Integers or doubles.
+    Numbers,
+    /// Any other items but functions.
     Others,
 }
 
-/// What an expression gives that cannot fail.
+/// What an expression that cannot fail gives.
 #[derive(Clone, Copy)]
 pub(super) struct Gives {
-    pub(super) items: Items,
-    /// One item at most.
-    pub(super) is_single: bool,
+    items: Type,
+    /// At most one item.
+    is_single: bool,
     may_be_attribute: bool,
 }
 
 impl Gives {
-    const fn one(items: Items) -> Self {
+    const fn one(items: Type) -> Self {
         Self { items, is_single: true, may_be_attribute: false }
     }
 
+    const fn many(items: Type) -> Self {
+        Self { items, is_single: false, may_be_attribute: false }
+    }
+
     /// Whether it is compared as text, which is never an error.
-    pub(super) const fn is_text(self) -> bool {
-        matches!(self.items, Items::Nodes | Items::Texts)
+    const fn is_text(self) -> bool {
+        matches!(self.items, Type::Nodes | Type::Texts)
     }
 }
 
-/// The nodes that an expression can refer to.
-#[derive(Clone, Copy)]
-pub(super) struct Infallible<'a> {
-    pub(super) source: &'a Source<'a>,
-    /// A variable, and the nodes of which it has one.
-    pub(super) variable: Option<(&'a Name, Gives)>,
-    /// The nodes of which the context item is one.
-    pub(super) context: Option<Gives>,
+pub(super) struct Infallible {
+    variables: HashMap<Slot, Gives>,
+    focus: Option<Gives>,
 }
 
-impl Infallible<'_> {
-    /// `None`: the expression is not known to be without errors.
-    pub(super) fn gives(&self, expr: &Expr) -> Option<Gives> {
-        let one_of = |nodes: Gives| Gives { is_single: true, ..nodes };
-        match &inner(expr).kind {
-            ExprKind::String(_) => Some(Gives::one(Items::Texts)),
-            ExprKind::Integer(_) | ExprKind::Decimal(_) | ExprKind::Double(_) => Some(Gives::one(Items::Others)),
-            ExprKind::Variable(name) if is_documents(name) => {
-                Some(Gives { is_single: false, ..Gives::one(Items::Nodes) })
+impl Infallible {
+    pub(super) fn new(documents: Slot) -> Self {
+        Self { variables: HashMap::from([(documents, Gives::many(Type::Nodes))]), focus: None }
+    }
+
+    pub(super) fn bind(&mut self, slot: Slot, value: &Plan) -> Option<()> {
+        let gives = self.gives(value)?;
+        self.variables.insert(slot, gives);
+        Some(())
+    }
+
+    pub(super) fn bind_each(&mut self, slot: Slot, input: &Plan) -> Option<()> {
+        let gives = self.gives(input)?;
+        self.variables.insert(slot, Gives { is_single: true, ..gives });
+        Some(())
+    }
+
+    /// Whether an expression is always true or false.
+    pub(super) fn is_condition(&mut self, plan: &Plan) -> bool {
+        self.gives(plan)
+            .is_some_and(|gives| gives.items == Type::Nodes || gives.items == Type::Booleans && gives.is_single)
+    }
+
+    /// Whether tuples can always be sorted by an expression.
+    pub(super) fn is_sort_key(&mut self, plan: &Plan) -> bool {
+        self.gives(plan).is_some_and(|key| key.is_single && key.items != Type::Others)
+    }
+
+    /// `None`: the expression may fail.
+    pub(super) fn gives(&mut self, plan: &Plan) -> Option<Gives> {
+        let boolean = Gives::one(Type::Booleans);
+        match &plan.op {
+            Op::Const(Sequence::One(Item::Atomic(Atomic::String(..)))) => Some(Gives::one(Type::Texts)),
+            Op::Const(Sequence::One(Item::Atomic(_)) | Sequence::Empty) => Some(Gives::one(Type::Others)),
+            Op::Global(_) => Some(Gives::one(Type::Texts)),
+            Op::Local(slot) => self.variables.get(slot).copied(),
+            Op::ContextItem => self.focus,
+            Op::Path(base, steps) => self.path(base.as_deref(), steps),
+            Op::Filter(base, predicates) => self.gives(base).and_then(|base| self.filtered(base, predicates)),
+            Op::SimpleMap(input, each) => self.gives(input).and_then(|input| self.mapped(input, each)),
+            Op::Sequence(parts) => {
+                let parts = parts.iter().map(|part| self.gives(part)).collect::<Option<Vec<_>>>()?;
+                let items = if parts.iter().all(|part| part.items == Type::Texts) { Type::Texts } else { Type::Others };
+                Some(Gives { may_be_attribute: parts.iter().any(|part| part.may_be_attribute), ..Gives::many(items) })
             }
-            ExprKind::Variable(name) => {
-                self.variable.filter(|(bound, _)| *bound == name).map(|(_, nodes)| one_of(nodes))
+            Op::Concat(parts) => {
+                let is_single = |part: &Plan| self.gives(part).is_some_and(|gives| gives.is_single);
+                parts.iter().all(is_single).then_some(Gives::one(Type::Texts))
             }
-            ExprKind::ContextItem => self.context.map(one_of),
-            ExprKind::Step(step) => self.step(self.context.map(one_of)?, step),
-            ExprKind::Path(path) => self.path(path),
-            ExprKind::Sequence(parts) => {
-                let may_be_attribute = self.any_attribute(parts)?;
-                Some(Gives { items: Items::Others, is_single: false, may_be_attribute })
+            Op::Join(parts) => parts.iter().all(|part| self.gives(part).is_some()).then_some(Gives::one(Type::Texts)),
+            Op::And(parts) | Op::Or(parts) => parts.iter().all(|part| self.is_condition(part)).then_some(boolean),
+            Op::Not(operand) | Op::Boolean(operand) => self.is_condition(operand).then_some(boolean),
+            Op::Exists(operand, _) => self.gives(operand).map(|_| boolean),
+            Op::Count(operand) => self.gives(operand).map(|_| Gives::one(Type::Numbers)),
+            Op::GeneralCompare(_, left, right, _) | Op::ValueCompare(_, left, right, _) => {
+                let is_general = matches!(plan.op, Op::GeneralCompare(..));
+                let is_comparable = |side: Gives| side.is_text() && (is_general || side.is_single);
+                (is_comparable(self.gives(left)?) && is_comparable(self.gives(right)?)).then_some(boolean)
             }
-            ExprKind::Concat(parts) => {
-                let is_single = |part: &Expr| self.gives(part).is_some_and(|gives| gives.is_single);
-                parts.iter().all(is_single).then_some(Gives::one(Items::Texts))
-            }
-            ExprKind::And(parts) | ExprKind::Or(parts) => {
-                parts.iter().all(|part| self.is_condition(part)).then_some(Gives::one(Items::Booleans))
-            }
-            ExprKind::Binary(op, left, right) => {
-                use BinaryOp::{GeneralEq, GeneralGe, GeneralGt, GeneralLe, GeneralLt, GeneralNe};
-                let compares = matches!(op, GeneralEq | GeneralNe | GeneralLt | GeneralLe | GeneralGt | GeneralGe);
-                (compares && self.gives(left)?.is_text() && self.gives(right)?.is_text())
-                    .then_some(Gives::one(Items::Booleans))
-            }
-            ExprKind::Call { name, args } => self.call(name, args),
-            ExprKind::DirectElement(element) => self.element(element),
-            _ => None,
+            Op::Construct(construct, _) => self.construct(construct),
+            _ => self.call(plan),
         }
     }
 
-    /// Whether an expression is true or false, and never an error.
-    pub(super) fn is_condition(&self, expr: &Expr) -> bool {
-        self.gives(expr).is_some_and(|gives| matches!(gives.items, Items::Nodes | Items::Booleans))
-    }
-
-    /// Whether one of the expressions may give an attribute. `None`: one may fail.
-    fn any_attribute<'e>(&self, parts: impl IntoIterator<Item = &'e Expr>) -> Option<bool> {
-        parts.into_iter().try_fold(false, |any, part| Some(self.gives(part)?.may_be_attribute || any))
-    }
-
-    fn path(&self, PathExpr { absolute, steps }: &PathExpr) -> Option<Gives> {
-        let (first, rest) = steps.split_first().filter(|_| !absolute)?;
-        rest.iter().try_fold(self.gives(&first.expr)?, |from, step| {
-            let from = Gives { is_single: from.is_single && !step.descend, ..from };
-            let found =
-                Self { context: Some(from), ..*self }.gives(&step.expr).filter(|_| from.items == Items::Nodes)?;
-            // A path must not give nodes and values together.
-            let is_mixed = found.items == Items::Others && !found.is_single;
-            (!is_mixed).then_some(Gives { is_single: from.is_single && found.is_single, ..found })
+    pub(super) fn path(&mut self, base: Option<&Plan>, steps: &[Step]) -> Option<Gives> {
+        let start = match base {
+            Some(base) => self.gives(base)?,
+            None => self.focus?,
+        };
+        steps.iter().try_fold(start, |from, step| match step {
+            _ if from.items != Type::Nodes => None,
+            Step::Axis {
+                axis: axis @ (Axis::Child | Axis::Descendant | Axis::DescendantOrSelf | Axis::Attribute),
+                test,
+                predicates,
+            } => {
+                let is_attribute = *axis == Axis::Attribute;
+                let is_single = is_attribute && matches!(name_test(*axis, test), Some(NameTest::Name(_)));
+                let may_be_attribute = is_attribute || *axis == Axis::DescendantOrSelf && from.may_be_attribute;
+                let found = self.filtered(Gives { items: Type::Nodes, is_single, may_be_attribute }, predicates)?;
+                Some(Gives { is_single: from.is_single && found.is_single, ..found })
+            }
+            // A path must not give both nodes and values.
+            Step::Each(each) => self.mapped(from, each).filter(|found| found.items != Type::Others || found.is_single),
+            _ => None,
         })
     }
 
-    fn step(&self, from: Gives, step: &AxisStep) -> Option<Gives> {
-        let is_position = |predicate: &Expr| matches!(predicate.kind, ExprKind::Integer(_));
-        let may_be_attribute = step.axis == Axis::Attribute;
-        let is_one_attribute = may_be_attribute && matches!(step.test, NodeTest::Name(NameTest::Name(_)));
-        let is_single = is_one_attribute || step.predicates.iter().any(is_position);
-        let found = Gives { items: Items::Nodes, is_single, may_be_attribute };
-        let inside = Self { context: Some(found), ..*self };
-        let goes_down =
-            from.items == Items::Nodes && matches!(step.axis, Axis::Child | Axis::Descendant | Axis::Attribute);
-        let holds = |predicate: &Expr| is_position(predicate) || inside.is_condition(predicate);
-        (goes_down && step.predicates.iter().all(holds)).then_some(found)
+    fn mapped(&mut self, input: Gives, each: &Plan) -> Option<Gives> {
+        let outer = self.focus.replace(Gives { is_single: true, ..input });
+        let found = self.gives(each);
+        self.focus = outer;
+        found.map(|found| Gives { is_single: input.is_single && found.is_single, ..found })
     }
 
-    fn call(&self, name: &Name, args: &[Argument]) -> Option<Gives> {
-        let name = self.source.function(name).filter(|name| *name.uri == *FN_NAMESPACE)?;
-        let operand = match args {
-            [] => Gives { is_single: true, ..self.context? },
-            [Argument::Expr(operand)] if name.local == "not" => {
-                return self.is_condition(operand).then_some(Gives::one(Items::Booleans));
-            }
-            [Argument::Expr(operand)] => self.gives(operand)?,
-            _ => return None,
+    fn filtered(&mut self, input: Gives, predicates: &[Predicate]) -> Option<Gives> {
+        let outer = self.focus.replace(Gives { is_single: true, ..input });
+        let cannot_fail = predicates.iter().all(|predicate| match predicate {
+            Predicate::Condition(condition) => self.is_condition(condition),
+            other => is_position(other),
+        });
+        self.focus = outer;
+        cannot_fail.then_some(Gives { is_single: input.is_single || predicates.iter().any(is_position), ..input })
+    }
+
+    fn call(&mut self, plan: &Plan) -> Option<Gives> {
+        let (name, args) = standard_call(plan)?;
+        let operands = match args {
+            [] => vec![self.focus?],
+            _ => args.iter().map(|arg| self.gives(arg)).collect::<Option<Vec<_>>>()?,
         };
-        match &*name.local {
-            "string" if operand.is_single => Some(Gives::one(Items::Texts)),
-            "normalize-space" if operand.is_single && operand.is_text() => Some(Gives::one(Items::Texts)),
-            "number" if operand.is_single => Some(Gives::one(Items::Others)),
-            "data" if operand.is_text() => Some(Gives { is_single: operand.is_single, ..Gives::one(Items::Texts) }),
-            "count" => Some(Gives::one(Items::Others)),
-            "exists" | "empty" => Some(Gives::one(Items::Booleans)),
+        let are_single = operands.iter().all(|operand| operand.is_single);
+        let are_strings = are_single && operands.iter().all(|operand| operand.is_text());
+        match (name, operands.as_slice()) {
+            ("string" | "concat", _) if are_single => Some(Gives::one(Type::Texts)),
+            ("number", _) if are_single => Some(Gives::one(Type::Numbers)),
+            ("normalize-space" | "upper-case" | "lower-case", _) if are_strings => Some(Gives::one(Type::Texts)),
+            ("starts-with" | "ends-with" | "contains", [_, _]) if are_strings => Some(Gives::one(Type::Booleans)),
+            ("data", [operand]) if operand.is_text() => {
+                Some(Gives { is_single: are_single, ..Gives::one(Type::Texts) })
+            }
             _ => None,
         }
     }
 
-    /// An attribute in the content may come behind a child, or a second time. `xml:space` takes only some values.
-    fn element(&self, element: &DirectElement) -> Option<Gives> {
-        let values = element.attributes.iter().flat_map(|attribute| &attribute.value);
-        self.any_attribute(values.filter_map(|part| match part {
-            AttributePart::Expr(expr) => Some(expr),
-            AttributePart::Text(_) => None,
-        }))?;
-        let has_attributes = self.any_attribute(element.content.iter().filter_map(|part| match part {
-            ContentPart::Enclosed(expr) | ContentPart::Direct(expr) => Some(expr),
-            ContentPart::Text { .. } => None,
-        }))?;
-        let is_plain = element.attributes.iter().all(|attribute| attribute.name.qualifier == Qualifier::None);
-        (is_plain && !has_attributes).then_some(Gives::one(Items::Others))
+    /// An attribute in the content may follow a child, or be a duplicate. `xml:space` takes only some values.
+    fn construct(&mut self, construct: &Construct) -> Option<Gives> {
+        let cannot_fail = match construct {
+            Construct::Literal(_) => true,
+            Construct::Element { name: Naming::Fixed(_), attributes, content, .. } => {
+                attributes.iter().all(|(name, value)| name.uri.is_empty() && self.gives(value).is_some())
+                    && content.iter().all(|part| self.gives(part).is_some_and(|gives| !gives.may_be_attribute))
+            }
+            _ => false,
+        };
+        cannot_fail.then_some(Gives::one(Type::Others))
     }
 }

@@ -1,19 +1,22 @@
-//! The path by which a fragment goes into its documents. Where no document has it, the fragment finds nothing.
+//! The path by which a fragment enters its documents.
 //!
 //! ```text
 //!  for $o in $documents//order/lines[line] return …    //order/lines
 //!  count($documents/order/@id)                         /order/@id, and the number of its nodes is the result
 //! ```
+//!
+//! Soundness: a document without a node on the path adds nothing to the result. With [`LeadingPath::counting`], the
+//! nodes on the path are exactly those that the fragment counts.
 
-use super::locality::inner;
+use super::combine::Combine;
+use super::document_query::Compiled;
 use super::needs::Counting;
-use super::pragmas::is_without_indexes;
-use super::prolog::Prolog;
-use super::{Source, is_documents};
+use super::nodes::{expanded, name_test, standard_call};
+use crate::compile::plan::{Clause, Op, Plan, Step, StepTest};
 use crate::limits::SUMMARY_STEPS_MAX;
-use crate::syntax::ast::{Axis, Clause, DeclarationKind, Expr, ExprKind, NameTest, NodeTest, PathStep};
-use crate::syntax::parse_module;
-use phoenixmldb_xdm::{QName, Str};
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::axes::Axis;
+use phoenixmldb_xdm::types::{KindTest, NameTest};
 
 /// Steps down from the documents, at least one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,81 +38,77 @@ pub struct NameStep {
     pub name: Option<QName>,
 }
 
-/// `None`: the fragment begins otherwise, or has the comment that turns indexes off.
-#[must_use]
-pub fn leading_path(fragment: &str) -> Option<LeadingPath> {
-    crate::stack::for_tree(|| find_leading_path(fragment))
-}
-
-fn find_leading_path(fragment: &str) -> Option<LeadingPath> {
-    let module = parse_module(fragment, None).ok().filter(|_| !is_without_indexes(fragment))?;
-    let source = Source { text: fragment, module: &module, default_container: "" };
-    let (prolog, mut body) = (Prolog::of(&source)?, inner(module.body()?));
-    // Partial results for the coordinator. Without any node they add nothing to its result.
-    let is_partial = matches!(&body.kind, ExprKind::SquareArray(columns) if columns.len() == 2);
-    if let (ExprKind::SquareArray(columns), true) = (&body.kind, is_partial) {
-        body = &columns[0];
+/// With `is_partial` the body gives partial aggregates.
+pub(super) fn leading_path(compiled: &Compiled, is_partial: bool) -> Option<LeadingPath> {
+    let body = &compiled.program.body;
+    let operand = if is_partial { aggregated(body) } else { body };
+    let mut written = Vec::new();
+    let mut is_exact = true;
+    let mut at = operand;
+    while !matches!(at.op, Op::Local(slot) if slot == compiled.documents) {
+        if let Op::Path(Some(base), steps) = &at.op {
+            written.push(steps);
+            at = base;
+        } else {
+            written.clear();
+            is_exact = false;
+            at = driving_operand(at)?;
+        }
     }
-    let operand = source.aggregate(body).map_or(body, |(_, over, _)| inner(over));
-    let ExprKind::Path(path) = &first_operand(&source, operand)?.kind else { return None };
-    let (first, rest) = path.steps.split_first().filter(|_| !path.absolute)?;
-    if !matches!(&first.expr.kind, ExprKind::Variable(name) if is_documents(name)) {
-        return None;
+    let mut steps = Vec::new();
+    let mut descends = false;
+    for step in written.into_iter().rev().flatten() {
+        let Step::Axis { axis, test, predicates } = step else {
+            is_exact = false;
+            break;
+        };
+        if matches!((axis, test), (Axis::DescendantOrSelf, StepTest::Kind(KindTest::Node))) && predicates.is_empty() {
+            descends = true;
+            continue;
+        }
+        let found = name_step(*axis, test, std::mem::take(&mut descends)).filter(|_| steps.len() < SUMMARY_STEPS_MAX);
+        // The path ends at a predicate, so that an error in it is still raised where later steps find nothing.
+        let is_last = found.is_none() || !predicates.is_empty();
+        steps.extend(found);
+        if is_last {
+            is_exact = false;
+            break;
+        }
     }
-    let (mut steps, mut has_predicate) = (Vec::new(), false);
-    for step in rest.iter().take(SUMMARY_STEPS_MAX) {
-        let Some((step, is_filtered)) = name_step(&prolog, step).filter(|_| !has_predicate) else { break };
-        steps.push(step);
-        // A predicate may fail, also where nothing follows.
-        has_predicate = is_filtered;
-    }
-    // Other declarations can fail, which takes running them.
-    let is_harmless = |kind: &DeclarationKind| {
-        matches!(kind, DeclarationKind::Namespace { .. } | DeclarationKind::DefaultElementNamespace(_))
-    };
-    let is_all =
-        matches!(operand.kind, ExprKind::Path(_)) && steps.len() == rest.len() && !has_predicate && !is_partial;
-    let counting =
-        source.counting(body).filter(|_| is_all && module.prolog.iter().all(|declared| is_harmless(&declared.kind)));
+    let counting = Counting::of_fragment(compiled).filter(|_| is_exact && !descends).map(|(counting, _)| counting);
     (!steps.is_empty()).then_some(LeadingPath { steps, counting })
 }
 
-/// The innermost expression without whose items this one has none.
-fn first_operand<'e>(source: &Source<'_>, mut expr: &'e Expr) -> Option<&'e Expr> {
-    loop {
-        expr = inner(match &expr.kind {
-            ExprKind::SimpleMap(parts) => parts.first()?,
-            ExprKind::Flwor { clauses, .. } => match clauses.first()? {
-                Clause::For(first) if !first.allowing_empty => &first.input,
-                _ => return None,
-            },
-            ExprKind::Call { .. } => match source.aggregate_call(expr)? {
-                (super::aggregates::Aggregate::Distinct, over) => over,
-                _ => return None,
-            },
-            _ => return Some(expr),
-        });
+/// The operand of a partial aggregate, which may be the only column of an array.
+fn aggregated(body: &Plan) -> &Plan {
+    let column = match &body.op {
+        Op::SquareArray(columns) if columns.len() == 2 => &columns[0],
+        _ => body,
+    };
+    Combine::of(column).map_or(column, |(_, operand)| operand)
+}
+
+/// The operand without whose items an expression has none.
+fn driving_operand(plan: &Plan) -> Option<&Plan> {
+    match (&plan.op, standard_call(plan)) {
+        (Op::SimpleMap(input, _) | Op::Filter(input, _), _) => Some(input),
+        (Op::Flwor(clauses, _), _) => match clauses.first()? {
+            Clause::For { allowing_empty: false, input, .. } => Some(input),
+            _ => None,
+        },
+        (_, Some(("distinct-values" | "data", [input]))) => Some(input),
+        _ => None,
     }
 }
 
-/// The step, and whether it has predicates.
-pub(super) fn name_step(prolog: &Prolog<'_>, step: &PathStep) -> Option<(NameStep, bool)> {
-    let ExprKind::Step(axis_step) = &step.expr.kind else { return None };
-    let (descends, is_attribute) = match axis_step.axis {
-        Axis::Child => (step.descend, false),
-        Axis::Descendant => (true, false),
-        Axis::Attribute => (step.descend, true),
-        _ => return None,
+fn name_step(axis: Axis, test: &StepTest, descends: bool) -> Option<NameStep> {
+    let name = match name_test(axis, test)? {
+        NameTest::Any => None,
+        NameTest::Name(name) => Some(expanded(name)),
+        NameTest::Namespace(_) | NameTest::Local(_) => return None,
     };
-    let name = match &axis_step.test {
-        NodeTest::Name(NameTest::Any) => None,
-        NodeTest::Name(NameTest::Name(name)) => {
-            let uri = prolog.uri(name, if is_attribute { "" } else { prolog.default_element() })?;
-            Some(QName::new("", Str::from(uri), name.local.clone()))
-        }
-        NodeTest::Name(_) | NodeTest::Kind(_) => return None,
-    };
-    Some((NameStep { descends, is_attribute, name }, !axis_step.predicates.is_empty()))
+    let step = NameStep { descends: descends || axis == Axis::Descendant, is_attribute: axis == Axis::Attribute, name };
+    matches!(axis, Axis::Child | Axis::Descendant | Axis::Attribute).then_some(step)
 }
 
 #[cfg(test)]
@@ -117,7 +116,7 @@ mod tests {
     use super::*;
 
     fn of(query: &str) -> String {
-        let Some(path) = leading_path(&query.replace("$D", &super::super::documents())) else { return String::new() };
+        let Some(path) = super::super::analyzed(query).leading_path else { return String::new() };
         let step = |step: &NameStep| {
             let name = step.name.as_ref().map_or("*".to_owned(), QName::to_string);
             format!("{}{}{name}", if step.descends { "//" } else { "/" }, if step.is_attribute { "@" } else { "" })
@@ -136,9 +135,13 @@ mod tests {
             ("count($D//a/../b)", "//a"),
             ("count($D//a ! (b, c))", "//a"),
             ("count(for $a in $D/a return (1, 2))", "/a"),
-            ("declare variable $x := error(); count($D/a)", "/a"),
+            ("declare context item := error(); count($D/a)", "/a"),
+            ("declare variable $x external; count(($D/a)/b)", "/a/b Count"),
+            ("count(($D/a)[b]/c)", "/a"),
+            ("count($D/a/descendant-or-self::node())", "/a"),
+            ("$D//a[1]", "//a"),
             ("sum($D/a, ())", "/a"),
-            ("[(count(($D/a))), ()]", "/a"),
+            ("(#merge #) { [(count(($D/a))), ()] }", "/a"),
             ("distinct-values(($D//a)) ! [., ()]", "//a"),
             ("count($D)", ""),
             ("$D ! a", ""),

@@ -1,17 +1,12 @@
-//! How much of its documents a fragment looks at. Some need no more than the names: they count documents, ask whether
-//! there are any, or list URIs.
+//! How much of its documents a fragment reads. Some need only the names: they count documents, ask whether there are
+//! any, or list URIs.
 //!
-//! Sound rather than complete: whatever is not known to leave the content alone is taken to read it.
+//! Soundness: with [`Needs::Uri`], replacing the content of the documents changes neither a result nor an error.
 
-use super::combine::Combine;
-use super::locality::inner;
-use super::{Source, VARIABLE};
-use crate::compile::builtins;
-use crate::context::FN_NAMESPACE;
-use crate::functions::signature::Depends;
-use crate::syntax::ast::{Argument, Clause, Expr, ExprKind, Name};
+use super::document_query::Compiled;
+use super::usage::{Reading, Usage};
+use crate::compile::plan::{Op, Plan};
 use phoenixmldb_xdm::Atomic;
-use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
 
 /// What a fragment has to know of each document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,6 +31,18 @@ pub enum Counting {
 }
 
 impl Counting {
+    /// Recognises a fragment that only counts items, and returns the expression that gives them too.
+    pub(super) fn of_fragment(compiled: &Compiled) -> Option<(Self, &Plan)> {
+        match &compiled.program.body.op {
+            // Unlike a variable, a declared context item is evaluated even if nothing reads it, and it may fail.
+            _ if compiled.program.context_item.is_some() => None,
+            Op::Count(operand) => Some((Self::Count, operand)),
+            Op::Exists(operand, true) => Some((Self::Exists, operand)),
+            Op::Exists(operand, false) => Some((Self::Empty, operand)),
+            _ => None,
+        }
+    }
+
     /// The result of the fragment over this many documents.
     #[must_use]
     pub fn of(self, documents: u64) -> Atomic {
@@ -47,169 +54,24 @@ impl Counting {
     }
 }
 
-/// What an expression may give.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Gives {
-    /// Whole documents of the fragment, among others.
-    Documents,
-    /// Nothing that leads to a document of the fragment.
-    Others,
-}
-
-impl Source<'_> {
-    /// What the module needs of the documents in the fragment's variable.
-    pub(super) fn needs(&self) -> Needs {
-        let Some(body) = self.module.body().map(inner) else { return Needs::Content };
-        // A prolog can fail, which takes running it.
-        if self.module.prolog.is_empty()
-            && let Some((_, over, _)) = self.aggregate(body)
-            && matches!(&inner(over).kind, ExprKind::Variable(name) if name.local == VARIABLE)
-            && let Some(counting) = self.counting(body)
-        {
-            return Needs::Number(counting);
-        }
-        let mut names = Names { source: self, documents: vec![VARIABLE.to_owned()] };
-        match names.gives(body, Gives::Others) {
-            Some(Gives::Others) => Needs::Uri,
-            Some(Gives::Documents) | None => Needs::Content,
-        }
+pub(super) fn needs(compiled: &Compiled) -> Needs {
+    if let Some((counting, operand)) = Counting::of_fragment(compiled)
+        && matches!(operand.op, Op::Local(slot) if slot == compiled.documents)
+    {
+        return Needs::Number(counting);
     }
-
-    pub(super) fn counting(&self, body: &Expr) -> Option<Counting> {
-        let ExprKind::Call { name, .. } = &body.kind else { return None };
-        match (self.aggregate(body)?.0, &*name.local) {
-            (Combine::Sum, "count") => Some(Counting::Count),
-            (Combine::Any, _) => Some(Counting::Exists),
-            (Combine::All, _) => Some(Counting::Empty),
-            _ => None,
-        }
-    }
-}
-
-/// Follows the documents through an expression.
-struct Names<'a> {
-    source: &'a Source<'a>,
-    /// Local names of variables that may hold documents. A variable of the same name that hides one of them counts as
-    /// well.
-    documents: Vec<String>,
-}
-
-impl Names<'_> {
-    /// What an expression gives; `None` when it may look into a document. `focus` is what the context item is.
-    fn gives(&mut self, expr: &Expr, focus: Gives) -> Option<Gives> {
-        match &inner(expr).kind {
-            ExprKind::Integer(_) | ExprKind::Decimal(_) | ExprKind::Double(_) | ExprKind::String(_) => {
-                Some(Gives::Others)
-            }
-            ExprKind::Variable(name) if self.documents.iter().any(|known| name.local == known.as_str()) => {
-                Some(Gives::Documents)
-            }
-            ExprKind::Variable(_) => Some(Gives::Others),
-            ExprKind::ContextItem => Some(focus),
-            ExprKind::Sequence(parts) | ExprKind::SquareArray(parts) => self.any(parts, focus),
-            ExprKind::Call { name, args } => self.call(name, args, focus),
-            ExprKind::SimpleMap(parts) => parts.iter().try_fold(focus, |focus, part| self.gives(part, focus)),
-            ExprKind::Path(path) if !path.absolute && path.steps.iter().all(|step| !step.descend) => {
-                path.steps.iter().try_fold(focus, |focus, step| self.gives(&step.expr, focus))
-            }
-            ExprKind::If { condition, then, otherwise } => {
-                self.truth(condition, focus)?;
-                self.either([then, otherwise], focus)
-            }
-            ExprKind::Or(parts) | ExprKind::And(parts) => {
-                parts.iter().try_for_each(|part| self.truth(part, focus))?;
-                Some(Gives::Others)
-            }
-            ExprKind::Concat(parts) => {
-                parts.iter().try_for_each(|part| self.value(part, focus))?;
-                Some(Gives::Others)
-            }
-            ExprKind::Binary(_, left, right) => {
-                self.value(left, focus)?;
-                self.value(right, focus)?;
-                Some(Gives::Others)
-            }
-            ExprKind::Flwor { clauses, result } => {
-                clauses.iter().try_for_each(|clause| self.clause(clause, focus))?;
-                self.gives(result, focus)
-            }
-            // Not known to leave the content alone.
-            _ => None,
-        }
-    }
-
-    fn clause(&mut self, clause: &Clause, focus: Gives) -> Option<()> {
-        let (variable, value) = match clause {
-            Clause::For(bound) if bound.declared_type.is_none() => (&bound.variable, &bound.input),
-            Clause::Let(bound) if bound.declared_type.is_none() => (&bound.variable, &bound.value),
-            Clause::Where(condition) => return self.truth(condition, focus),
-            Clause::OrderBy { specs, .. } => return specs.iter().try_for_each(|spec| self.value(&spec.key, focus)),
-            // A declared type can ask for the kind of the root element.
-            Clause::For(_) | Clause::Let(_) | Clause::Window(_) | Clause::GroupBy(_) | Clause::Count(_) => return None,
-        };
-        if self.gives(value, focus)? == Gives::Documents {
-            self.documents.push(variable.local.to_string());
-        }
-        Some(())
-    }
-
-    fn call(&mut self, name: &Name, args: &[Argument], focus: Gives) -> Option<Gives> {
-        let name = self.source.function(name)?;
-        let args = args.iter().map(|arg| match arg {
-            Argument::Expr(arg) => Some(arg),
-            Argument::Placeholder(_) => None,
-        });
-        let args: Vec<&Expr> = args.collect::<Option<_>>()?;
-        let given = args.iter().map(|arg| self.gives(arg, focus)).collect::<Option<Vec<_>>>()?;
-        let is_standard = *name.uri == *FN_NAMESPACE;
-        let needs_no_content = ["document-uri", "count", "exists", "empty", "not", "boolean"];
-        if is_standard && needs_no_content.iter().any(|known| name.local == *known) {
-            return Some(Gives::Others);
-        }
-        if given.contains(&Gives::Documents) {
-            return None;
-        }
-        if *name.uri == *SCHEMA_NAMESPACE {
-            return Some(Gives::Others);
-        }
-        let entry = builtins::find(&name, args.len()).filter(|_| is_standard)?.entry;
-        let reads_focus = entry.depends_on(Depends::Focus) && args.len() < entry.params.len();
-        let is_closed = ![Depends::Documents, Depends::Call, Depends::Outside].iter().any(|on| entry.depends_on(*on));
-        (is_closed && !(reads_focus && focus == Gives::Documents)).then_some(Gives::Others)
-    }
-
-    fn any(&mut self, parts: &[Expr], focus: Gives) -> Option<Gives> {
-        parts.iter().try_fold(Gives::Others, |found, part| {
-            let gives = self.gives(part, focus)?;
-            Some(if found == Gives::Documents { found } else { gives })
-        })
-    }
-
-    fn either(&mut self, parts: [&Expr; 2], focus: Gives) -> Option<Gives> {
-        let [one, other] = parts;
-        let (one, other) = (self.gives(one, focus)?, self.gives(other, focus)?);
-        Some(if one == Gives::Documents { one } else { other })
-    }
-
-    /// An expression that only has to be true or false. Nodes are true whatever is in them.
-    fn truth(&mut self, expr: &Expr, focus: Gives) -> Option<()> {
-        self.gives(expr, focus).map(drop)
-    }
-
-    /// An expression whose typed value is read.
-    fn value(&mut self, expr: &Expr, focus: Gives) -> Option<()> {
-        (self.gives(expr, focus)? == Gives::Others).then_some(())
-    }
+    let mut usage = Usage::new(&compiled.program, Reading::Fragment(compiled.documents));
+    let is_known = usage.read(&compiled.program.body).is_some();
+    if is_known && usage.parts.is_empty() { Needs::Uri } else { Needs::Content }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{documents_variable, needs};
+    use super::super::analyzed;
     use super::*;
 
     fn of(query: &str) -> Needs {
-        let variable = format!("$Q{{{}}}{}", documents_variable().uri, VARIABLE);
-        needs(&query.replace("$D", &variable))
+        analyzed(query).needs
     }
 
     #[test]
@@ -223,8 +85,8 @@ mod tests {
             assert_eq!(of(query), Needs::Number(counting), "{query}");
             assert_eq!(counting.of(3).to_str(), of_three);
         }
-        // The prolog may fail.
-        assert_eq!(of("declare variable $x := 1; count($D)"), Needs::Uri);
+        assert_eq!(of("declare variable $x external; count($D)"), Needs::Number(Counting::Count));
+        assert_eq!(of("declare context item := error(); count($D)"), Needs::Uri);
     }
 
     #[test]
@@ -239,6 +101,8 @@ mod tests {
             "count($D ! document-uri(.))",
             "$D ! (if (document-uri(.) = 'a') then 1 else 'b' || 2)",
             "for $d in $D return 1",
+            "$D[ends-with(document-uri(.), '.xml')] ! <uri>{document-uri(.)}</uri>",
+            "declare function local:uri($d as node()) { document-uri($d) }; $D ! local:uri(.)",
             "$D ! tokenize(document-uri(.), '/')",
         ] {
             assert_eq!(of(query), Needs::Uri, "{query}");

@@ -1,7 +1,7 @@
 //! The comment by which a query looks at all documents.
 
 /// The comment, as fragments have it.
-pub(super) const NO_INDEX: &str = "(: pragma no-index :)";
+pub const NO_INDEX: &str = "(: pragma no-index :)";
 
 /// Whether a query or fragment has the comment `(: pragma no-index :)`, with any white space. In a string it counts,
 /// too: it changes no result.

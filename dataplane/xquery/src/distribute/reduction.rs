@@ -12,13 +12,14 @@
 //! Any shard may as well run the fragment on each document and send everything. Those of the first releases do, because
 //! XQuery ignores pragmas that it does not know.
 
-use super::combine::{Sorting, compares};
-use super::{FRAGMENT_NAMESPACE, Source};
-use crate::syntax::ast::{Clause, Expr, ExprKind, Pragma, Qualifier};
+use super::combine::Sorting;
+use super::variables::FRAGMENT_NAMESPACE;
+use crate::compile::plan::{Clause, Op, Plan};
+use crate::syntax::ast::{ExprKind, Pragma, Qualifier};
 use crate::syntax::parse_module;
 
 /// What a shard may do with the results of a fragment.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub enum Reduction {
     /// Nothing: all results count.
     None,
@@ -32,44 +33,50 @@ pub enum Reduction {
     Stop(u64),
 }
 
-/// The text that begins the body of a fragment with a reduction; `}` ends it.
-pub(super) fn opening(reduction: &str) -> String {
-    format!(" (# Q{{{FRAGMENT_NAMESPACE}}}{reduction} #) {{ ")
-}
-
-/// Finds out what the results of a fragment can be reduced to.
-#[must_use]
-pub fn reduction(fragment: &str) -> Reduction {
-    let Ok(module) = parse_module(fragment, None) else { return Reduction::None };
-    let source = Source { text: fragment, module: &module, default_container: "" };
-    let Some(Expr { kind: ExprKind::Extension { pragmas, operand: Some(body) }, .. }) = module.body() else {
-        return Reduction::None;
-    };
-    let is_ours =
-        |pragma: &&Pragma| matches!(&pragma.name.qualifier, Qualifier::Uri(uri) if *uri == FRAGMENT_NAMESPACE);
-    let Some(pragma) = pragmas.iter().find(is_ours) else { return Reduction::None };
-    match &*pragma.name.local {
-        "merge" => Reduction::Merge,
-        "distinct" => Reduction::Distinct,
-        "first" => {
-            let Ok(items) = pragma.content.trim().parse() else { return Reduction::None };
-            source.sorting(body).map_or(Reduction::Stop(items), |sorting| Reduction::First(items, sorting))
-        }
+/// Reads the reduction of a fragment. The compiler drops pragmas, so this takes the text as well as the compiled body.
+pub(super) fn reduction(text: &str, body: &Plan) -> Reduction {
+    let Some(pragma) = pragma(text) else { return Reduction::None };
+    match (&*pragma.name.local, pragma.content.trim().parse(), &body.op) {
+        ("merge", ..) => Reduction::Merge,
+        ("distinct", ..) => Reduction::Distinct,
+        ("first", Ok(items), Op::Flwor(clauses, _)) => match clauses.last() {
+            Some(Clause::OrderBy { keys, .. }) => Reduction::First(items, Sorting::new(keys)),
+            _ => Reduction::Stop(items),
+        },
+        ("first", Ok(items), _) => Reduction::Stop(items),
         _ => Reduction::None,
     }
 }
 
-impl Source<'_> {
-    /// How the results of a FLWOR expression that ends with `order by` are sorted.
-    fn sorting(&self, body: &Expr) -> Option<Sorting> {
-        let ExprKind::Flwor { clauses, .. } = &body.kind else { return None };
-        let Some(Clause::OrderBy { specs, .. }) = clauses.last() else { return None };
-        Some(Sorting::new(&self.comparing(), specs))
-    }
+fn pragma(text: &str) -> Option<Pragma> {
+    let module = text.contains("(#").then(|| parse_module(text, None))?.ok()?;
+    let ExprKind::Extension { pragmas, .. } = &module.body()?.kind else { return None };
+    let is_ours =
+        |pragma: &&Pragma| matches!(&pragma.name.qualifier, Qualifier::Uri(uri) if *uri == FRAGMENT_NAMESPACE);
+    pragmas.iter().find(is_ours).cloned()
+}
 
-    /// The declarations of the prolog that influence comparisons.
-    pub(super) fn comparing(&self) -> String {
-        let comparing = self.module.prolog.iter().filter(|declared| compares(&declared.kind));
-        comparing.map(|declared| self.text_of(declared.span)).collect()
+#[cfg(test)]
+mod tests {
+    use super::super::analyzed;
+    use super::Reduction;
+
+    #[test]
+    fn the_pragma_around_the_body_names_the_reduction() {
+        for (fragment, expected) in [
+            ("(#merge #) { [count($D/a), ()] }", "Merge"),
+            ("declare variable $x := 1; (#distinct #) { distinct-values($D/a) ! [., ()] }", "Distinct"),
+            ("(#first 5 #) { for $a in $D/a order by $a/b, $a/c return [$a/b, $a/c, $a] }", "First(5) by 2"),
+            ("(#first 5 #) { $D/a }", "Stop(5)"),
+            ("(#first 5 #) { for $a in $D/a return $a/b }", "Stop(5)"),
+            ("(#first many #) { $D/a }", "None"),
+            ("$D/a ! ((#merge #) { . })", "None"),
+        ] {
+            let found = match analyzed(fragment).reduction {
+                Reduction::First(items, sorting) => format!("First({items}) by {}", sorting.keys()),
+                other => format!("{other:?}"),
+            };
+            assert_eq!(found, expected, "{fragment}");
+        }
     }
 }

@@ -7,26 +7,21 @@
 //!  distinct-values($documents//@status)                                   @status as text, each value once
 //! ```
 //!
-//! The documents that are left out must add no error either. So all of the fragment but the key has to be unable to fail
-//! (`infallible.rs`), and [`ValueOrder`] says what makes the key fail, or puts it first without a value.
+//! Soundness: every key is the converted value of one of the described nodes, and the documents that are left out hide
+//! no error in their content. So everything but the key must be unable to fail (`infallible.rs`), and [`ValueOrder`]
+//! says what makes the key fail, or puts it first without a value.
 
-use super::aggregates::Aggregate;
+use super::document_query::Compiled;
 use super::index_predicates::Condition;
 use super::infallible::Infallible;
-use super::leading_path::{NameStep, name_step};
-use super::locality::inner;
-use super::pragmas::is_without_indexes;
-use super::prolog::Prolog;
-use super::reduction::{Reduction, reduction};
+use super::nodes::{Conversion, Converting, Kind, Place, compares_codepoints, standard_call};
+use super::reduction::Reduction;
 use super::typed_values::{ComparedAs, number_of};
-use super::{Source, is_documents};
-use crate::context::FN_NAMESPACE;
-use crate::syntax::ast::{
-    Argument, Clause, DeclarationKind, EmptyOrder, Expr, ExprKind, Name, OrderSpec, PathExpr, PathStep,
-};
-use crate::syntax::parse_module;
-use phoenixmldb_xdm::atomic::{Atomic, AtomicType, SCHEMA_NAMESPACE};
+use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
+use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
+use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::{QName, ValueRange};
+use std::collections::HashMap;
 
 /// What a key is compared as.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -103,27 +98,32 @@ pub struct ValueOrder {
     pub is_filtered: bool,
 }
 
-/// `None`: other values count too, the fragment may fail elsewhere than in its key, or it has the comment that turns indexes off.
-#[must_use]
-pub fn value_order(fragment: &str) -> Option<ValueOrder> {
-    let module = parse_module(fragment, None).ok().filter(|_| !is_without_indexes(fragment))?;
-    let source = Source { text: fragment, module: &module, default_container: "" };
-    let (search, body) = (Search { source: &source, prolog: Prolog::of(&source)? }, inner(module.body()?));
-    crate::stack::for_tree(|| match (reduction(fragment), &body.kind) {
-        (Reduction::First(items, _), ExprKind::Flwor { clauses, result }) => search.first(items, clauses, result),
-        (Reduction::Merge, ExprKind::SquareArray(columns)) if columns.len() == 2 => search.aggregate(&columns[0]),
-        (Reduction::Distinct, ExprKind::SimpleMap(parts)) => search.aggregate(parts.first()?),
+/// `None`: other values count too, or the fragment may fail elsewhere than in its key.
+pub(super) fn value_order(compiled: &Compiled, reduction: &Reduction) -> Option<ValueOrder> {
+    let documents = compiled.documents;
+    let mut search = Search { documents, infallible: Infallible::new(documents), keys: HashMap::new() };
+    let body = &compiled.program.body;
+    match (reduction, &body.op) {
+        (Reduction::First(items, _), Op::Flwor(clauses, result)) => search.first(*items, clauses, result),
+        (Reduction::Merge, Op::SquareArray(columns)) if columns.len() == 2 => search.aggregate(&columns[0]),
+        (Reduction::Distinct, Op::SimpleMap(values, _)) => search.aggregate(values),
         (Reduction::None, _) => search.aggregate(body).filter(|order| order.wanted == WantedValues::Extreme),
         _ => None,
-    })
+    }
 }
 
-/// A key, as it is made of each node of a path.
-#[derive(Default)]
+/// The nodes of a path from the documents, each of which gives a key.
+struct Owners {
+    place: Place,
+    is_filtered: bool,
+}
+
+/// How a key is made of its owner.
+#[derive(Clone, Default)]
 struct Key {
-    /// To the child or attribute with the value; `None`: the node has the value itself.
-    step: Option<NameStep>,
-    /// The step may give more than one node.
+    /// The place of the child or attribute with the value. `None`: the owner has the value itself.
+    child: Option<Place>,
+    /// There may be more than one such child.
     may_be_several: bool,
     /// `None`: the value is not converted.
     key_type: Option<KeyType>,
@@ -131,186 +131,211 @@ struct Key {
     is_never_empty: bool,
 }
 
-struct Search<'a> {
-    source: &'a Source<'a>,
-    prolog: Prolog<'a>,
+struct Search {
+    documents: Slot,
+    infallible: Infallible,
+    /// The variables that hold the owner, or a key of it.
+    keys: HashMap<Slot, Key>,
 }
 
-impl<'a> Search<'a> {
-    const fn infallible(&self) -> Infallible<'a> {
-        Infallible { source: self.source, variable: None, context: None }
-    }
-
-    fn aggregate(&self, call: &Expr) -> Option<ValueOrder> {
-        let (aggregate, over) = self.source.aggregate_call(inner(call))?;
-        let (path, key) = match &inner(over).kind {
-            ExprKind::SimpleMap(parts) if parts.len() == 2 => (path_of(&parts[0])?, self.key(&parts[1], None)?),
-            _ => match path_of(over)?.split_last()? {
-                (last, before) if matches!(last.expr.kind, ExprKind::Call { .. }) && !last.descend => {
-                    (before, self.key(&last.expr, None)?)
-                }
-                _ => (path_of(over)?, Key::default()),
-            },
-        };
-        let (wanted, untyped) = match aggregate {
-            Aggregate::Min | Aggregate::Max => (WantedValues::Extreme, KeyType::Double),
-            Aggregate::Distinct => (WantedValues::Distinct, KeyType::Text),
+impl Search {
+    fn aggregate(&mut self, call: &Plan) -> Option<ValueOrder> {
+        let (name, [operand]) = standard_call(call)? else { return None };
+        let (wanted, untyped) = match name {
+            "min" | "max" => (WantedValues::Extreme, KeyType::Double),
+            "distinct-values" => (WantedValues::Distinct, KeyType::Text),
             _ => return None,
         };
-        let order = self.order(path, &key, untyped)?;
-        let (descending, is_double) = (aggregate == Aggregate::Max, order.key_type == KeyType::Double);
-        let missing_is_first = key.is_never_empty && key.step.is_some() && (is_double || !descending);
+        let (owners, key) = self.values(operand)?;
+        let order = order(&owners, &key, untyped)?;
+        let has_collation = matches!(&call.op, Op::CallBuiltin(_, _, context) if !compares_codepoints(context));
+        if has_collation && order.key_type == KeyType::Text {
+            return None;
+        }
+        let (descending, is_double) = (name == "max", order.key_type == KeyType::Double);
+        let missing_is_first = key.is_never_empty && key.child.is_some() && (is_double || !descending);
         let several_fail = order.several_fail && key.key_type.is_some();
         Some(ValueOrder { wanted, descending, missing_is_first, nan_is_first: is_double, several_fail, ..order })
     }
 
-    fn first(&self, items: u64, clauses: &[Clause], result: &Expr) -> Option<ValueOrder> {
-        let [Clause::For(binding), conditions @ .., Clause::OrderBy { specs, .. }] = clauses else { return None };
-        let (spec, others) = specs.split_first().filter(|_| specs.iter().all(|spec| spec.collation.is_none()))?;
-        let nodes = self.infallible().gives(&binding.input).filter(|_| binding.declared_type.is_none())?;
-        let tuple = Infallible { variable: Some((&binding.variable, nodes)), ..self.infallible() };
-        // The keys stand in the result once more, before its items.
-        let ExprKind::SquareArray(members) = &inner(result).kind else { return None };
-        tuple.gives(members.last()?)?;
-        let is_one_text = |spec: &OrderSpec| tuple.gives(&spec.key).is_some_and(|key| key.is_single && key.is_text());
-        let is_condition =
-            |clause: &Clause| matches!(clause, Clause::Where(condition) if tuple.is_condition(condition));
-        if !others.iter().all(is_one_text) || !conditions.iter().all(is_condition) {
+    /// Takes the operand of an aggregate apart.
+    fn values(&mut self, operand: &Plan) -> Option<(Owners, Key)> {
+        let (owners, each) = match &operand.op {
+            Op::SimpleMap(input, each) => (self.owners(input)?, &**each),
+            Op::Path(Some(base), steps) => match steps.split_last()? {
+                (Step::Each(each), before) => (self.path(base, before)?, each),
+                _ => return Some((self.owners(operand)?, Key::default())),
+            },
+            Op::Flwor(clauses, result) => {
+                let owners = self.tuples(clauses, result)?;
+                let key = self.key(result, &owners.place, None)?;
+                return Some((owners, key));
+            }
+            _ => return None,
+        };
+        let key = self.key(each, &owners.place, Some(&Key::default()))?;
+        Some((owners, key))
+    }
+
+    fn first(&mut self, items: u64, clauses: &[Clause], result: &Plan) -> Option<ValueOrder> {
+        let (Clause::OrderBy { keys, .. }, clauses) = clauses.split_last()? else { return None };
+        let (sort, others) = keys.split_first().filter(|_| keys.iter().all(|key| key.collation.is_none()))?;
+        let owners = self.tuples(clauses, &sort.key)?;
+        // The result repeats the keys before its items.
+        let Op::SquareArray(members) = &result.op else { return None };
+        self.infallible.gives(members.last()?)?;
+        if !others.iter().all(|other| self.infallible.is_sort_key(&other.key)) {
             return None;
         }
-        let key = self.key(&spec.key, Some(&binding.variable))?;
-        let order = self.order(path_of(&binding.input)?, &key, KeyType::Text)?;
-        let declared = self.source.module.prolog.iter().find_map(|declared| match &declared.kind {
-            DeclarationKind::EmptyOrder(order) => Some(*order),
-            _ => None,
-        });
-        let (descending, is_empty_string) = (spec.descending, key.is_never_empty && order.key_type == KeyType::Text);
-        let empty_is_first = (spec.empty.or(declared) == Some(EmptyOrder::Greatest)) == descending;
+        let key = self.key(&sort.key, &owners.place, None)?;
+        let order = order(&owners, &key, KeyType::Text)?;
+        let is_empty_string = key.is_never_empty && order.key_type == KeyType::Text;
+        let empty_is_first = sort.empty_greatest == sort.descending;
         Some(ValueOrder {
             wanted: WantedValues::First(items),
-            descending,
-            missing_is_first: key.step.is_some() && if is_empty_string { !descending } else { empty_is_first },
+            descending: sort.descending,
+            missing_is_first: key.child.is_some() && if is_empty_string { !sort.descending } else { empty_is_first },
             nan_is_first: order.key_type == KeyType::Double && empty_is_first,
-            is_filtered: order.is_filtered || !conditions.is_empty(),
             ..order
         })
     }
 
-    /// What a path from the documents and a key say. `untyped` is what the key is compared as if it is not converted.
-    fn order(&self, path: &[PathStep], key: &Key, untyped: KeyType) -> Option<ValueOrder> {
-        let whole = PathExpr { absolute: false, steps: path.to_vec() };
-        self.infallible().gives(&Expr::new(ExprKind::Path(whole), path.first()?.expr.span))?;
-        let steps: Vec<_> = path[1..].iter().map(|step| name_step(&self.prolog, step)).collect::<Option<_>>()?;
-        let is_filtered = steps.iter().any(|(_, has_predicates)| *has_predicates);
-        let last = steps.last().map(|(step, _)| step)?;
-        let owner = if key.step.is_some() { Some(last.name.clone().filter(|_| !last.is_attribute)?) } else { None };
-        let steps: Vec<&NameStep> = steps.iter().map(|(step, _)| step).chain(&key.step).collect();
-        let (node, around) = steps.split_last()?;
-        let (mut parents, mut descends) = (Vec::new(), node.descends);
-        for step in around.iter().rev() {
-            let Some(name) = step.name.clone().filter(|_| !descends) else { break };
-            parents.push(name);
-            descends = step.descends;
+    /// The owners that clauses loop over, one for each tuple. Only a `let` that holds the `key` itself may fail.
+    fn tuples(&mut self, clauses: &[Clause], key: &Plan) -> Option<Owners> {
+        let [Clause::For { slot, declared_type: None, allowing_empty: false, input, .. }, rest @ ..] = clauses else {
+            return None;
+        };
+        let mut owners = self.owners(input)?;
+        self.infallible.bind_each(*slot, input)?;
+        self.keys.insert(*slot, Key::default());
+        for clause in rest {
+            match clause {
+                Clause::Where(condition) if self.infallible.is_condition(condition) => owners.is_filtered = true,
+                Clause::Let { slot, declared_type: None, value } => {
+                    let is_key = matches!(key.op, Op::Local(read) if read == *slot);
+                    self.infallible.bind(*slot, value).or(is_key.then_some(()))?;
+                    let key = self.key(value, &owners.place, None);
+                    self.keys.extend(key.map(|key| (*slot, key)));
+                }
+                _ => return None,
+            }
         }
-        let key_type = key.key_type.unwrap_or(untyped);
-        let values = match key_type {
-            KeyType::Text => ValueRange::Texts(Some(String::new()), None),
-            _ => ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY),
-        };
-        let nodes = Condition {
-            name: node.name.clone()?,
-            is_attribute: node.is_attribute,
-            is_rooted: !descends && parents.len() == around.len(),
-            parents,
-            is_metadata: false,
-            compared_as: key_type.compared_as(),
-            values: vec![values],
-        };
-        Some(ValueOrder {
-            nodes,
-            owner,
-            key_type,
-            wanted: WantedValues::Extreme,
-            descending: false,
-            missing_is_first: false,
-            nan_is_first: false,
-            several_fail: key.may_be_several,
-            is_filtered,
-        })
+        Some(owners)
     }
 
-    /// A key of the node in `variable`, or else of the context item.
-    fn key(&self, expr: &Expr, variable: Option<&Name>) -> Option<Key> {
-        let is_node = |expr: &Expr| match &expr.kind {
-            ExprKind::Variable(name) => variable == Some(name),
-            ExprKind::ContextItem => variable.is_none(),
-            _ => false,
-        };
-        match &expr.kind {
-            _ if is_node(expr) => Some(Key::default()),
-            ExprKind::Step(_) if variable.is_none() => self.key_step(&PathStep { descend: false, expr: expr.clone() }),
-            ExprKind::Path(PathExpr { absolute: false, steps }) => match steps.as_slice() {
-                [node, step] if is_node(&node.expr) && matches!(step.expr.kind, ExprKind::Step(_)) => {
-                    self.key_step(step)
-                }
-                [node, step, last] if is_node(&node.expr) && !last.descend => {
-                    let converted = self.key(&last.expr, None).filter(|converted| converted.step.is_none())?;
-                    Some(Key { key_type: converted.key_type, ..self.key_step(step)? })
-                }
-                _ => None,
-            },
-            ExprKind::Call { name, args } => {
-                let function = self.source.function(name)?;
-                let key_type = match (&*function.uri, &*function.local) {
-                    (FN_NAMESPACE | SCHEMA_NAMESPACE, "string") => KeyType::Text,
-                    (FN_NAMESPACE, "number") | (SCHEMA_NAMESPACE, "double") => KeyType::Double,
-                    (SCHEMA_NAMESPACE, "decimal") => KeyType::Decimal,
-                    (SCHEMA_NAMESPACE, "integer") => KeyType::Integer,
-                    (SCHEMA_NAMESPACE, "date") => KeyType::Date,
-                    (SCHEMA_NAMESPACE, "dateTime") => KeyType::DateTime,
-                    _ => return None,
-                };
-                let key = match args.as_slice() {
-                    [] if variable.is_none() => Key::default(),
-                    [Argument::Expr(operand)] => self.key(operand, variable).filter(|key| key.key_type.is_none())?,
-                    _ => return None,
-                };
-                Some(Key { key_type: Some(key_type), is_never_empty: *function.uri == *FN_NAMESPACE, ..key })
+    fn owners(&mut self, plan: &Plan) -> Option<Owners> {
+        match &plan.op {
+            Op::Local(slot) if *slot == self.documents => Some(Owners { place: Place::document(), is_filtered: false }),
+            Op::Path(Some(base), steps) => self.path(base, steps),
+            Op::Filter(base, _) => {
+                self.infallible.gives(plan)?;
+                Some(Owners { is_filtered: true, ..self.owners(base)? })
             }
             _ => None,
         }
     }
 
-    /// A step to an attribute, to children, or to the first of them.
-    fn key_step(&self, step: &PathStep) -> Option<Key> {
-        let (found, _) = name_step(&self.prolog, step).filter(|(found, _)| !found.descends)?;
-        let ExprKind::Step(step) = &step.expr.kind else { return None };
-        let may_be_several = match step.predicates.as_slice() {
-            [] => !found.is_attribute,
-            [Expr { kind: ExprKind::Integer(position), .. }] if position == "1" => false,
-            _ => return None,
+    fn path(&mut self, base: &Plan, steps: &[Step]) -> Option<Owners> {
+        self.infallible.path(Some(base), steps)?;
+        steps.iter().try_fold(self.owners(base)?, |from, step| {
+            let Step::Axis { axis, test, predicates } = step else { return None };
+            Some(Owners {
+                place: from.place.step(*axis, test),
+                is_filtered: from.is_filtered || !predicates.is_empty(),
+            })
+        })
+    }
+
+    /// `focus` is the key that the context item is, if any.
+    fn key(&self, plan: &Plan, owner: &Place, focus: Option<&Key>) -> Option<Key> {
+        let operand = |operand: Option<&Plan>| match operand {
+            Some(operand) => self.key(operand, owner, focus),
+            None => focus.cloned(),
         };
-        Some(Key { step: Some(found), may_be_several, ..Key::default() })
+        if let Some(converting) = Converting::of(plan) {
+            let key = operand(converting.operand).filter(|key| key.key_type.is_none())?;
+            let key_type = match converting.conversion {
+                Conversion::Untyped => return Some(key),
+                // Without `?`, a cast fails for a missing node.
+                _ if matches!(plan.op, Op::Cast(_, _, false, _)) && key.child.is_some() => return None,
+                Conversion::Text => KeyType::Text,
+                Conversion::Cast(AtomicType::Double) => KeyType::Double,
+                Conversion::Cast(AtomicType::Decimal) => KeyType::Decimal,
+                Conversion::Cast(AtomicType::Integer) => KeyType::Integer,
+                Conversion::Cast(AtomicType::Date) => KeyType::Date,
+                Conversion::Cast(AtomicType::DateTime) => KeyType::DateTime,
+                _ => return None,
+            };
+            return Some(Key { key_type: Some(key_type), is_never_empty: converting.has_default, ..key });
+        }
+        // The conversion of each node of a key is empty if there is none.
+        let each = |nodes: Key, each: &Plan| {
+            let converted = self.key(each, owner, Some(&Key::default())).filter(|key| key.child.is_none())?;
+            let is_of_focus = Converting::of(each)?.operand.is_none_or(|operand| matches!(operand.op, Op::ContextItem));
+            (is_of_focus && nodes.key_type.is_none()).then_some(Key { key_type: converted.key_type, ..nodes })
+        };
+        match &plan.op {
+            Op::Local(slot) => self.keys.get(slot).cloned(),
+            Op::ContextItem => focus.cloned(),
+            Op::SimpleMap(nodes, conversion) => each(operand(Some(nodes))?, conversion),
+            Op::Path(base, steps) => steps.iter().try_fold(operand(base.as_deref())?, |key, step| match step {
+                Step::Axis { axis: axis @ (Axis::Child | Axis::Attribute), test, predicates }
+                    if key.child.is_none() && key.key_type.is_none() =>
+                {
+                    let may_be_several = match predicates.as_slice() {
+                        [] => *axis == Axis::Child,
+                        [Predicate::Position(1)] => false,
+                        _ => return None,
+                    };
+                    Some(Key { child: Some(owner.step(*axis, test)), may_be_several, ..key })
+                }
+                Step::Each(conversion) => each(key, conversion),
+                _ => None,
+            }),
+            _ => None,
+        }
     }
 }
 
-/// The steps of a path that begins at the documents.
-fn path_of(expr: &Expr) -> Option<&[PathStep]> {
-    let ExprKind::Path(PathExpr { absolute: false, steps }) = &inner(expr).kind else { return None };
-    matches!(&steps.first()?.expr.kind, ExprKind::Variable(name) if is_documents(name)).then_some(steps)
+/// `untyped` is what the key is compared as if it is not converted.
+fn order(owners: &Owners, key: &Key, untyped: KeyType) -> Option<ValueOrder> {
+    let is_named = |place: &&Place| matches!(place.kind, Kind::Element | Kind::Attribute) && !place.any_namespace;
+    let nodes = Some(key.child.as_ref().unwrap_or(&owners.place)).filter(is_named)?;
+    let owner = match key.child {
+        Some(_) => Some(nodes.parents.first()?.clone()),
+        None => None,
+    };
+    let key_type = key.key_type.unwrap_or(untyped);
+    let values = match key_type {
+        KeyType::Text => ValueRange::Texts(Some(String::new()), None),
+        _ => ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY),
+    };
+    Some(ValueOrder {
+        nodes: Condition::new(nodes, key_type.compared_as(), vec![values])?,
+        owner,
+        key_type,
+        wanted: WantedValues::Extreme,
+        descending: false,
+        missing_is_first: false,
+        nan_is_first: false,
+        several_fail: key.may_be_several,
+        is_filtered: owners.is_filtered,
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::split;
+    use super::super::analyzed;
     use super::*;
 
     fn of(query: &str) -> String {
-        let query = query.replace("$C", "collection('c')");
-        let query = if query.starts_with("for") { format!("subsequence({query}, 1, 3)") } else { query };
-        let module = parse_module(&query, None).unwrap();
-        let plan = split(&Source { text: &query, module: &module, default_container: "" });
-        let Some(order) = value_order(&plan.fragment().unwrap().text) else { return String::new() };
+        // The analysis does not read the keys that a sorted fragment repeats in its result.
+        let fragment = match query.rsplit_once(" return ").filter(|_| query.contains("order by")) {
+            Some((clauses, result)) => format!("(#first 3 #) {{ {clauses} return [(), ({result})] }}"),
+            None => query.to_owned(),
+        };
+        let fragment = format!("declare variable $p external; {fragment}");
+        let Some(order) = analyzed(&fragment).value_order else { return String::new() };
         let Condition { name, parents, is_rooted, .. } = &order.nodes;
         let path: Vec<String> = parents.iter().rev().chain([name]).map(QName::to_string).collect();
         let notes = [
@@ -333,22 +358,28 @@ mod tests {
     #[test]
     fn a_fragment_says_which_values_come_first() {
         for (query, expected) in [
-            ("max($C//o/v)", "Extreme o/v Double down NaN"),
-            ("1 + min($C/o/@k)", "Extreme /o/k Double NaN"),
-            ("min($C/*/o[@k = 'a']//v/string())", "Extreme v Text filtered"),
-            ("max($C//o/number(v))", "Extreme o/v Double down missing NaN several"),
-            ("max($C//v ! xs:date(.))", "Extreme v Date down"),
-            ("count(distinct-values($C//@k))", "Distinct k Text"),
-            ("for $o in $C//o order by $o/@k return $o", "First(3) o/k Text missing"),
-            ("for $o in $C//o order by $o/@k empty greatest return $o/v", "First(3) o/k Text"),
-            ("for $o in $C//o order by string($o/@k) empty greatest return 1", "First(3) o/k Text missing"),
-            ("for $v in $C//v order by number($v) return $v", "First(3) v Double NaN"),
+            ("max($D//o/v)", "Extreme o/v Double down NaN"),
+            ("(#merge #) { [min($D/o/@k), ()] }", "Extreme /o/k Double NaN"),
+            ("min($D/*/o[@k = 'a']//v/string())", "Extreme v Text filtered"),
+            ("max($D//o/number(v))", "Extreme o/v Double down missing NaN several"),
+            ("max($D//v ! xs:date(.))", "Extreme v Date down"),
+            ("(#distinct #) { distinct-values($D//@k) ! [., ()] }", "Distinct k Text"),
+            ("for $o in $D//o order by $o/@k return $o", "First(3) o/k Text missing"),
+            ("for $o in $D//o order by $o/@k empty greatest return $o/v", "First(3) o/k Text"),
+            ("for $o in $D//o order by string($o/@k) empty greatest return 1", "First(3) o/k Text missing"),
+            ("max(for $o in $D/o where $o/@k eq $p return $o/v)", "Extreme /o/v Double down NaN filtered"),
+            ("for $o in $D/o let $k := xs:date($o/@k) order by $k return $o/v ! 1", "First(3) /o/k Date missing"),
             (
-                "for $o in $C/o order by xs:decimal($o/v) descending, $o/@k return <r k='{$o/@k}'>{$o/v}</r>",
+                "for $o in ($D/o)[@k = $p] order by $o/v ! string() return 1",
+                "First(3) /o/v Text missing several filtered",
+            ),
+            ("for $v in $D//v order by number($v) return $v", "First(3) v Double NaN"),
+            (
+                "for $o in $D/o order by xs:decimal($o/v) descending, $o/@k return <r k='{$o/@k}'>{$o/v}</r>",
                 "First(3) /o/v Decimal down several",
             ),
             (
-                "for $o in $C/o where $o/w = 'a' order by $o/v[1]/number() descending return $o/@k || 'x'",
+                "for $o in $D/o where $o/w = 'a' order by $o/v[1]/number() descending return $o/@k || 'x'",
                 "First(3) /o/v Double down filtered",
             ),
         ] {
@@ -359,20 +390,23 @@ mod tests {
     #[test]
     fn a_fragment_that_may_fail_elsewhere_has_no_order() {
         for query in [
-            "max($C//o[w > 1]/v)",
-            "max($C//o/(v * 2))",
-            "max($C//*)",
-            "sum($C//v)",
-            "max($C//v) (: pragma no-index :)",
-            "for $o in $C//o order by $o/@k return string($o/v)",
-            "for $o in $C//o order by $o/@k return <r>{$o/v, $o/@k}</r>",
-            "for $o in $C//o order by $o/@k, $o/v return 1",
-            "for $o in $C//o where $o/v > 1 order by $o/@k return 1",
-            "for $o in $C//o, $v in $o/v order by $o/@k return 1",
-            "for $o as attribute() in $C//o order by $o/@k return 1",
-            "for $o in $C//o order by $o/v[2] return 1",
-            "for $o in $C//o order by $o/n/v return 1",
-            "for $o in $C//o order by $o/@k collation 'http://www.w3.org/2013/collation/UCA' return 1",
+            "max($D//o[w > 1]/v)",
+            "max($D//o/(v * 2))",
+            "max($D//*)",
+            "sum($D//v)",
+            "max($D//*:v)",
+            "for $o in $D//o order by $o/@k cast as xs:date return 1",
+            "for $o in $D//o let $v := xs:date($o/v) order by $o/@k return 1",
+            "max($D//v) (: pragma no-index :)",
+            "for $o in $D//o order by $o/@k return string($o/v)",
+            "for $o in $D//o order by $o/@k return <r>{$o/v, $o/@k}</r>",
+            "for $o in $D//o order by $o/@k, $o/v return 1",
+            "for $o in $D//o where $o/v > 1 order by $o/@k return 1",
+            "for $o in $D//o, $v in $o/v order by $o/@k return 1",
+            "for $o as attribute() in $D//o order by $o/@k return 1",
+            "for $o in $D//o order by $o/v[2] return 1",
+            "for $o in $D//o order by $o/n/v return 1",
+            "for $o in $D//o order by $o/@k collation 'http://www.w3.org/2013/collation/UCA' return 1",
         ] {
             assert_eq!(of(query), "", "{query}");
         }

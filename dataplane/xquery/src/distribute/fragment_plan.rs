@@ -1,0 +1,79 @@
+//! Compiles a fragment and runs all analyses on it.
+
+use super::combine::Combine;
+use super::document_query::{Compiled, DocumentQuery};
+use super::index_predicates::{Condition, conditions};
+use super::leading_path::{LeadingPath, leading_path};
+use super::needs::{Needs, needs};
+use super::pragmas::is_without_indexes;
+use super::projection::{Projected, projected};
+use super::reduction::{Reduction, reduction};
+use super::requirements::Requirements;
+use super::value_order::{ValueOrder, value_order};
+use crate::compile::plan::Op;
+use crate::fault::guarded;
+use crate::stack::for_tree;
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::atomic::{Atomic, Moment};
+use phoenixmldb_xdm::error::Result;
+
+/// A compiled fragment, with everything that a shard needs to know to run it.
+#[derive(Debug)]
+pub struct FragmentPlan {
+    /// The fragment itself.
+    pub query: DocumentQuery,
+    /// How partial results are combined. `None`: the fragment is not an aggregate.
+    pub combine: Option<Combine>,
+    /// What it reads of each document.
+    pub needs: Needs,
+    /// Which of its results the coordinator does not need.
+    pub reduction: Reduction,
+    /// How it runs on a projection. `None`: it needs whole documents, or no content at all.
+    pub projected: Option<Projected>,
+    /// A path without which a document contributes nothing.
+    pub leading_path: Option<LeadingPath>,
+    /// The order of values on whose beginning the result depends.
+    pub value_order: Option<ValueOrder>,
+    /// Whether the text has the comment that turns indexes off. There are then no conditions, path or order.
+    pub without_indexes: bool,
+    /// Whether the body is only the documents variable, so that it selects every document.
+    pub selects_all: bool,
+    requirements: Option<Requirements>,
+}
+
+impl FragmentPlan {
+    /// Compiles and analyses a fragment. Errors: the static errors of XQuery, and XUST0001 for an updating fragment.
+    pub fn analyze(text: &str) -> Result<Self> {
+        guarded(|| for_tree(|| Ok(Self::of(text, Compiled::new(text)?))))
+    }
+
+    fn of(text: &str, compiled: Compiled) -> Self {
+        let body = &compiled.program.body;
+        let without_indexes = is_without_indexes(text);
+        let indexed = Some(&compiled).filter(|_| !without_indexes);
+        let reduction = reduction(text, body);
+        let combine = Combine::of(body).map(|(combine, _)| combine);
+        let is_partial = combine.is_some() || matches!(reduction, Reduction::Merge);
+        let needs = needs(&compiled);
+        Self {
+            combine,
+            needs,
+            projected: (needs == Needs::Content).then(|| projected(&compiled, &reduction)).flatten(),
+            leading_path: indexed.and_then(|compiled| leading_path(compiled, is_partial)),
+            value_order: indexed.and_then(|compiled| value_order(compiled, &reduction)),
+            requirements: indexed.map(|compiled| Requirements::of(compiled, is_partial)),
+            without_indexes,
+            selects_all: matches!(body.op, Op::Local(slot) if slot == compiled.documents),
+            reduction,
+            query: compiled.optimized(),
+        }
+    }
+
+    /// The conditions that a document must satisfy, all of them, to contribute to the result. `variables` has the
+    /// values of the external variables, and `current` is the time of the query.
+    #[must_use]
+    pub fn conditions(&self, variables: &[(QName, Vec<Atomic>)], current: Moment) -> Vec<Condition> {
+        let requirements = self.requirements.as_ref();
+        requirements.map(|all| conditions(all, &self.query, variables, current)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,380 @@
+//! Which nodes of the document an expression selects, and how it converts their values.
+//!
+//! Soundness: if [`Scope::items`] describes an expression, then every item of every result is a node at the described
+//! place in the fragment's document, the converted value of such a node, or, with [`Items::has_default`], the value that
+//! stands in for a missing one. The description may fit more nodes than the expression selects.
+
+use crate::compile::plan::{Builtin, Clause, Op, Plan, Predicate, SetOp, Slot, Step, StepTest};
+use crate::context::{CODEPOINT_COLLATION, DATABASE_NAMESPACE, FN_NAMESPACE, SLEEPYCAT_NAMESPACE, StaticContext};
+use crate::functions::signature::Depends;
+use crate::limits::CONDITION_PARENTS_MAX;
+use phoenixmldb_xdm::axes::Axis;
+use phoenixmldb_xdm::types::{KindTest, NameTest};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, QName, Sequence};
+use std::collections::HashMap;
+
+/// The local name and the arguments of a call of a function in the namespace `fn`.
+pub(super) fn standard_call(plan: &Plan) -> Option<(&'static str, &[Plan])> {
+    match &plan.op {
+        Op::CallBuiltin(builtin, args, _) if builtin.entry.namespace == FN_NAMESPACE => {
+            Some((builtin.entry.local, args))
+        }
+        _ => None,
+    }
+}
+
+/// Whether a call of a built-in function may read the focus.
+pub(super) fn reads_focus(builtin: &Builtin, arguments: usize) -> bool {
+    let always = builtin.params.is_empty() || matches!(builtin.entry.local, "metadata" | "function-lookup");
+    builtin.entry.depends_on(Depends::Focus) && (always || arguments < builtin.params.len())
+}
+
+/// Whether the default collation compares codepoints.
+pub(super) fn compares_codepoints(context: &StaticContext) -> bool {
+    context.collation_uri(&context.default_collation) == CODEPOINT_COLLATION
+}
+
+/// The value of an atomic constant.
+pub(super) const fn constant(plan: &Plan) -> Option<&Atomic> {
+    match &plan.op {
+        Op::Const(Sequence::One(Item::Atomic(value))) => Some(value),
+        _ => None,
+    }
+}
+
+/// The test that a step applies to the names of elements or, on the attribute axis, of attributes. `None`: it tests for
+/// other nodes.
+pub(super) fn name_test(axis: Axis, test: &StepTest) -> Option<&NameTest> {
+    match test {
+        StepTest::Name(name) => Some(name),
+        StepTest::Kind(KindTest::Element(name, None)) if axis != Axis::Attribute => Some(name),
+        StepTest::Kind(KindTest::Attribute(name, None)) if axis == Axis::Attribute => Some(name),
+        StepTest::Kind(_) => None,
+    }
+}
+
+/// A name without the prefix that the query happened to use.
+pub(super) fn expanded(name: &QName) -> QName {
+    QName::new("", name.uri.clone(), name.local.clone())
+}
+
+/// Whether a predicate selects at most one item.
+pub(super) const fn is_position(predicate: &Predicate) -> bool {
+    matches!(predicate, Predicate::Position(_) | Predicate::Last)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Kind {
+    Document,
+    Element,
+    Attribute,
+    /// Text children of the described element.
+    Text,
+    /// An entry of the document's metadata. The name is its key.
+    Metadata,
+    #[default]
+    Unknown,
+}
+
+/// Where nodes are in a document. The default is anywhere.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Place {
+    pub(super) kind: Kind,
+    pub(super) name: Option<QName>,
+    /// Only the local part of the name is known.
+    pub(super) any_namespace: bool,
+    /// The names of the ancestors, nearest first, as far as they are known without a gap.
+    pub(super) parents: Vec<QName>,
+    /// Whether `parents` reaches the root.
+    pub(super) is_rooted: bool,
+}
+
+impl Place {
+    pub(super) fn document() -> Self {
+        Self { kind: Kind::Document, ..Self::default() }
+    }
+
+    pub(super) fn step(&self, axis: Axis, test: &StepTest) -> Self {
+        let (name, any_namespace) = match name_test(axis, test) {
+            _ if axis == Axis::SelfNode && self.name.is_some() => return self.clone(),
+            Some(NameTest::Name(name)) => (expanded(name), false),
+            Some(NameTest::Local(local)) => (QName::local(local.clone()), true),
+            None if (axis, self.kind) == (Axis::Child, Kind::Element)
+                && matches!(test, StepTest::Kind(KindTest::Text)) =>
+            {
+                return Self { kind: Kind::Text, ..self.clone() };
+            }
+            _ => return Self::default(),
+        };
+        let kind = if axis == Axis::Attribute { Kind::Attribute } else { Kind::Element };
+        let mut found = Self { kind, name: Some(name), any_namespace, ..Self::default() };
+        match (axis, self.kind, &self.name) {
+            (Axis::Child, Kind::Document, _) => found.is_rooted = true,
+            (Axis::Child | Axis::Attribute, Kind::Element, Some(parent)) if !self.any_namespace => {
+                found.parents =
+                    [parent].into_iter().chain(&self.parents).take(CONDITION_PARENTS_MAX).cloned().collect();
+                found.is_rooted = self.is_rooted && self.parents.len() < CONDITION_PARENTS_MAX;
+            }
+            _ => {}
+        }
+        found
+    }
+
+    /// A place that includes both.
+    fn union(mut self, other: &Self) -> Self {
+        if (self.kind, &self.name, self.any_namespace) != (other.kind, &other.name, other.any_namespace) {
+            return Self::default();
+        }
+        self.is_rooted &= other.is_rooted && self.parents == other.parents;
+        let common = self.parents.iter().zip(&other.parents).take_while(|(one, other)| one == other).count();
+        self.parents.truncate(common);
+        self
+    }
+}
+
+/// What an expression makes of a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Conversion {
+    /// Nothing: the item is the node.
+    Node,
+    /// Its untyped value.
+    Untyped,
+    /// Its value as a string.
+    Text,
+    /// A prefix of that string, possibly the empty one.
+    Prefix,
+    /// Its value cast to a numeric type other than `xs:float`, a date, a date and time, or a boolean.
+    Cast(AtomicType),
+}
+
+/// An expression that converts the value of its operand.
+pub(super) struct Converting<'p> {
+    pub(super) conversion: Conversion,
+    /// `None`: the context item.
+    pub(super) operand: Option<&'p Plan>,
+    /// Whether an empty operand gives the empty string or NaN.
+    pub(super) has_default: bool,
+}
+
+impl<'p> Converting<'p> {
+    pub(super) fn of(plan: &'p Plan) -> Option<Self> {
+        if let Op::Cast(operand, target, ..) = &plan.op {
+            let conversion = match target {
+                AtomicType::String => Conversion::Text,
+                AtomicType::Double | AtomicType::Date | AtomicType::DateTime | AtomicType::Boolean => {
+                    Conversion::Cast(*target)
+                }
+                _ if target.derives_from(AtomicType::Decimal) => Conversion::Cast(*target),
+                _ => return None,
+            };
+            return Some(Self { conversion, operand: Some(operand), has_default: false });
+        }
+        let (name, args) = standard_call(plan)?;
+        let conversion = match (name, args) {
+            ("data", _) => Conversion::Untyped,
+            ("string", _) => Conversion::Text,
+            ("number", _) => Conversion::Cast(AtomicType::Double),
+            ("substring", [_, start, _]) if constant(start)?.to_double() == Some(1.0) => Conversion::Prefix,
+            ("substring-before", _) => Conversion::Prefix,
+            _ => return None,
+        };
+        Some(Self { conversion, operand: args.first(), has_default: name != "data" })
+    }
+}
+
+/// The items of an expression.
+#[derive(Clone, Debug)]
+pub(super) struct Items {
+    pub(super) place: Place,
+    pub(super) conversion: Conversion,
+    /// An item may be the empty string or NaN although there is no node.
+    pub(super) has_default: bool,
+    /// There is at most one item, or the expression fails.
+    pub(super) is_single: bool,
+    /// There is at least one item.
+    is_present: bool,
+    /// Within one tuple, expressions with the same identity are made of the same nodes.
+    pub(super) identity: usize,
+}
+
+impl Items {
+    fn converted(self, converting: &Converting<'_>) -> Option<Self> {
+        let conversion = match (self.conversion, converting.conversion) {
+            (Conversion::Node, Conversion::Untyped) => return Some(Self { conversion: Conversion::Untyped, ..self }),
+            (_, Conversion::Untyped) => return Some(self),
+            (Conversion::Node | Conversion::Untyped | Conversion::Text, next) => next,
+            (Conversion::Prefix, Conversion::Text | Conversion::Prefix) => Conversion::Prefix,
+            (Conversion::Prefix | Conversion::Cast(_), _) => return None,
+        };
+        let has_default = self.has_default || converting.has_default && !self.is_present;
+        Some(Self { conversion, has_default, is_single: true, ..self })
+    }
+}
+
+/// What the variables and the context item hold at a point of the fragment's body. Slots are never reused, so nothing
+/// has to go out of scope.
+pub(super) struct Scope {
+    variables: HashMap<Slot, Items>,
+    /// `None`: the context item may be anything.
+    pub(super) focus: Option<Items>,
+    /// The identities of the nodes that steps lead to, by the identity of their origin.
+    steps: HashMap<(usize, String), usize>,
+    identities: usize,
+}
+
+impl Scope {
+    pub(super) fn new(documents: Slot) -> Self {
+        let mut scope = Self { variables: HashMap::new(), focus: None, steps: HashMap::new(), identities: 0 };
+        let items = scope.nodes_at(Place::document());
+        scope.variables.insert(documents, items);
+        scope
+    }
+
+    fn new_identity(&mut self) -> usize {
+        self.identities += 1;
+        self.identities
+    }
+
+    fn nodes_at(&mut self, place: Place) -> Items {
+        let identity = self.new_identity();
+        Items { place, conversion: Conversion::Node, has_default: false, is_single: false, is_present: false, identity }
+    }
+
+    /// Any one of the items, as a loop or a predicate sees it.
+    pub(super) fn one_of(&mut self, items: &Items) -> Items {
+        Items { is_single: true, is_present: true, identity: self.new_identity(), ..items.clone() }
+    }
+
+    /// Some of the items.
+    fn some_of(&mut self, items: Items, is_single: bool) -> Items {
+        Items { is_single, is_present: false, identity: self.new_identity(), ..items }
+    }
+
+    pub(super) fn bind(&mut self, slot: Slot, value: &Plan) {
+        let items = self.items(value);
+        self.variables.extend(items.map(|items| (slot, items)));
+    }
+
+    /// Binds the variable of a clause. `None`: the clause rebinds or reorganizes tuples, so that the variables bound
+    /// before it may mean something else after it.
+    pub(super) fn bind_clause(&mut self, clause: &Clause) -> Option<()> {
+        match clause {
+            Clause::For { slot, allowing_empty, input, .. } => {
+                let one = self.items(input).map(|items| Items { is_present: !allowing_empty, ..self.one_of(&items) });
+                self.variables.extend(one.map(|one| (*slot, one)));
+            }
+            Clause::Let { slot, value, .. } => self.bind(*slot, value),
+            Clause::Where(_) | Clause::OrderBy { .. } => {}
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// `None`: the expression may give anything else.
+    pub(super) fn items(&mut self, plan: &Plan) -> Option<Items> {
+        if let Some(converting) = Converting::of(plan) {
+            return self.operand(converting.operand)?.converted(&converting);
+        }
+        match &plan.op {
+            Op::Local(slot) => self.variables.get(slot).cloned(),
+            Op::ContextItem => self.focus.clone(),
+            Op::Root => self.node(None).map(|_| self.nodes_at(Place::document())),
+            Op::Path(base, steps) => {
+                let start = self.operand(base.as_deref())?;
+                steps.iter().try_fold(start, |from, step| self.step(&from, step))
+            }
+            Op::SimpleMap(input, each) => self.items(input).and_then(|input| self.mapped(&input, each)),
+            Op::Filter(base, predicates) => {
+                let base = self.items(base)?;
+                let is_single = base.is_single || predicates.iter().any(is_position);
+                Some(self.some_of(base, is_single))
+            }
+            Op::TreatAs(operand, _) => self.items(operand),
+            Op::Let(slot, _, value, body) => {
+                self.bind(*slot, value);
+                self.items(body)
+            }
+            Op::Flwor(clauses, result) => {
+                clauses.iter().try_for_each(|clause| self.bind_clause(clause))?;
+                self.items(result).map(|items| self.some_of(items, false))
+            }
+            Op::If(_, then, otherwise) => self.union([&**then, &**otherwise]),
+            Op::Sequence(parts) | Op::Set(SetOp::Union, parts) => self.union(parts),
+            Op::Set(_, parts) => self.union(parts.first()),
+            Op::CallBuiltin(builtin, args, _) => self.call(builtin, args),
+            _ => None,
+        }
+    }
+
+    /// The items of an operand, or else the context item.
+    pub(super) fn operand(&mut self, operand: Option<&Plan>) -> Option<Items> {
+        match operand {
+            Some(operand) => self.items(operand),
+            None => self.focus.clone(),
+        }
+    }
+
+    fn node(&mut self, operand: Option<&Plan>) -> Option<Items> {
+        self.operand(operand).filter(|items| items.conversion == Conversion::Node)
+    }
+
+    pub(super) fn step(&mut self, from: &Items, step: &Step) -> Option<Items> {
+        let (axis, test, predicates) = match step {
+            _ if from.conversion != Conversion::Node => return None,
+            Step::Axis { axis, test, predicates } => (*axis, test, predicates),
+            Step::Each(each) => return self.mapped(from, each),
+            Step::Route(..) => return None,
+        };
+        let mut found = self.nodes_at(from.place.step(axis, test));
+        let is_attribute = found.place.kind == Kind::Attribute && !found.place.any_namespace;
+        found.is_single = from.is_single && (is_attribute || predicates.iter().any(is_position));
+        if predicates.iter().all(is_position) {
+            let key = (from.identity, format!("{axis:?}{test:?}{predicates:?}"));
+            found.identity = *self.steps.entry(key).or_insert(found.identity);
+        }
+        Some(found)
+    }
+
+    /// The items of `input ! each`.
+    fn mapped(&mut self, input: &Items, each: &Plan) -> Option<Items> {
+        let one = self.one_of(input);
+        let own = one.identity;
+        let outer = self.focus.replace(one);
+        let found = self.items(each);
+        self.focus = outer;
+        let found = found?;
+        let identity = if found.identity == own { input.identity } else { self.new_identity() };
+        let is_single = input.is_single && found.is_single;
+        Some(Items { is_single, is_present: input.is_present && found.is_present, identity, ..found })
+    }
+
+    fn union<'p>(&mut self, parts: impl IntoIterator<Item = &'p Plan>) -> Option<Items> {
+        let mut parts = parts.into_iter().filter(|part| !matches!(part.op, Op::Const(Sequence::Empty)));
+        let mut all = self.items(parts.next()?)?;
+        for part in parts {
+            let next = self.items(part).filter(|next| next.conversion == all.conversion)?;
+            all.place = all.place.union(&next.place);
+            all.has_default |= next.has_default;
+        }
+        Some(self.some_of(all, false))
+    }
+
+    fn call(&mut self, builtin: &Builtin, args: &[Plan]) -> Option<Items> {
+        match (builtin.entry.namespace, builtin.entry.local) {
+            (FN_NAMESPACE, "exactly-one" | "zero-or-one") => Some(Items { is_single: true, ..self.items(&args[0])? }),
+            (FN_NAMESPACE, name @ ("head" | "tail" | "reverse" | "unordered" | "subsequence" | "one-or-more")) => {
+                self.items(&args[0]).map(|items| self.some_of(items, name == "head"))
+            }
+            (FN_NAMESPACE, "root") => self.node(args.first()).map(|_| self.nodes_at(Place::document())),
+            (DATABASE_NAMESPACE | SLEEPYCAT_NAMESPACE, "metadata") | (FN_NAMESPACE, "doc-metadata") => {
+                let (key, node) = args.split_last()?;
+                self.node(node.first())?;
+                // Keys with this prefix are computed by the database, and no index has them.
+                let key = constant(key)?.as_text().filter(|key| !key.starts_with("dbxml:"))?;
+                let place = Place { kind: Kind::Metadata, name: Some(QName::local(key.clone())), ..Place::default() };
+                Some(Items { conversion: Conversion::Untyped, ..self.nodes_at(place) })
+            }
+            _ => None,
+        }
+    }
+}
