@@ -3,8 +3,23 @@
 use phoenixmldb_client::v1::QueryOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
 
-/// This comment mentions `collection()`, which makes the planner fetch the documents and evaluate the query in one place.
-pub const FETCHED: &str = " (: collection() :)";
+/// The same query, evaluated on the coordinator over all documents: the planner cannot see through a dynamic call.
+#[must_use]
+pub fn fetched(query: &str) -> String {
+    const FN: &str = "http://www.w3.org/2005/xpath-functions";
+    let mut pieces = query.split("collection(");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for rest in pieces {
+        if text.ends_with(['-', ':']) {
+            text += "collection(";
+        } else {
+            let arity = usize::from(!rest.starts_with(')'));
+            text += &format!("Q{{{FN}}}function-lookup(Q{{{FN}}}QName('{FN}', 'collection'), {arity})(");
+        }
+        text += rest;
+    }
+    text
+}
 
 /// Text, kind and document of each item, or the codes of the error.
 pub type Answer = Result<Vec<(String, String, String)>, (Code, String)>;

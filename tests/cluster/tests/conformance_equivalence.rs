@@ -11,7 +11,7 @@
 use futures::StreamExt;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
+use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, is_long_run, skipped, turn};
 use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
 use phoenixmldb_conformance::{lists, locate};
@@ -124,7 +124,7 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
 
     let step = if is_long_run() { 1 } else { SAMPLE };
     let compared = futures::stream::iter(queries.iter().step_by(step)).map(|(case, query)| async move {
-        let (expected, _) = answer(client, &format!("{query}{FETCHED}")).await;
+        let (expected, _) = answer(client, &fetched(query)).await;
         let (found, is_split) = answer(client, query).await;
         let difference = (found != expected).then(|| {
             let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));

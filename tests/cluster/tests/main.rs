@@ -25,6 +25,7 @@ mod failover;
 mod fair_sharing;
 mod filtered_queries;
 mod full_disk;
+mod generated_queries;
 mod grpc;
 mod grpcurl;
 mod import_export;

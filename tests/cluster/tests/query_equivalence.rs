@@ -4,7 +4,7 @@
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
-use phoenixmldb_cluster_tests::answers::{self, Answer, FETCHED};
+use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client, formed, healthy, is_long_run, turn};
 use phoenixmldb_local::orders;
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
@@ -350,7 +350,7 @@ async fn queries_give_the_same_result_on_any_number_of_shards() {
         assert!(plan.contains("joined"), "{query}: {plan}");
     }
     for (query, begins) in QUERIES.iter().chain(JOINS) {
-        let expected = answer(&one, &format!("{query}{FETCHED}")).await;
+        let expected = answer(&one, &fetched(query)).await;
         let first = match &expected {
             Ok(items) => items.first().map(|(text, ..)| text.clone()).unwrap_or_default(),
             Err((_, code)) => code.clone(),

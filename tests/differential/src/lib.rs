@@ -1,0 +1,17 @@
+//! The differential test of the query planner: a generator of writes and queries, and a model that answers the queries
+//! with the engine alone. Neither does I/O. The drivers are the cluster test `generated_queries` and the planner's own
+//! test of the same name.
+
+#![allow(missing_docs)] // only our own tests import this crate
+
+mod case;
+mod conditions;
+mod model;
+mod queries;
+mod random;
+mod schema;
+
+pub use case::{Answer, Case, Tally, Variable};
+pub use model::Model;
+pub use queries::Generator;
+pub use schema::{CONTAINERS, Container, MODULE, MODULE_NAMESPACE, Write};

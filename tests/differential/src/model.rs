@@ -1,0 +1,101 @@
+//! The reference: all documents in memory, and evaluation by the engine without planner or optimizer.
+
+use crate::case::{Answer, Case};
+use crate::schema::{CONTAINERS, MODULE, Write};
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::serialize::xml::to_xml;
+use phoenixmldb_xdm::update::PendingUpdates;
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, ParseOptions, QName, Sequence, Str, parse_xml};
+use phoenixmldb_xquery::{DynamicContext, Options, Query, Resolver};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A container and the name of a document in it.
+type Address = (&'static str, String);
+
+/// The parsed documents. Trees are ordered by their creation, so all are parsed again after a write.
+struct Trees(BTreeMap<Address, Node>);
+
+impl Resolver for Trees {
+    fn is_collection_name(&self, text: &str) -> bool {
+        CONTAINERS.iter().any(|container| container.name == text)
+    }
+
+    fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
+        let name =
+            uri.filter(|name| self.is_collection_name(name)).ok_or_else(|| fail("FODC0002", "no such container"))?;
+        let documents = self.0.iter().filter(|((container, _), _)| *container == name);
+        Ok(documents.map(|(_, root)| Item::Node(root.clone())).collect())
+    }
+
+    fn module(&self, _: &str, _: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
+        Ok(vec![(None, MODULE.to_owned())])
+    }
+}
+
+#[derive(Default)]
+pub struct Model {
+    texts: BTreeMap<Address, String>,
+    trees: Option<Arc<Trees>>,
+}
+
+impl Model {
+    pub fn apply(&mut self, write: &Write) {
+        let address = (write.container, write.name.clone());
+        match &write.text {
+            Some(text) => self.texts.insert(address, text.clone()),
+            None => self.texts.remove(&address),
+        };
+        self.trees = None;
+    }
+
+    /// The names and texts of a container's documents, in the order of their names.
+    pub fn documents(&self, container: &str) -> impl Iterator<Item = (&str, &str)> {
+        let own = self.texts.iter().filter(move |((of, _), _)| *of == container);
+        own.map(|((_, name), text)| (name.as_str(), text.as_str()))
+    }
+
+    fn trees(&mut self) -> Arc<Trees> {
+        let parse = |(address, text): (&Address, &String)| {
+            let tree = parse_xml(text.as_bytes(), &ParseOptions::default()).expect("documents are well-formed");
+            (address.clone(), Node::root_of(&tree))
+        };
+        self.trees.get_or_insert_with(|| Arc::new(Trees(self.texts.iter().map(parse).collect()))).clone()
+    }
+
+    /// Panics if the query does not compile, which is a fault of the generator.
+    fn run(&mut self, case: &Case) -> Result<(Sequence, PendingUpdates)> {
+        let trees = self.trees();
+        let options = Options { optimize: false, ..Options::default() };
+        let query = Query::compile(&case.text, &options, &*trees).unwrap_or_else(|error| panic!("{case}\n{error}"));
+        let mut context = DynamicContext::new(Moment::DEFAULT, trees);
+        for variable in &case.variables {
+            let target = AtomicType::from_local_name(variable.type_name).expect("variables have built-in types");
+            let typed = |text: &String| Atomic::string(text.as_str()).cast_as(target, &|_| None).map(Item::Atomic);
+            let values: Vec<Item> = variable.values.iter().map(typed).collect::<Result<_>>()?;
+            context.variables.insert(QName::local(variable.name.as_str()), Sequence::from(values));
+        }
+        query.update(&context)
+    }
+
+    pub fn answer(&mut self, case: &Case) -> Answer {
+        let text = |item: Item| match &item {
+            Item::Node(node) => Ok(to_xml(node)),
+            _ => item.string_value().map(|text| text.to_string()),
+        };
+        self.run(case).and_then(|(items, _)| items.iter().map(text).collect()).map_err(|error| error.to_string())
+    }
+
+    /// Applies an updating query. Returns false, and changes nothing, if it fails.
+    pub fn update(&mut self, case: &Case) -> bool {
+        let Ok(applied) = self.run(case).and_then(|(_, updates)| updates.apply(true)) else { return false };
+        let trees = self.trees();
+        for (old, new) in applied.trees {
+            let stored = trees.0.iter().find(|(_, root)| Arc::ptr_eq(&root.tree, &old));
+            let ((container, name), _) = stored.expect("only stored documents are updated");
+            self.apply(&Write { container, name: name.clone(), text: Some(to_xml(&Node::root_of(&new))) });
+        }
+        true
+    }
+}
