@@ -15,7 +15,7 @@ use crate::heartbeat::{Heartbeat, groups_not_following};
 use crate::limits::TRANSFER_ASK_MS;
 use crate::openraft_errors::raft_error;
 use crate::peer::Peer;
-use crate::quorum::{Voters, count_votes, repeat_until_answered};
+use crate::quorum::{Voters, count_votes, is_majority, repeat_until_answered};
 use crate::transport::{Kind, Lane, TransportError};
 use crate::type_config::encode;
 use bytes::Bytes;
@@ -46,6 +46,9 @@ impl RaftGroup {
         if planted::on(Bug::ReadWithoutBarrier) {
             return self.leadership().map(drop).ok_or(GroupError::NotLeader { leader: self.leader() });
         }
+        if self.leads_alone() {
+            return Ok(());
+        }
         let limit = Duration::from_millis(self.timing().election_timeout_max_ms * 2);
         let group = self.clone();
         let confirm = move || {
@@ -53,6 +56,16 @@ impl RaftGroup {
             async move { group.confirm_leadership(limit).await }
         };
         self.barriers().wait(confirm).await
+    }
+
+    /// Whether a read barrier has nothing to wait for: this leader is the only voter, and has applied all that is committed.
+    #[must_use]
+    pub fn leads_alone(&self) -> bool {
+        self.claim().is_some_and(|Claim { term, voters, commit_index }| {
+            let applied = self.raft().metrics().borrow_watched().last_applied.map_or(0, |applied| applied.index);
+            let is_only_voter = voters.others.is_empty() && is_majority(&voters.sets, |id| *id == voters.own);
+            is_only_voter && self.log().vote().leader_id.term == term && applied >= commit_index
+        })
     }
 
     async fn confirm_leadership(&self, limit: Duration) -> Result<(), GroupError> {

@@ -5,24 +5,27 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::error::CoordinatorError;
-use crate::kept_queries::KeptQueries;
 use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
 use crate::memory_pool::{MemoryReservation, QueryAdmission};
 use crate::query::compiled::{CompileKey, CompiledQuery};
+use crate::query_cache::QueryCache;
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::shards::transport::{ControlPlane, Read, ReadConsistency, ShardTransport, TransportError};
 use crate::slow_queries::SlowQueries;
+use crate::spill_space::SpillSpace;
 use crate::transactions::table::TransactionTable;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
+use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::collections::HashSet;
 use std::future::Future;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -36,9 +39,11 @@ pub struct Coordinator {
     transactions: Arc<TransactionTable>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
+    spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
-    kept_queries: Arc<KeptQueries<CompileKey, CompiledQuery>>,
+    compiled_queries: Arc<QueryCache<CompileKey, CompiledQuery>>,
+    fragment_plans: Arc<QueryCache<(), Arc<FragmentPlan>>>,
     /// The disks of the peers that have answered the generation probe.
     probed_peers: Arc<Mutex<HashSet<RaftId>>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
@@ -60,9 +65,11 @@ impl Coordinator {
             transactions: Arc::default(),
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
+            spill_space: None,
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
-            kept_queries: Arc::default(),
+            compiled_queries: Arc::default(),
+            fragment_plans: Arc::default(),
             probed_peers: Arc::default(),
             kept_trees: None,
             has_stale_fallback: false,
@@ -87,6 +94,16 @@ impl Coordinator {
     #[must_use]
     pub fn with_queries_bytes_max(self, bytes: u64) -> Self {
         Self { queries: QueryAdmission::new(QUERIES_MAX, bytes), ..self }
+    }
+
+    /// Lets large sorts spill to unnamed temporary files in this directory.
+    #[must_use]
+    pub fn with_spill_directory(self, directory: PathBuf) -> Self {
+        Self { spill_space: Some(Arc::new(SpillSpace::new(directory, crate::limits::SPILLED_BYTES_MAX))), ..self }
+    }
+
+    pub(crate) fn spill_space(&self) -> Option<&Arc<SpillSpace>> {
+        self.spill_space.as_ref()
     }
 
     /// Sets another time from which queries are logged as slow; `None`: none is.
@@ -115,8 +132,18 @@ impl Coordinator {
         &self.probed_peers
     }
 
-    pub(crate) fn kept_queries(&self) -> &KeptQueries<CompileKey, CompiledQuery> {
-        &self.kept_queries
+    pub(crate) fn compiled_queries(&self) -> &QueryCache<CompileKey, CompiledQuery> {
+        &self.compiled_queries
+    }
+
+    /// The plan of a fragment, from the cache that this coordinator shares with the replicas of its node.
+    pub fn fragment_plan(&self, text: &str) -> phoenixmldb_xdm::error::Result<Arc<FragmentPlan>> {
+        if let Some(plan) = self.fragment_plans.get(text, &()) {
+            return Ok(plan);
+        }
+        let plan = Arc::new(FragmentPlan::analyze(text)?);
+        self.fragment_plans.put(text, (), &plan);
+        Ok(plan)
     }
 
     pub(crate) fn slow_queries(&self) -> &SlowQueries {

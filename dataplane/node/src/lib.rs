@@ -15,13 +15,12 @@
 //! | [`replicas`] | the shards and the clock group on this node: opened as the cluster map says, written, read |
 //! | `transactions` | steps of transactions, and locks that are in the way |
 //! | `maintenance` | background work of a shard's leader: recovery, retention, garbage collection |
-//! | [`fragment`] | evaluates a part of a query over the documents of a replica |
+//! | `automatic_indexes` | asks for indexes on the paths that queries repeatedly filter on |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
-//! | `snapshot`, `recent_commits` | sends the state of a shard to another node, and installs one; what was committed lately |
+//! | `snapshot` | sends the state of a shard to another node, and installs one |
 //! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
 //! | `seed` | builds new replicas from a staged backup |
-//! | `repair` | replaces a damaged block by that of another copy |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
@@ -33,17 +32,15 @@
 // Only the program and the simulation import this crate. Its names have to speak for themselves.
 #![allow(missing_docs)]
 
+mod automatic_indexes;
 pub mod data_node;
 mod error;
-pub mod fragment;
 pub mod limits;
 pub mod machine;
 mod maintenance;
 mod memory;
 pub mod metrics;
-mod recent_commits;
 mod reclaim;
-mod repair;
 pub mod replicas;
 pub mod rpc;
 mod seed;

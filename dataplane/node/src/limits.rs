@@ -1,5 +1,8 @@
 //! Bounds of a data node, each with its unit and reason.
 
+use phoenixmldb_executor::limits::FRAGMENTS_OPEN_MAX;
+pub use phoenixmldb_executor::limits::RECENT_COMMITS_BYTES_MAX;
+
 /// Attempts of one write whose timestamp was overtaken, in attempts. The latch makes even a second attempt rare.
 pub const SUPERSEDED_ATTEMPTS_MAX: u32 = 8;
 
@@ -51,6 +54,12 @@ pub const QUERY_CONNECTIONS_MAX: usize = 4;
 
 /// Unread bytes that another node may send of one answer, in bytes: a few parts of a fragment's result.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+
+/// Unread bytes that another node may send for one shard of a fragment request, in bytes: as much as for a request of its own.
+pub const SHARD_WINDOW_BYTES: u64 = STREAM_WINDOW_BYTES as u64;
+
+/// What a part takes of that window beyond its encoded size, in bytes: its memory in a queue. Both nodes have to agree on it.
+pub const PART_OVERHEAD_BYTES: u64 = 256;
 
 /// Unread bytes of all answers on one connection, in bytes: room for every fragment that may be open there. With less,
 /// answers that wait to be merged would keep out the one answer that the merge needs next.
@@ -107,118 +116,14 @@ pub const QUERY_ITEMS_PER_MESSAGE: usize = 256;
 /// milliseconds.
 pub const INITIALISE_AFTER_MS: u64 = 1_000;
 
-/// Unsent results of one fragment, or unsent documents of one scan, in bytes; beyond it the thread waits. Multiplied by
-/// the shards of a query, this is the memory that a slow reader occupies. One item may be larger.
-pub const FRAGMENT_BYTES_BUFFERED: usize = 1 << 20;
-
-/// Text of the items in one part of a fragment's result, in bytes: several parts fit into the buffer. One item may be
-/// larger.
-pub const FRAGMENT_PART_BYTES: usize = 128 << 10;
-
-/// Documents that an aggregate evaluates together, in documents: enough that starting the evaluation costs little.
-pub const AGGREGATED_DOCUMENTS_MAX: usize = 256;
-
-/// Text of the documents that an aggregate evaluates together, in bytes. Multiplied by the fragments that run at the
-/// same time, this is the memory of all aggregates. One document may be larger.
-pub const AGGREGATED_BYTES_MAX: u64 = 1 << 20;
-
-/// Values that a fragment remembers to send each one once, in values. The coordinator removes what comes twice after that.
-pub const DISTINCT_REMEMBERED_MAX: usize = 100_000;
-
-/// Fewest tuples that a fragment keeps before it looks for those that it can leave out, in tuples: sorting them takes
-/// less time than finding them.
-pub const FIRST_TUPLES_KEPT_MIN: usize = 1_000;
-
-/// Documents and results that a fragment keeps while it looks for the first ones, in bytes. Multiplied by the fragments
-/// that run at the same time, this is the memory of all such queries.
-pub const FIRST_BYTES_KEPT_MAX: u64 = 32 << 20;
-
-/// Documents that a scan lists at once, in documents. A view of the database lives that long.
-pub const SCAN_PAGE_DOCUMENTS: usize = 256;
-
-/// Postings read to select documents, in postings: beyond it, evaluating all documents costs little more.
-pub const POSTINGS_READ_MAX: usize = 50_000;
-
 /// Documents whose values for a new index travel in one log entry, in documents: applying them takes some milliseconds.
 pub const INDEXED_PAGE_DOCUMENTS: usize = 256;
 
 /// Documents that are read for one such entry, in bytes: beyond it the entry ends earlier.
 pub const INDEXED_PAGE_BYTES: usize = 4 << 20;
 
-/// Commits that a replica remembers, in bytes: some thousands, so that a query after an import looks through the keys of the
-/// container instead.
-pub const RECENT_COMMITS_BYTES_MAX: usize = 512 << 10;
-
-/// Part of the documents up to which a query looks for them one by one, in documents of a container for each of them: reading all
-/// in their order costs less beyond it.
-pub const SELECTED_PART_MAX: usize = 4;
-
-/// Part of the documents from which a repeated query runs over a projection although an index names them, in documents of a container
-/// for each of them: looking at a document costs about as much as passing a hundred in a projection.
-pub const PROJECTED_PART_MIN: u64 = 100;
-
-/// Part of its time that a query may spend on a projection that it can do without, in milliseconds left for each that it spends: the
-/// rest is for its answer.
-pub const PROJECTING_TIME_PART_MAX: u32 = 3;
-
-/// Documents that a query looks for one by one in any container, in documents.
-pub const SELECTED_DOCUMENTS_MIN: usize = 64;
-
-/// Memory of decoded documents for each byte of the values that queries have compared, in bytes: the values of one element take a
-/// hundredth of what its documents take.
-pub const DECODED_PER_VALUE_BYTES: u64 = 8;
-
-/// Memory of decoded documents for each byte of projections, in bytes. Most queries look at a tenth of their documents.
-pub const DECODED_PER_PROJECTION_BYTES: u64 = 4;
-
-/// Tree of one segment of a projection, in bytes: thousands of small documents. What a query holds while it runs over one is a small
-/// multiple, and a changed document has it copied.
-pub const PROJECTION_SEGMENT_BYTES: usize = 1 << 20;
-
-/// Memory of a segment with the paths and values that queries look up in it, in multiples of its tree.
-pub const PROJECTION_SUMMARY_FACTOR: usize = 2;
-
-/// Time after which a projection that was too large is tried again, in milliseconds. It takes reading documents in vain.
-pub const PROJECTION_RETRIED_MS: u64 = 600_000;
-
-/// Elements and attributes whose values one query notes for later ones, in names: few queries compare more, and every document
-/// is searched for each.
-pub const NOTED_CONDITIONS_MAX: usize = 4;
-
-/// Changed documents up to which a kept count is corrected, in documents; beyond it all keys are counted again.
-pub const COUNT_CORRECTED_MAX: usize = 1_000;
-
-/// Containers whose number of documents is kept, in containers and shards: some ten thousand containers on sixteen
-/// shards, in a few megabytes.
-pub const COUNTS_KEPT_MAX: usize = 1 << 17;
-
 /// Decoded documents that are kept when the size of the memory is not known, in bytes: a sixteenth of a small server.
 pub const DECODED_BYTES_DEFAULT: u64 = 256 << 20;
-
-/// Memory that a decoded document takes for each name of its elements and attributes, in bytes: the name itself, and its
-/// entries in two hash tables.
-pub const DECODED_NAME_BYTES: u64 = 200;
-
-/// Memory of a large decoded document with the summary of its paths and values, in multiples of the document alone.
-pub const DECODED_SUMMARY_FACTOR: u64 = 3;
-
-/// Tables of names that decoded documents share, in tables: some for each of a thousand kinds of documents.
-pub const NAME_TABLES_MAX: usize = 4_096;
-
-/// How often a large decoded document is served before it is decoded anew, in times. Each query may add values of other
-/// paths to its summary, which would grow without a bound.
-pub const DECODED_USES_MAX: u32 = 100;
-
-/// Memory for counters that tell which decoded documents are asked for often, in bytes, one for each counter: enough for a
-/// hundred thousand documents, and little beside them.
-pub const FREQUENCY_BYTES: usize = 1 << 17;
-
-/// Fragments and scans that use a processor at the same time on a node, in threads; the others wait.
-pub const FRAGMENTS_RUNNING_MAX: usize = 16;
-
-/// Open fragments and scans on a node, in threads; more are refused. Most of them wait for their readers. The runtime
-/// has 512 threads for blocking work, and other work needs some of them.
-pub const FRAGMENTS_OPEN_MAX: usize = 384;
 
 /// Window over which the load of a node is measured, in milliseconds: long enough for a percentile, short enough to
 /// follow.
@@ -296,40 +201,6 @@ pub const UPLOADS_MAX: usize = 8;
 /// Longest wait for the next piece of such a stream, in milliseconds: a client that stands still must not keep its place.
 pub const UPLOAD_SILENCE_MS_MAX: u64 = 60_000;
 
-/// Memory that a query reserves for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
-pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
-
-/// Different paths in the summary of a container on one shard, in paths. Where keys of objects are data there are more, and a summary
-/// would be as large as the documents.
-pub const SUMMARY_PATHS_MAX: usize = 16_384;
-
-/// Longest value of which a path summary notes whether it is a number, in bytes: longer ones are taken for none.
-pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
-
-/// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
-pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
-
-/// Memory of decoded documents for each byte of the outlines of blocks, in bytes: an outline takes a fiftieth of its block.
-pub const DECODED_PER_OUTLINE_BYTES: u64 = 16;
-
-/// Fewest blocks of a document for a fragment to keep their outlines, in blocks: of fewer it would seldom leave one out.
-pub const OUTLINED_BLOCKS_MIN: usize = 16;
-
-/// Documents that a fragment takes from the end of an index, beside twice as many as it wants items, in documents: enough for the values of a
-/// day or a status. Beyond it the kept parts are faster.
-pub const ORDERED_DOCUMENTS_MAX: usize = 256;
-
-/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: one document after
-/// the other takes about ten times as long as all together.
-pub const ORDERED_PART_MAX: usize = 16;
-
-/// Rows that a fragment may take in that order from any projection, in rows: they take a millisecond.
-pub const ORDERED_ROWS_MIN: usize = 256;
-
-/// Orders of values that a segment of a projection keeps, in orders: few applications sort the same parts by more keys. Each takes a tenth
-/// of the segment at most.
-pub const SORTED_COLUMNS_MAX: usize = 4;
-
 /// Replicas that a node seeds from a staged backup at a time: one waits for the network while another writes.
 pub const SEEDS_RUNNING_MAX: usize = 2;
 
@@ -349,3 +220,62 @@ pub const DIRECTORY_REPAIR_PAGE_MS_MAX: u64 = 25_000;
 /// Time between two probes of peers while the cluster map has no generation, in milliseconds: less than an operator
 /// takes between the nodes of a rolling upgrade.
 pub const GENERATION_PROBE_INTERVAL_MS: u64 = 250;
+
+/// Time between two reviews of the conditions that queries have used, in milliseconds: short beside an index build.
+pub const INDEX_REVIEW_INTERVAL_MS: u64 = 250;
+
+/// Fewest uses of a condition that justify an automatic index, in uses: one or two may be someone exploring.
+pub const AUTOMATIC_INDEX_USES_MIN: u64 = 3;
+
+/// Smallest scan that an automatic index replaces, in documents: a smaller one takes only a few milliseconds.
+pub const AUTOMATIC_INDEX_SCAN_DOCUMENTS_MIN: u64 = 1_000;
+
+/// Scans that the uses of a condition must add up to before it is indexed, in documents: the smaller a container, the more
+/// uses it takes to justify slower writes.
+pub const AUTOMATIC_INDEX_SAVED_DOCUMENTS_MIN: u64 = 30_000;
+
+/// Text that counts as one more document in the cost of a scan, in bytes: decoding it takes as long as finding a document.
+pub const SCAN_DOCUMENT_BYTES: u64 = 4 << 10;
+
+/// Most documents that a condition may select to be indexed, in percent: reading more one by one saves little.
+pub const AUTOMATIC_INDEX_SELECTED_PERCENT_MAX: u64 = 10;
+
+/// Estimated size up to which an automatic index may be larger than its container, in bytes: the entries of short
+/// documents are, until they are compressed.
+pub const AUTOMATIC_INDEX_SMALL_BYTES_MAX: u64 = 256 << 20;
+
+/// Candidates on a shard up to which a query that used an index needs no further one, in documents: about a millisecond.
+pub const WELL_INDEXED_DOCUMENTS_MAX: u64 = 64;
+
+/// Conditions whose uses a node counts, in conditions: the least recently used one makes room.
+pub const TRACKED_CONDITIONS_MAX: usize = 1_024;
+
+/// Time without a use after which a condition's count is forgotten, in milliseconds: daily queries still add up.
+pub const TRACKED_CONDITION_IDLE_MS_MAX: u64 = 36 * 3_600_000;
+
+/// Recent uses of a condition whose values are kept, in uses: a single one may be atypical.
+pub const CONDITION_EXAMPLES_MAX: usize = 4;
+
+/// Values kept of one such use, in ranges: a batch of join keys has thousands, each as selective as the next.
+pub const EXAMPLE_RANGES_MAX: usize = 8;
+
+/// Text of the values kept of one such use, in bytes: an index stores only the start of a value.
+pub const EXAMPLE_BYTES_MAX: usize = 4 << 10;
+
+/// Documents sampled to estimate selectivity and index size, in documents: the standard error is then about 2 in 100.
+pub const SAMPLED_DOCUMENTS_MAX: usize = 256;
+
+/// Smallest sample that supports an estimate, in documents: with fewer, any condition may look selective.
+pub const SAMPLED_DOCUMENTS_MIN: u64 = 8;
+
+/// Text of the sampled documents, in bytes: decoding it takes a fraction of a second.
+pub const SAMPLED_BYTES_MAX: u64 = 16 << 20;
+
+/// Shortest time between two samples for one condition, in milliseconds: a container that is being loaded changes quickly.
+pub const SAMPLE_PAUSE_MS_MIN: u64 = 2_000;
+
+/// Pause after a sample, in multiples of the time that it took: unselective conditions cost a two-hundredth of a thread.
+pub const SAMPLE_PAUSE_MAX: u64 = 200;
+
+/// Longest wait for the control plane to record automatic indexes, in milliseconds: longer than an election.
+pub const INDEX_REPORT_MS_MAX: u64 = 5_000;

@@ -4,8 +4,9 @@
 //! separates the two. Damaged data is a fault and stops the replica.
 
 use crate::error::storage_fault;
-use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller, StateChanges};
+use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller};
 use bytes::Bytes;
+use phoenixmldb_executor::StateChanges;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_shard::clock::ClockState;
 use phoenixmldb_shard::txn::TxnCommand;
@@ -108,7 +109,7 @@ impl ReplicatedState for ShardMachine {
         overlay.put(Cf::Meta, self.position_key(), position.to_vec());
         let batch = overlay.into_batch();
         drop(view);
-        self.installer.changes.commits.record(&batch);
+        self.installer.changes.record(&batch);
         if !self.kv.write_now(&batch).map_err(&broken)? {
             blocking(|| self.kv.write(batch)).map_err(&broken)?;
         }

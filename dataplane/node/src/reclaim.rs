@@ -150,7 +150,7 @@ pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
         }
         if Instant::now() < sweep_until {
             let is_deleted = |id: ContainerId| id.base() < below && !live.contains(&id.base());
-            blocking(|| replicas.fragments().evict_containers(&is_deleted));
+            blocking(|| replicas.executor().caches().evict_containers(&is_deleted));
         }
     }
 }

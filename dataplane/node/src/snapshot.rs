@@ -7,14 +7,13 @@
 //! ```
 //!
 //! An installation is too large for one atomic batch. The rename makes it one step all the same: before the rename the
-//! old state is complete, after it the new state is certain. An [`InstallGuard`] tells readers that the state was
+//! old state is complete, after it the new state is certain. An `InstallGuard` tells readers that the state was
 //! replaced under them.
 
 use crate::error::storage_fault;
 use crate::limits::{SNAPSHOT_CHUNKS_BUFFERED_MAX, SNAPSHOT_WRITE_REST_PERCENT};
-use crate::recent_commits::RecentCommits;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_executor::{RunningInstall, StateChanges};
 use phoenixmldb_raft::{SnapshotReader, StateFault, lower_priority};
 use phoenixmldb_shard::snapshot::{self, SnapshotCursor};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -24,67 +23,9 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
-
-/// What changes the state of one replica: commits, and installations that replace all of it.
-#[derive(Debug, Default)]
-pub(crate) struct StateChanges {
-    /// Counts the begins and ends of installations; odd while one runs.
-    installs: AtomicU64,
-    pub(crate) commits: RecentCommits,
-}
-
-/// Proves to a reader that no installation has replaced the shard's state since the guard was taken.
-#[derive(Clone, Debug)]
-pub(crate) struct InstallGuard {
-    changes: Arc<StateChanges>,
-    seen: u64,
-}
-
-impl StateChanges {
-    pub(crate) fn new(recent_commits_bytes_max: usize) -> Self {
-        Self { installs: AtomicU64::new(0), commits: RecentCommits::new(recent_commits_bytes_max) }
-    }
-
-    /// Take the guard before the first view of the database.
-    #[must_use]
-    pub(crate) fn guard(self: &Arc<Self>) -> InstallGuard {
-        InstallGuard { changes: self.clone(), seen: self.installs.load(Ordering::Acquire) }
-    }
-
-    fn step(&self) {
-        self.installs.fetch_add(1, Ordering::AcqRel);
-    }
-}
-
-impl InstallGuard {
-    /// True if all views taken since the guard show one and the same complete state.
-    #[must_use]
-    pub(crate) fn is_intact(&self) -> bool {
-        self.seen.is_multiple_of(2) && self.changes.installs.load(Ordering::Acquire) == self.seen
-    }
-
-    /// The commits that the replica has applied lately.
-    #[must_use]
-    pub(crate) fn commits(&self) -> &RecentCommits {
-        &self.changes.commits
-    }
-
-    /// The number of the state that an intact guard belongs to. A state that replaces it has another number.
-    #[must_use]
-    pub(crate) fn state(&self) -> u64 {
-        self.seen
-    }
-
-    /// Error: a view taken since the guard may show a state that was half replaced.
-    pub(crate) fn check(&self) -> Result<(), TransportError> {
-        let refused = || TransportError::Unreachable("the replica is installing a snapshot".to_owned());
-        if self.is_intact() { Ok(()) } else { Err(refused()) }
-    }
-}
 
 /// A snapshot on its way to another node. A view borrows the database, so a thread that owns both reads the chunks.
 pub(crate) struct OutgoingSnapshot {
@@ -245,23 +186,6 @@ pub(crate) fn remove_state(kv: &dyn Kv, shard: ShardId, changes: &StateChanges) 
     let mut batch = Batch::default();
     snapshot::clear(&mut batch, shard);
     kv.write(batch).and_then(|()| kv.flush()).map_err(storage_fault("removing a shard replica"))
-}
-
-/// Counts an installation's begin, and its end when dropped.
-struct RunningInstall<'a>(&'a StateChanges);
-
-impl<'a> RunningInstall<'a> {
-    fn begin(changes: &'a StateChanges) -> Self {
-        changes.step();
-        Self(changes)
-    }
-}
-
-impl Drop for RunningInstall<'_> {
-    fn drop(&mut self) {
-        self.0.commits.clear();
-        self.0.step();
-    }
 }
 
 #[cfg(test)]

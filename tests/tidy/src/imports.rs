@@ -1,9 +1,9 @@
 //! Finds circles of imports between the files of a crate: files that cannot be understood one after the other.
 //!
 //! A file imports another one when it names an item that is defined there, in a `use` declaration or in a path such as
-//! `crate::error::fail`. Re-exports are followed to the definition. What a `mod.rs` or a crate root takes from the
-//! files of its own folder does not count, because to everybody else the folder is one module. Reads text and expands
-//! no macros.
+//! `crate::error::fail`. Re-exports are followed to the definition. A `mod.rs` or a crate root and the files of its
+//! folder may import each other, because to everybody else the folder is one module; but a circle that leaves the
+//! folder counts. Reads text and expands no macros.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,6 +17,8 @@ type Module = Vec<String>;
 struct Source {
     /// Names that `use` declarations bring into the file, each with its path.
     names: Vec<(String, Vec<String>)>,
+    /// The names among them that the file re-exports.
+    exported: BTreeSet<String>,
     /// Paths in the code that begin with `crate`, `super` or `self`.
     paths: Vec<Vec<String>>,
 }
@@ -120,7 +122,14 @@ fn parse(text: &str) -> Source {
     while at < tokens.len() {
         match tokens[at] {
             // `use<'a>` is part of a type.
-            "use" if tokens.get(at + 1) != Some(&"<") => at = use_tree(&tokens, at + 1, &[], &mut source.names),
+            "use" if tokens.get(at + 1) != Some(&"<") => {
+                let is_export = at > 0 && ["pub", ")"].contains(&tokens[at - 1]);
+                let known = source.names.len();
+                at = use_tree(&tokens, at + 1, &[], &mut source.names);
+                source
+                    .exported
+                    .extend(source.names[known..].iter().filter(|_| is_export).map(|(name, _)| name.clone()));
+            }
             "crate" | "super" | "self" if tokens.get(at + 1) == Some(&"::") => {
                 let mut path = vec![tokens[at].to_owned()];
                 while let (Some(&"::"), Some(next)) = (tokens.get(at + 1), tokens.get(at + 2)) {
@@ -206,10 +215,25 @@ fn definition(sources: &BTreeMap<Module, Source>, from: &Module, path: &[String]
 }
 
 fn circles_of(sources: &BTreeMap<Module, Source>) -> Vec<Vec<String>> {
+    let is_one_folder = |circle: &Vec<Module>| circle.iter().all(|member| member.starts_with(&circle[0]));
+    let through_folders = components(sources, true).into_iter().filter(|circle| !is_one_folder(circle));
+    let mut circles: BTreeSet<Vec<Module>> = through_folders.collect();
+    let is_new = |circle: &Vec<Module>| !circles.iter().any(|known| known.contains(&circle[0]));
+    let between_files: Vec<Vec<Module>> = components(sources, false).into_iter().filter(is_new).collect();
+    circles.extend(between_files);
+    circles.iter().map(|circle| circle.iter().map(|member| member.join("/")).collect()).collect()
+}
+
+/// The sets of modules that all reach each other. `into_folders` counts what a module uses from its own folder.
+fn components(sources: &BTreeMap<Module, Source>, into_folders: bool) -> BTreeSet<Vec<Module>> {
     let imports_of = |(module, source): (&Module, &Source)| {
-        let paths = source.names.iter().map(|(_, path)| path).chain(&source.paths);
-        let found = paths.filter_map(|path| definition(sources, module, path, 8));
-        (module.clone(), found.filter(|found| !found.starts_with(module)).collect::<BTreeSet<Module>>())
+        let names = source.names.iter().map(|(name, path)| (path, source.exported.contains(name)));
+        let import = |(path, is_export): (&Vec<String>, bool)| {
+            let found = definition(sources, module, path, 8).filter(|found| found != module)?;
+            (!found.starts_with(module) || into_folders && !is_export).then_some(found)
+        };
+        let found = names.chain(source.paths.iter().map(|path| (path, false))).filter_map(import);
+        (module.clone(), found.collect::<BTreeSet<Module>>())
     };
     let imports: BTreeMap<Module, BTreeSet<Module>> = sources.iter().map(imports_of).collect();
     let reachable = |from: &Module| {
@@ -224,10 +248,10 @@ fn circles_of(sources: &BTreeMap<Module, Source>) -> Vec<Vec<String>> {
     for (module, found) in &reached {
         if found.contains(*module) {
             let members = found.iter().filter(|other| reached[other].contains(*module));
-            circles.insert(members.map(|member| member.join("/")).collect());
+            circles.insert(members.cloned().collect());
         }
     }
-    circles.into_iter().collect()
+    circles
 }
 
 #[cfg(test)]
@@ -259,6 +283,13 @@ mod tests {
             ("z", "use crate::x::Part;"),
         ];
         assert_eq!(found(&files), Vec::<Vec<String>>::new());
+    }
+
+    #[test]
+    fn a_circle_through_the_files_of_a_folder_is_found() {
+        let files = |x| [("x", x), ("x/y", "use crate::z::Driver;"), ("z", "use crate::x::Whole;")];
+        assert_eq!(found(&files("mod y; use y::Part; pub struct Whole;")), [["x", "x/y", "z"]]);
+        assert_eq!(found(&files("mod y; pub use y::Part; pub struct Whole;")), Vec::<Vec<String>>::new());
     }
 
     #[test]

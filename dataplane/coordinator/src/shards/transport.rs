@@ -1,11 +1,13 @@
 //! What the coordinator needs of the rest of the cluster: the replicas of shards, and the control plane. The data node
 //! implements both traits; the simulation implements them again.
 
-use crate::error::{CoordinatorError, line_and_column};
+use crate::error::CoordinatorError;
 use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
 use crate::running_queries::QueryInfo;
 use crate::shards::items::{ResultItem, Style};
 use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -17,9 +19,9 @@ use phoenixmldb_types::{
     CallId, ContainerId, ContainerName, ContainerOptions, DocumentName, IndexChange, IndexKey, MapContainer, MapNode,
     NodeName, ShardId, Timestamp, TxnHandle, TxnId,
 };
-use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
-use phoenixmldb_xquery::distribute::{Fragment, SortKeys};
+use phoenixmldb_xdm::{QName, Tree};
+use phoenixmldb_xquery::distribute::SortKeys;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,15 +79,10 @@ pub enum TransportError {
 }
 
 impl TransportError {
-    /// The error of a query that failed on a shard. `text` is the whole query, `fragment` the part that ran on the
-    /// shard.
-    pub(crate) fn for_query(self, shard: ShardId, text: &str, fragment: Option<&Fragment>) -> CoordinatorError {
+    /// The error of a query that failed on a shard, without a position in the query's text.
+    pub(crate) fn for_query(self, shard: ShardId) -> CoordinatorError {
         match self {
-            Self::Query { code, message, offset } => {
-                let offset = offset.filter(|_| fragment.is_none_or(|fragment| fragment.joined.is_empty()));
-                let offset = offset.map(|offset| fragment.map_or(offset, |fragment| fragment.original(offset)));
-                CoordinatorError::Query { code, message, place: offset.map(|offset| line_and_column(text, offset)) }
-            }
+            Self::Query { code, message, .. } => CoordinatorError::Query { code, message, place: None },
             Self::TooOld { safe_point } => CoordinatorError::TooOld { safe_point: safe_point.0 },
             Self::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
             Self::Overloaded(what) => CoordinatorError::Overloaded { what },
@@ -201,6 +198,24 @@ pub struct PageRequest<'a> {
     pub read: Read,
 }
 
+/// What a shard returns for a fragment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Output {
+    /// Serialized items, or the values of an aggregate.
+    #[default]
+    Items,
+    /// Tuples with their document and the number of their items, in name order. Without sort keys there is one tuple
+    /// for each document with items.
+    Keys,
+    /// Each document in which the fragment finds something or raises a query error, in name order.
+    Documents {
+        /// The reader may write the documents back, and needs the blocks of large ones to find those that are unchanged.
+        for_update: bool,
+    },
+    /// Only a summary with the access path and the expected number of documents. Nothing is evaluated or cached.
+    Estimate,
+}
+
 /// The part of a query that runs on the shards, the same for all of them.
 #[derive(Clone, Debug)]
 pub struct FragmentRequest {
@@ -218,7 +233,8 @@ pub struct FragmentRequest {
     pub sort_keys: usize,
     /// One part may have tuples of several documents, each with the name of its own.
     pub names_in_tuples: bool,
-    /// The other containers that it reads, as in [`Fragment::joined`].
+    pub output: Output,
+    /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
     pub joined: Vec<String>,
     pub variables: Vec<(QName, Vec<Atomic>)>,
     pub style: Style,
@@ -243,14 +259,31 @@ pub struct FragmentSummary {
 }
 
 /// The beginning of a tuple: a group of items that is sorted among the other tuples by its keys.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Tuple {
     /// Index of the tuple's first item in the part where the tuple begins. All items up to the next tuple belong to it,
     /// also those in later parts.
     pub first: usize,
     pub keys: SortKeys,
-    /// Name of the document that the tuple comes from, if not the one of its part.
+    /// Name of the document that the tuple comes from, if not the one of its part. Always set for [`Output::Keys`].
     pub document: String,
+    /// The number of its items; only for [`Output::Keys`].
+    pub items: u64,
+}
+
+/// A document that a fragment has selected for [`Output::Documents`].
+#[derive(Clone, Debug)]
+pub struct SelectedDocument {
+    pub stored: Stored,
+    pub content: DocumentContent,
+}
+
+#[derive(Clone, Debug)]
+pub enum DocumentContent {
+    /// From a replica in this process. Other queries share the tree, so take a [`Tree::handle`].
+    Tree(Arc<Tree>),
+    /// May refer to blocks, as in a scan.
+    Encoded(EncodedDocument),
 }
 
 /// A part of a fragment's result.
@@ -261,6 +294,8 @@ pub struct FragmentPart {
     pub items: Vec<ResultItem>,
     /// Tuples that begin in this part, in order; only with sort keys.
     pub tuples: Vec<Tuple>,
+    /// Only for [`Output::Documents`].
+    pub documents: Vec<SelectedDocument>,
     /// Partial results of an aggregate.
     pub values: Vec<Atomic>,
     /// Only in the last part.
@@ -269,6 +304,9 @@ pub struct FragmentPart {
 
 /// A fragment's result as it arrives. Dropping the stream stops the work on the shard.
 pub type FragmentStream = BoxStream<'static, Result<FragmentPart, TransportError>>;
+
+/// Resolves when a replica has accepted or rejected a fragment.
+pub type FragmentStart = BoxFuture<'static, Result<FragmentStream, TransportError>>;
 
 /// Documents as they arrive, in name order, and `None` after the last one. A stream that ends without `None` was cut
 /// off, because a connection can end without an error.
@@ -444,7 +482,25 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<Option<ContainerStatistics>, TransportError>;
 
-    /// Starts the fragment of a query.
+    /// Starts a fragment on several shards of one node, which has to understand `Feature::NodeFragments`. Returns one
+    /// future for each shard. The shards are independent: none waits for another to start, or for its reader.
+    fn fragments(
+        self: Arc<Self>,
+        node: &MapNode,
+        shards: &[ShardId],
+        request: &Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> Vec<FragmentStart> {
+        let start = |&shard: &ShardId| {
+            let transport = self.clone();
+            let node = node.clone();
+            let request = request.clone();
+            async move { transport.fragment(&node, shard, request, limit).await }.boxed()
+        };
+        shards.iter().map(start).collect()
+    }
+
+    /// Starts a fragment on one shard, with the request that every release understands.
     async fn fragment(
         &self,
         node: &MapNode,

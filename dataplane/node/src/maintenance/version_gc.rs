@@ -1,4 +1,4 @@
-//! Garbage collection of old versions, and the check that keeps readers from missing them.
+//! Garbage collection of old versions.
 //!
 //! ```text
 //!  on the leader, now and then: find documents with versions below the safe point, on a view
@@ -11,38 +11,17 @@ use super::progress::{GcPass, Round};
 use crate::error::failed;
 use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX};
 use crate::replicas::Replicas;
-use crate::snapshot::InstallGuard;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
-use phoenixmldb_shard::{ShardCommand, containers, meta, safe_point};
+use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_store::{Snapshot, version_gc};
-use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use phoenixmldb_store::version_gc;
+use phoenixmldb_types::Timestamp;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Checks that a view still has every version of the container that a reader at `at` may see. Take the view after
-/// `guard`. Errors: a snapshot has replaced the state, the container was deleted, or `at` is below the safe point.
-pub(crate) fn check_view(
-    view: &dyn Snapshot,
-    guard: &InstallGuard,
-    (shard, container): (ShardId, ContainerId),
-    at: Timestamp,
-) -> Result<(), TransportError> {
-    guard.check()?;
-    if containers::is_dropped(view, shard, container).map_err(|error| failed(&error))? {
-        return Err(TransportError::ContainerDropped(container));
-    }
-    // The newest versions are never removed.
-    if at == Timestamp::MAX {
-        return Ok(());
-    }
-    let safe_point = safe_point::get(view, shard).map_err(|error| failed(&error))?;
-    if at < safe_point { Err(TransportError::TooOld { safe_point }) } else { Ok(()) }
-}
 
 impl Replicas {
     /// Continues the current pass. Begins a new one if it is time and a commit has followed the last pass.

@@ -121,30 +121,6 @@ counters! {
         "Stale reads and queries, served on request or because no quorum was reachable.";
     partial_queries: counter "phoenixmldb_partial_queries_total",
         "Queries that returned partial results because shards were unreachable.";
-    fragments: counter "phoenixmldb_fragments_total",
-        "Query fragments and scans started on this node.";
-    fragments_running: gauge "phoenixmldb_fragments_running",
-        "Query fragments and scans currently open on this node.";
-    fragments_cut_short: counter "phoenixmldb_fragments_cut_short_total",
-        "Query fragments and scans canceled because the deadline expired or the reader disconnected.";
-    fragment_documents: counter "phoenixmldb_fragment_documents_total",
-        "Documents read by query fragments and scans.";
-    decoded_hits: counter "phoenixmldb_decoded_documents_hits_total",
-        "Documents that query fragments found in the decoded document cache.";
-    decoded_misses: counter "phoenixmldb_decoded_documents_misses_total",
-        "Documents that query fragments had to decode (cache misses).";
-    decoded_bytes: gauge "phoenixmldb_decoded_documents_bytes",
-        "Estimated memory used by the decoded document cache.";
-    known_values_bytes: gauge "phoenixmldb_known_values_bytes",
-        "Memory used by cached values that queries have compared.";
-    projections_bytes: gauge "phoenixmldb_projections_bytes",
-        "Memory used by cached projections.";
-    skipped_blocks: counter "phoenixmldb_skipped_blocks_total",
-        "Blocks of large documents that queries skipped because they did not need them.";
-    damaged_blocks: counter "phoenixmldb_damaged_blocks_total",
-        "Reads that found a corrupt or missing document block on this node.";
-    repaired_blocks: counter "phoenixmldb_repaired_blocks_total",
-        "Corrupt or missing blocks repaired from other replicas.";
     rejected_shard_requests: counter "phoenixmldb_rejected_shard_requests_total",
         "Requests to this node's replicas that were rejected because they came from another cluster.";
     clock_grants: counter "phoenixmldb_clock_grants_total",
@@ -170,17 +146,6 @@ pub struct Sample {
     pub requests: [Latencies; Method::ALL.len()],
     /// Requests on the replicas here, by shard.
     pub shards: BTreeMap<ShardId, u64>,
-}
-
-/// Counts a fragment as running until it is dropped.
-pub(crate) struct RunningFragment {
-    counters: Arc<NodeCounters>,
-}
-
-impl Drop for RunningFragment {
-    fn drop(&mut self) {
-        self.counters.fragments_running.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 pub(crate) fn increment(counter: &AtomicU64) {
@@ -244,13 +209,6 @@ impl NodeCounters {
         if summary.served.stale {
             increment(&self.stale_reads);
         }
-    }
-
-    /// Counts a fragment or scan that starts. Hold the result until it ends.
-    pub(crate) fn begin_fragment(self: &Arc<Self>) -> RunningFragment {
-        increment(&self.fragments);
-        increment(&self.fragments_running);
-        RunningFragment { counters: self.clone() }
     }
 
     /// Counts a request on a replica of this node.

@@ -4,12 +4,11 @@
 //! the time that counting takes: it uses at most a twentieth of one thread. Queries that count documents use the same
 //! counts.
 
-use crate::fragment::FragmentHost;
 use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX};
 use crate::replicas::Replicas;
-use crate::snapshot::InstallGuard;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::run_at_process_priority;
+use phoenixmldb_executor::{Caches, InstallGuard};
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
@@ -39,7 +38,7 @@ struct ShardCount {
 
 /// The documents of a shard, in a view that was taken after the guard.
 fn count(
-    fragments: &FragmentHost,
+    caches: &Caches,
     view: &dyn Snapshot,
     guard: &InstallGuard,
     shard: ShardId,
@@ -48,8 +47,7 @@ fn count(
     let containers = mvcc::containers(view, shard, Cf::Write)?;
     // Directories map names to shards; their entries are no documents.
     let containers = containers.into_iter().filter(|id| !id.is_directory());
-    let state = (guard.state(), guard.commits());
-    containers.map(|id| Ok((id, fragments.counts.count(view, state, (shard, id), at)?))).collect()
+    containers.map(|id| Ok((id, caches.counts.count(view, guard, (shard, id), at)?))).collect()
 }
 
 impl DocumentCounts {
@@ -89,7 +87,7 @@ impl DocumentCounts {
                     let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved)?;
                     let is_settled = last_commit <= resolved;
                     let at = if is_settled { resolved } else { Timestamp::MAX };
-                    let containers = count(replicas.fragments(), &*view, &guard, shard, at)?;
+                    let containers = count(replicas.executor().caches(), &*view, &guard, shard, at)?;
                     let last_commit = is_settled.then_some(last_commit);
                     let count = ShardCount { containers, last_commit, counted_at, took: counted_at.elapsed() };
                     this.shards.lock().insert(shard, count);

@@ -7,6 +7,7 @@ use crate::metrics::sliding_window::SlidingWindow;
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
 use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
@@ -115,7 +116,7 @@ impl NodeMetrics {
     /// The metrics of the data role.
     #[must_use]
     pub fn families(&self) -> Vec<Family> {
-        families(&self.counters, &self.gauges())
+        families(&self.counters, self.replicas.executor(), &self.gauges())
     }
 
     fn gauges(&self) -> Gauges {
@@ -153,9 +154,10 @@ impl NodeMetrics {
 }
 
 /// Every metric that this crate exports.
-fn families(counters: &NodeCounters, gauges: &Gauges) -> Vec<Family> {
+fn families(counters: &NodeCounters, executor: &Executor, gauges: &Gauges) -> Vec<Family> {
     let mut families = labelled(counters);
     families.extend(counters.table());
+    families.extend(executor.metrics());
     let mut lag = Family::gauge(
         "phoenixmldb_replica_lag_seconds",
         "Time by which the replica on this node lags behind its leader.",
@@ -259,7 +261,7 @@ mod tests {
         // A shard has its line once it has been asked.
         counters.record_shard_request(ShardId(1));
         let gauges = Gauges { lag_ms: [(ShardId(1), 0)].into(), ..Gauges::default() };
-        let page = text(&families(&counters, &gauges));
+        let page = text(&families(&counters, &Executor::new(0, true), &gauges));
         let mut metrics = Metrics::new();
         for family in page.split("# HELP ").skip(1) {
             let (name, rest) = family.split_once(' ').unwrap();

@@ -15,6 +15,21 @@ use phoenixmldb_types::{GroupId, Timestamp};
 use std::sync::atomic::Ordering;
 
 impl Replicas {
+    /// A timestamp without a round through the shared request, if this node is the only voter of the clock group and
+    /// nothing has to be waited for.
+    pub(crate) fn grant_at_once(&self) -> Option<Timestamp> {
+        let group = self.groups.get(GroupId::CLOCK)?;
+        let token = group.leadership().filter(|token| group.leads_alone() && group.leadership() == Some(*token))?;
+        let mut allocator = self.allocator.try_lock().ok()?;
+        let (_, current) = allocator.as_mut().filter(|(term, _)| *term == token.term)?;
+        let Grant::Given(timestamp) = current.grant(1, self.clock.wall_ms(), self.clock.monotonic()) else {
+            return None;
+        };
+        increment(&self.counters.clock_grants);
+        increment(&self.counters.clock_timestamps);
+        Some(timestamp)
+    }
+
     /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the clock group.
     pub async fn grant(&self, count: u32) -> Result<Timestamp, TransportError> {
         let group = self.groups.get(GroupId::CLOCK).ok_or(TransportError::NoReplica)?;

@@ -26,18 +26,20 @@ mod remove;
 mod seed;
 mod write;
 
-use crate::fragment::FragmentHost;
+pub use read::Reader;
+
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
+use crate::memory::decoded_bytes_max;
 use crate::metrics::counters::NodeCounters;
 use crate::seed::Seeds;
-use crate::snapshot::StateChanges;
 use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_coordinator::{Coordinator, KeptTrees};
+use phoenixmldb_executor::{Executor, StateChanges};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup};
 use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
@@ -82,7 +84,7 @@ pub struct Replicas {
     seeds: Seeds,
     in_flight: Mutex<HashMap<ShardId, Arc<InFlight>>>,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
-    fragments: Arc<FragmentHost>,
+    executor: Arc<Executor>,
     counters: Arc<NodeCounters>,
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
     /// Folder in which snapshots wait until they are installed.
@@ -144,7 +146,7 @@ impl Replicas {
             seeds: Seeds::new(spool.join("staged")),
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
-            fragments: Arc::new(FragmentHost::new(counters.clone(), auto_index)),
+            executor: Executor::new(decoded_bytes_max(), auto_index),
             counters,
             state_changes: Mutex::default(),
             spool,
@@ -159,7 +161,7 @@ impl Replicas {
 
     /// Where queries that run on this node keep the trees of large documents: with those that the shards have decoded.
     pub(crate) fn kept_trees(&self) -> Arc<dyn KeptTrees> {
-        self.fragments.clone()
+        self.executor.caches().clone()
     }
 
     /// Sets the coordinator through which other shards are reached. Call it once, before the node serves requests.
@@ -284,9 +286,8 @@ impl Replicas {
         &self.kv
     }
 
-    /// What the fragments of queries on this node share.
-    pub(crate) fn fragments(&self) -> &FragmentHost {
-        &self.fragments
+    pub(crate) fn executor(&self) -> &Executor {
+        &self.executor
     }
 
     pub(crate) fn group(&self, shard: ShardId) -> Result<RaftGroup, TransportError> {

@@ -5,20 +5,18 @@
 //! ```
 //!
 //! Any copy serves stale reads, at its resolved timestamp, and its own hash. The leader serves all other reads.
-//! `maintenance/version_gc.rs` checks views; `fragment/` runs fragments.
+//! The crate `phoenixmldb-executor` checks views and runs fragments.
 
 use super::Replicas;
 use crate::error::failed;
-use crate::fragment::{self, Documents, stored};
 use crate::limits::BLOCKS_ANSWER_BYTES;
-use crate::maintenance::version_gc::check_view;
-use crate::repair::StoredVersion;
-use crate::snapshot::InstallGuard;
 use crate::transactions::locks::LockScope;
+use futures::FutureExt;
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, Read, Served, ShardPage, Stored,
     TransportError,
 };
+use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -28,6 +26,14 @@ use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Where the results of a fragment go.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reader {
+    /// To a coordinator in this process, which can share cached trees.
+    Local,
+    Remote,
+}
 
 /// A replica that is ready for a read.
 struct PreparedRead {
@@ -169,7 +175,7 @@ impl Replicas {
         (shard, container, name): (ShardId, ContainerId, &'a DocumentName),
         info: &'a VersionInfo,
     ) -> StoredVersion<'a> {
-        let (kv, counters, coordinator) = (&*self.kv, &*self.counters, self.coordinator.get());
+        let (kv, counters, coordinator) = (&*self.kv, &self.executor.caches().counters, self.coordinator.get());
         StoredVersion { kv, guard, counters, coordinator, shard, container, name, info }
     }
 
@@ -190,8 +196,8 @@ impl Replicas {
             for place in places.iter().map(|place| *place as usize) {
                 let block = match &mut wanted {
                     Some(wanted) => {
-                        let (outlines, counters) = (&self.fragments.outlines, &self.counters);
-                        let found = outlines.block(view, (&document, &info, place), wanted, counters)?;
+                        let caches = self.executor.caches();
+                        let found = caches.outlines.block(view, (&document, &info, place), wanted, &caches.counters)?;
                         wanted.pass(&found.outline);
                         bytes += found.read_bytes.saturating_sub(found.block.len());
                         found.block
@@ -235,19 +241,40 @@ impl Replicas {
         Ok(ShardPage { documents, more, served })
     }
 
-    /// Runs a fragment of a query over the documents of a container. Results arrive as they are found.
-    pub async fn fragment(
-        &self,
-        shard: ShardId,
+    /// Runs a fragment of a query on several shards. Each future resolves when its replica is ready, whatever happens to
+    /// the others.
+    #[must_use]
+    pub fn fragments(
+        self: &Arc<Self>,
+        shards: &[ShardId],
         request: Arc<FragmentRequest>,
         limit: Duration,
-    ) -> Result<FragmentStream, TransportError> {
-        let ready = self.prepare_read(shard, request.read, LockScope::Names(request.container, "")).await?;
-        let map = self.map.borrow().clone();
-        let container = map.iter().flat_map(|map| &map.containers).find(|known| known.id == request.container);
-        let documents = self.documents(shard, request.container, ready);
-        let slot = self.fragments.slots.open()?;
-        Ok(fragment::run(documents, container.cloned(), self.own.to_string(), request, limit, slot))
+        reader: Reader,
+    ) -> Vec<FragmentStart> {
+        let FragmentRequest { container, read, .. } = *request;
+        let map = self.map();
+        let known = map.iter().flat_map(|map| &map.containers).find(|known| known.id == container);
+        let execution = self.executor.prepare(Invocation {
+            request,
+            node: self.own.to_string(),
+            indexes: known.map(|known| known.usable_indexes(self.executor.auto_index())).unwrap_or_default(),
+            deadline: tokio::time::Instant::now() + limit,
+            is_local: reader == Reader::Local,
+        });
+        let start = |&shard: &ShardId| {
+            let replicas = self.clone();
+            let execution = execution.clone();
+            let mut start = async move {
+                let ready = replicas.prepare_read(shard, read, LockScope::Names(container, "")).await?;
+                execution.add(replicas.ready_replica(shard, ready))
+            }
+            .boxed();
+            // Replicas that need not wait are queued together, so that one thread can serve them all.
+            (&mut start).now_or_never().map_or(start, |started| futures::future::ready(started).boxed())
+        };
+        let starts = shards.iter().map(start).collect();
+        execution.start();
+        starts
     }
 
     /// Reads all documents of a container, in name order.
@@ -259,23 +286,20 @@ impl Replicas {
         read: Read,
     ) -> Result<DocumentStream, TransportError> {
         let ready = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
-        let documents = self.documents(shard, container, ready);
-        let slot = self.fragments.slots.open()?;
-        Ok(fragment::scan(documents, names, slot))
+        self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container), names)
     }
 
-    fn documents(&self, shard: ShardId, container: ContainerId, ready: PreparedRead) -> Documents {
-        let place = (shard, container, ready.at);
-        Documents::new(self.kv.clone(), self.fragments.clone(), ready.guard, place)
-            .with_coordinator(self.coordinator.get().cloned())
+    fn ready_replica(&self, shard: ShardId, ready: PreparedRead) -> ReadyReplica {
+        let coordinator = self.coordinator.get().cloned();
+        ReadyReplica { kv: self.kv.clone(), shard, read_ts: ready.at, guard: ready.guard, coordinator }
     }
 
     /// Counts the documents of a container in the shard, and the bytes of their texts.
     pub async fn count(&self, shard: ShardId, container: ContainerId) -> Result<(u64, u64), TransportError> {
         let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
-        let documents = self.documents(shard, container, ready);
+        let reader = self.executor.reader(self.ready_replica(shard, ready), container);
         // May read all keys of the container.
-        blocking(|| documents.count())
+        blocking(|| reader.count())
     }
 
     /// Scans a container for its sizes. The scan ends after `limit`, because a timeout cannot cancel blocking work.

@@ -1,30 +1,31 @@
 //! `ShardService` on the peer port: coordinators of other nodes call the replicas of this node.
 
 use crate::error::failed;
-use crate::fragment;
 use crate::metrics::counters::{NodeCounters, increment};
-use crate::replicas::Replicas;
+use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_to_wire;
 use crate::timestamps::Timestamps;
-use crate::transport::wanted_from_wire;
 use crate::transport::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire,
 };
+use crate::transport::{fragment_wire, multiplex, wanted_from_wire};
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
-use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted};
+use futures::{FutureExt, Stream, StreamExt};
+use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted, FragmentStart};
 use phoenixmldb_coordinator::{Coordinator, TransportError, catch_panic_async};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::shard_service_server::ShardService;
 use phoenixmldb_proto::internal::{
-    ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, GrantRequest, GrantResponse,
-    IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest, QueriesResponse, RequestContext, ScanRequest,
-    ScanResponse, ShardBlocksRequest, ShardBlocksResponse, ShardCountRequest, ShardCountResponse, ShardGetRequest,
-    ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
-    ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
-    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
-    ShardWriteRequest, ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
+    ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
+    FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
+    QueriesResponse, RequestContext, ScanRequest, ScanResponse, ShardBlocksRequest, ShardBlocksResponse,
+    ShardCountRequest, ShardCountResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
+    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
+    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
+    ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest,
+    TransactionsResponse, Voter,
 };
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
@@ -36,7 +37,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 pub struct ShardRpc {
     cluster_id: String,
@@ -105,15 +106,43 @@ fn name(text: &str) -> Result<DocumentName, TransportError> {
 #[tonic::async_trait]
 impl ShardService for ShardRpc {
     type FragmentStream = Answers<FragmentResponse>;
+    type FragmentsStream = Answers<FragmentsResponse>;
     type ScanStream = Answers<ScanResponse>;
+
+    async fn fragments(
+        &self,
+        request: Request<Streaming<FragmentsRequest>>,
+    ) -> Result<Response<Self::FragmentsStream>, Status> {
+        let mut requests = request.into_inner();
+        let Some(Kind::Start(start)) = requests.message().await?.and_then(|first| first.kind) else {
+            return Err(error_to_wire(failed(&"the request does not begin with a fragment")).into());
+        };
+        let context = start.fragment.as_ref().and_then(|fragment| fragment.context.clone());
+        let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
+        self.serve(context, async {
+            let asked = Arc::new(fragment_wire::start_from_wire(&start)?);
+            let shards: Vec<ShardId> = start.shards.iter().copied().map(ShardId).collect();
+            // The coordinator cancels a shard that does not start in time.
+            let guarded = |start: FragmentStart| {
+                let started = catch_panic_async("serving another node", start);
+                started.map(|started| started.unwrap_or_else(|fault| Err(failed(&fault)))).boxed()
+            };
+            let starts = self.replicas.fragments(&shards, asked, limit, Reader::Remote).into_iter().map(guarded);
+            let responses = multiplex::respond(start.shards.iter().copied().zip(starts), requests);
+            Ok(Box::pin(responses.map(Ok)) as Answers<FragmentsResponse>)
+        })
+        .await
+    }
 
     async fn fragment(&self, request: Request<FragmentRequest>) -> Result<Response<Self::FragmentStream>, Status> {
         let request = request.into_inner();
         let limit = Duration::from_millis(request.context.as_ref().map_or(0, |context| context.remaining_ms));
         self.serve(request.context.clone(), async {
-            let asked = Arc::new(fragment::request_from_wire(&request)?);
-            let parts = self.replicas.fragment(ShardId(request.shard), asked, limit).await?;
-            let parts = parts.map(|part| part.map(fragment::part_to_wire).map_err(|error| error_to_wire(error).into()));
+            let asked = Arc::new(fragment_wire::request_from_wire(&request)?);
+            let parts =
+                self.replicas.fragments(&[ShardId(request.shard)], asked, limit, Reader::Remote).remove(0).await?;
+            let parts =
+                parts.map(|part| part.map(fragment_wire::part_to_wire).map_err(|error| error_to_wire(error).into()));
             Ok(Box::pin(parts) as Answers<FragmentResponse>)
         })
         .await

@@ -3,12 +3,15 @@
 //! | file | what |
 //! |---|---|
 //! | `peers` | connections to other nodes |
-//! | `wire` | turns requests, answers and errors into messages and back |
+//! | `wire`, `fragment_wire` | turn requests, answers and errors into messages and back |
+//! | `multiplex` | carries the fragments of several shards over one call |
 //! | `clock_group` | finds the leader of the clock group, which gives out timestamps |
 //!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
 mod clock_group;
+pub(crate) mod fragment_wire;
+pub(crate) mod multiplex;
 mod peers;
 mod wire;
 
@@ -16,21 +19,21 @@ pub use clock_group::ClockGroup;
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
 pub(crate) use wire::{
-    error_to_wire, open_to_wire, read_from_wire, read_to_wire, running_query_to_wire, served_to_wire, stored_to_wire,
+    error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire, wanted_from_wire,
 };
 
 use crate::error::failed;
-use crate::fragment;
 use crate::limits::{CUT_OFF_GRACE_MS, STALE_WAIT_MS};
-use crate::replicas::Replicas;
+use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, LostContact, OLDER_RELEASE,
-    PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact,
+    OLDER_RELEASE, PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError,
+    Unfinished,
 };
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction, QueryInfo};
 use phoenixmldb_proto::internal::{
@@ -47,8 +50,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::{
-    error_from_wire, open_from_wire, running_query_from_wire, served_from_wire, stored_from_wire, unfinished_from_wire,
-    wanted_to_wire,
+    error_from_wire, open_from_wire, read_to_wire, running_query_from_wire, served_from_wire, stored_from_wire,
+    unfinished_from_wire, wanted_to_wire,
 };
 
 pub struct NodeTransport {
@@ -230,6 +233,31 @@ impl ShardTransport for NodeTransport {
         .await
     }
 
+    fn fragments(
+        self: Arc<Self>,
+        node: &MapNode,
+        shards: &[ShardId],
+        request: &Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> Vec<FragmentStart> {
+        if node.name == self.own {
+            let starts = self.replicas.fragments(shards, request.clone(), limit, Reader::Local);
+            return starts.into_iter().map(|start| with_limit(limit, start).boxed()).collect();
+        }
+        let mut client = match self.peers.query_client(&node.peer_address) {
+            Ok(client) => client,
+            Err(error) => return shards.iter().map(|_| futures::future::err(error.clone()).boxed()).collect(),
+        };
+        let start = fragment_wire::start_to_wire(self.context(limit), shards, request);
+        let call = |requests| async move { client.fragments(requests).await.map(tonic::Response::into_inner) };
+        let opening = stale_limit(request.read, limit);
+        let limited = |(start, &shard): (FragmentStart, &ShardId)| {
+            let transport = self.clone();
+            async move { transport.call_remote(shard, opening, start).await }.boxed()
+        };
+        multiplex::request(start, call).into_iter().zip(shards).map(limited).collect()
+    }
+
     async fn fragment(
         &self,
         node: &MapNode,
@@ -238,10 +266,10 @@ impl ShardTransport for NodeTransport {
         limit: Duration,
     ) -> Result<FragmentStream, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.fragment(shard, request, limit)).await;
+            return with_limit(limit, self.replicas.fragments(&[shard], request, limit, Reader::Local).remove(0)).await;
         }
         let opening = stale_limit(request.read, limit);
-        let wire = fragment::request_to_wire(self.context(limit), shard, &request);
+        let wire = fragment_wire::request_to_wire(self.context(limit), shard, &request);
         let mut client = self.peers.query_client(&node.peer_address)?;
         self.call_remote(shard, opening, async move {
             let stream = open_stream(async move { client.fragment(wire).await })
@@ -249,7 +277,7 @@ impl ShardTransport for NodeTransport {
                 .map_err(|status| error_from_wire(&status))?
                 .into_inner();
             let parts = stream.map(|part| match part {
-                Ok(part) => fragment::part_from_wire(part),
+                Ok(part) => fragment_wire::part_from_wire(part),
                 Err(status) => Err(error_from_wire(&status)),
             });
             Ok(parts.boxed())
@@ -480,6 +508,9 @@ impl ShardTransport for NodeTransport {
     }
 
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {
+        if let Some(timestamp) = self.replicas.grant_at_once() {
+            return Ok(timestamp);
+        }
         match tokio::time::timeout(limit, self.timestamps.next()).await {
             Ok(answer) => answer,
             Err(_) => Err(format!("no response within {} ms", limit.as_millis())),

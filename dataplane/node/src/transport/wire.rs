@@ -2,7 +2,7 @@
 //!
 //! An error arrives as the same [`TransportError`] that the other node returned. A broken connection is different:
 //! unless the request was certainly never sent, the other node may have carried it out, and the coordinator has to know
-//! that. `fragment/wire.rs` does the same for fragments.
+//! that. `fragment_wire.rs` does the same for fragments.
 
 use crate::error::failed;
 use phoenixmldb_coordinator::transport::{Read, Served, Stored, TransportError, Unfinished};

@@ -13,7 +13,7 @@ use phoenixmldb_coordinator::transport::{
     Stored, Unfinished,
 };
 use phoenixmldb_coordinator::{OpenTransaction, QueryInfo, Read, ShardTransport, TransportError};
-use phoenixmldb_node::replicas::Replicas;
+use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -228,8 +228,9 @@ impl ShardTransport for Links {
         request: Arc<FragmentRequest>,
         limit: Duration,
     ) -> Result<FragmentStream, TransportError> {
+        let reader = if node.name == self.own { Reader::Local } else { Reader::Remote };
         let run = move |replicas: Arc<Replicas>, _| async move {
-            let parts = replicas.fragment(shard, request, limit).await?;
+            let parts = replicas.fragments(&[shard], request, limit, reader).remove(0).await?;
             Ok(run_to_end(parts.collect::<Vec<_>>()))
         };
         Ok(futures::stream::iter(self.ask(&node.name, limit, run).await?).boxed())

@@ -1,0 +1,106 @@
+//! Finds candidate documents in the values that earlier queries have cached.
+//!
+//! ```text
+//!  the first query with [customerId = …]   collects customerId from all documents, and decodes those that match
+//!  later ones                              read the documents that have changed since, and those with the value
+//! ```
+
+use super::candidates::Candidates;
+use crate::cache::value_keys::{KeyCollector, ValueSource};
+use crate::cache::values::{CachedValues, SortedRun};
+use crate::error::Result;
+use crate::fragment::ValueCondition;
+use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
+use crate::replica::reader::View;
+use crate::shard_run::ShardRun;
+use phoenixmldb_types::DocumentName;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+struct Available<'a> {
+    condition: &'a ValueCondition,
+    values: Arc<CachedValues>,
+    /// Documents whose values are outdated. Only an estimate leaves any.
+    changed: BTreeSet<DocumentName>,
+    /// How many entries the condition accepts.
+    entries: usize,
+}
+
+/// Narrows the candidates by the conditions whose values are cached, unless even the most selective one has more than
+/// `entries_max` entries. Returns the conditions whose values are not cached.
+pub(crate) fn narrow<'a>(
+    run: &ShardRun<'a>,
+    view: &View<'_>,
+    entries_max: usize,
+    candidates: &mut Candidates,
+) -> Result<Vec<&'a ValueCondition>> {
+    let mut missing = Vec::new();
+    if candidates.are_final() || !run.may_cache() {
+        return Ok(missing);
+    }
+    let mut available = Vec::new();
+    for condition in run.fragment.value_conditions() {
+        match find(run, view, condition)? {
+            Some(found) => available.push(found),
+            None => missing.push(condition),
+        }
+    }
+    available.sort_by_key(|found| found.entries);
+    let documents = available.first().map_or(0, |found| found.values.documents);
+    for Available { condition, values, mut changed, entries } in available {
+        if candidates.are_final() || entries > entries_max.min(candidates.entries_max()) {
+            break;
+        }
+        changed.extend(values.find(&condition.accepted).cloned());
+        candidates.intersect(changed, format!("cached values of {}", condition.source), None);
+    }
+    // Unselective candidates must not stand in the way of a projection, or of learning the values of other conditions.
+    let most = if run.fragment.projected().is_some() || !missing.is_empty() {
+        documents / SELECTED_PART_MAX as usize
+    } else {
+        documents.saturating_sub(1)
+    };
+    if candidates.indexes.is_empty() && documents > 0 && candidates.count() > Some(most.max(SELECTED_DOCUMENTS_MIN)) {
+        *candidates = Candidates::default();
+    }
+    Ok(missing)
+}
+
+fn find<'a>(run: &ShardRun<'_>, view: &View<'_>, condition: &'a ValueCondition) -> Result<Option<Available<'a>>> {
+    let cache = &run.reader.caches.values;
+    let Some(entry) = run.reader.cached(cache, &condition.source) else { return Ok(None) };
+    let changed = view.changes_since(cache, &condition.source, &entry)?;
+    // After more changes than that, a scan that also evaluates the fragment is cheaper.
+    let is_few = |changed: &BTreeSet<DocumentName>| changed.len() <= SELECTED_DOCUMENTS_MIN.max(entry.value.documents);
+    let Some(mut changed) = changed.filter(is_few) else { return Ok(None) };
+    let mut values = entry.value;
+    if !changed.is_empty() && !run.is_estimate() {
+        let updated = updated(run, view, &condition.source, &values, &std::mem::take(&mut changed))?;
+        values = run.reader.store(cache, &condition.source, updated);
+    }
+    Ok(Some(Available { condition, entries: values.count(&condition.accepted), values, changed }))
+}
+
+fn updated(
+    run: &ShardRun<'_>,
+    view: &View<'_>,
+    source: &ValueSource,
+    values: &CachedValues,
+    changed: &BTreeSet<DocumentName>,
+) -> Result<CachedValues> {
+    let mut collector = KeyCollector::new(source);
+    let mut new = SortedRun::default();
+    let mut documents = values.documents;
+    for name in changed {
+        let Some(version) = view.version(name)? else {
+            documents = documents.saturating_sub(1);
+            continue;
+        };
+        let document = view.document(&version);
+        run.examine(&document)?;
+        document.send(&mut collector)?;
+        new.add(name, &collector.take());
+        documents += usize::from(version.info.created_ts == version.info.commit_ts);
+    }
+    Ok(values.updated(changed, new, documents))
+}

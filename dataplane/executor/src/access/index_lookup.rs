@@ -1,0 +1,85 @@
+//! Finds candidate documents in the indexes of a container.
+
+use super::candidates::Candidates;
+use crate::error::{Result, failed};
+use crate::fragment::IndexCondition;
+use crate::key_ranges::KeyRanges;
+use crate::limits::{POSTINGS_SKIPPED_MAX, SELECTED_DOCUMENTS_MIN};
+use crate::replica::reader::View;
+use crate::shard_run::ShardRun;
+use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
+use phoenixmldb_types::DocumentName;
+use std::collections::BTreeSet;
+
+/// Narrows the candidates by each index condition that has at most `postings_max` postings.
+pub(crate) fn narrow(
+    run: &ShardRun<'_>,
+    view: &View<'_>,
+    postings_max: usize,
+    candidates: &mut Candidates,
+) -> Result<()> {
+    let mut open: Vec<&IndexCondition> = run.fragment.index_conditions.iter().collect();
+    if open.is_empty() {
+        return Ok(());
+    }
+    let (shard, container) = run.reader.place();
+    let state = index_state::get(&*view.snapshot, shard, container).map_err(failed)?;
+    let read_ts = run.reader.replica.read_ts;
+    open.retain(|IndexCondition { index, .. }| index_state::is_usable(state.as_ref(), index.key, index.since, read_ts));
+    let prefix = keyspace::container(shard, container);
+    // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.
+    let first_round = (open.len() > 1).then_some(SELECTED_DOCUMENTS_MIN);
+    for round_max in first_round.into_iter().chain([postings_max]) {
+        for condition in std::mem::take(&mut open) {
+            if candidates.are_final() {
+                return Ok(());
+            }
+            let most = round_max.min(candidates.entries_max());
+            let IndexCondition { index, postings } = condition;
+            match documents(&*view.snapshot, &prefix, postings, most).map_err(failed)? {
+                Some(names) => {
+                    candidates.intersect(names, format!("index {}", index.definition.name()), Some(index.key))
+                }
+                None => open.push(condition),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The documents with a posting in the ranges; `None` if there are more than `most` postings.
+///
+/// It seeks only to a range that is not close to the last posting, so thousands of ranges cost no more than reading the
+/// shard's part of the index.
+fn documents(
+    snapshot: &dyn Snapshot,
+    prefix: &[u8],
+    ranges: &KeyRanges,
+    most: usize,
+) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
+    let mut names = BTreeSet::new();
+    let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(names)) };
+    let seek = |start: &[u8]| snapshot.scan(Cf::Index, [prefix, start].concat()..[prefix, &last.end].concat());
+    let skipped_max = if ranges.all().len() > POSTINGS_SKIPPED_MAX { POSTINGS_SKIPPED_MAX } else { 0 };
+    let mut postings = seek(&first.start);
+    let mut read = 0;
+    let mut skipped = 0;
+    while let Some((key, _)) = postings.next().transpose()? {
+        let posting = &key[prefix.len()..];
+        let Some(range) = ranges.at_or_after(posting) else { break };
+        if *range.start <= *posting {
+            read += 1;
+            if read > most {
+                return Ok(None);
+            }
+            names.insert(posting::document_of(&key)?);
+            skipped = 0;
+        } else if skipped < skipped_max {
+            skipped += 1;
+        } else {
+            postings = seek(&range.start);
+            skipped = 0;
+        }
+    }
+    Ok(Some(names))
+}

@@ -1,0 +1,248 @@
+//! Chooses the documents of a fragment that wants the smallest, the largest, the first or the different values, by going through the values in
+//! order.
+//!
+//! ```text
+//!  max(…//total)    990 o7.xml    looked at: it has 12 now
+//!                   985 o3.xml    looked at: it has 985
+//!                   970 o9.xml    cannot be the result: the fragment runs over o3.xml and o7.xml
+//! ```
+//!
+//! The order comes from a declared index, or from a projection. Neither decides a result: only what the fragment itself finds in a document
+//! counts. Documents in which the key may fail, or come first without a value, are always chosen.
+
+use crate::cache::projection::Projection;
+use crate::cache::sorted_column::rank;
+use crate::error::{Result, failed};
+use crate::limits::{ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
+use crate::shard_run::ShardRun;
+use crate::tuples::{run_over, tuple};
+use phoenixmldb_store::posting::{self, Rank};
+use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace};
+use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_xdm::{Tree, ValueRange};
+use phoenixmldb_xquery::distribute::Runner;
+use phoenixmldb_xquery::distribute::projection::Parts;
+use phoenixmldb_xquery::distribute::value_order::{KeyType, ValueOrder, WantedValues};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The ranks of the keys that a fragment finds in a document, each with the number of its items.
+type Keys = Vec<(Rank, u64)>;
+
+/// The documents that are chosen so far.
+struct Chosen<'a> {
+    names: BTreeSet<DocumentName>,
+    /// What it costs to take a document, and how much is left of that before another way is faster.
+    cost: &'a dyn Fn(&DocumentName) -> usize,
+    left: usize,
+}
+
+impl Chosen<'_> {
+    /// `None`: it is too much.
+    fn add(&mut self, name: &DocumentName) -> Option<()> {
+        if self.names.insert(name.clone()) {
+            self.left = self.left.checked_sub((self.cost)(name))?;
+        }
+        Some(())
+    }
+
+    /// As [`Self::add`] for each of them. False: it is too much.
+    fn add_all(&mut self, names: impl Iterator<Item = Result<DocumentName>>) -> Result<bool> {
+        for name in names {
+            if self.add(&name?).is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Takes documents in the order of `ranked` until those that are left cannot have one of the first items. `look` gives the keys of a
+    /// document, or `None` if it cannot tell. False: it is too much, or there are not enough items.
+    fn add_first(
+        &mut self,
+        order: &ValueOrder,
+        ranked: impl Iterator<Item = Result<(Rank, DocumentName)>>,
+        mut look: impl FnMut(&DocumentName) -> Result<Option<Keys>>,
+    ) -> Result<bool> {
+        let items = if let WantedValues::First(items) = order.wanted { items } else { 1 };
+        // Of equal values, only `min` and `max` may take any, and only if nothing tells them apart.
+        let takes_any =
+            order.wanted == WantedValues::Extreme && matches!(order.key_type, KeyType::Text | KeyType::Double);
+        let is_before = |one: &Rank, other: &Rank| match one == other {
+            true => takes_any && one.is_exact(),
+            false => (one > other) == order.descending,
+        };
+        let (mut ranked, mut seen) = (ranked.peekable(), BTreeSet::new());
+        let (mut found, mut certain) = (BTreeMap::<Rank, u64>::new(), 0);
+        while let Some((next, name)) = ranked.next().transpose()? {
+            while let Some(first) = if order.descending { found.last_entry() } else { found.first_entry() }
+                && is_before(first.key(), &next)
+            {
+                certain += first.remove();
+            }
+            if certain >= items {
+                return Ok(true);
+            }
+            // All documents with this rank are needed, so it is known before any is read whether they are too many.
+            let is_needed =
+                |other: &Result<(Rank, _)>| matches!(other, Ok((rank, _)) if *rank == next && !is_before(rank, &next));
+            let alike = std::iter::from_fn(|| ranked.next_if(is_needed)?.ok()).map(|(_, name)| name);
+            let new = std::iter::once(name).chain(alike).filter(|name| seen.insert(name.clone()));
+            let Some(new) = new.map(|name| self.add(&name).map(|()| name)).collect::<Option<Vec<_>>>() else {
+                return Ok(false);
+            };
+            for name in new {
+                let Some(keys) = look(&name)? else { return Ok(false) };
+                for (rank, items) in keys {
+                    *found.entry(rank).or_default() += items;
+                }
+            }
+        }
+        // `string()` of a missing node is empty too, and such nodes have no rank.
+        found.remove(&Rank::text(""));
+        Ok(certain + found.values().sum::<u64>() >= items)
+    }
+
+    /// Takes the first document of each text in a range of postings. `look` is as for [`Self::add_first`]. False: it is too much.
+    fn add_distinct(
+        &mut self,
+        view: &dyn Snapshot,
+        mut texts: Range<Vec<u8>>,
+        mut look: impl FnMut(&DocumentName) -> Result<Option<Keys>>,
+    ) -> Result<bool> {
+        let mut seen = BTreeMap::<DocumentName, BTreeSet<Rank>>::new();
+        let mut postings = view.scan(Cf::Index, texts.clone());
+        while let Some(pair) = postings.next() {
+            let key = pair.map_err(failed)?.0;
+            let (value, name) = ranked(&key)?;
+            if !seen.contains_key(&name) {
+                let Some(keys) = self.add(&name).map(|()| look(&name)).transpose()?.flatten() else { return Ok(false) };
+                seen.insert(name.clone(), keys.into_iter().map(|(rank, _)| rank).collect());
+            }
+            if value.is_exact() && seen[&name].contains(&value) {
+                texts.start = posting::behind_value(&key).map_err(failed)?;
+                postings = view.scan(Cf::Index, texts.clone());
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
+    let (rank, name) = posting::read_key(key).map_err(failed)?;
+    Ok((rank.ok_or_else(|| failed("a posting in the value range has no value"))?, name))
+}
+
+/// The texts that may be NaN: it may have white space around it.
+fn nan_texts() -> [ValueRange; 2] {
+    [("\t", "!"), ("NaN", "NaN!")].map(|(from, to)| ValueRange::Texts(Some(from.to_owned()), Some(to.to_owned())))
+}
+
+/// The keys that a query finds in a tree. One that fails finds none here, and fails again when it runs over the chosen documents.
+fn keys(run: &ShardRun<'_>, order: &ValueOrder, runner: &mut Runner, tree: &Arc<Tree>) -> Result<Keys> {
+    let found = run_over(runner, tree).unwrap_or_default();
+    run.task.checkpoint()?;
+    let mut keys = Vec::new();
+    for result in found.iter() {
+        let (value, items) = match (run.request().aggregate, order.wanted) {
+            (true, _) => (result.as_atomic().cloned(), 1),
+            (false, wanted) => {
+                let (values, items) = tuple(&result, run.request().sort_keys)?;
+                let items = if matches!(wanted, WantedValues::First(_)) { items.len() as u64 } else { 1 };
+                (values.into_iter().next().and_then(|values| values.into_iter().next()), items)
+            }
+        };
+        keys.extend(value.and_then(|value| rank(order.key_type, &value.to_str())).map(|rank| (rank, items)));
+    }
+    Ok(keys)
+}
+
+/// The documents that the fragment's ordering index leaves, in name order. `None` if it does not help.
+pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentName>>> {
+    let (Some(order), Some(index)) = (run.fragment.value_order(), &run.fragment.ordering_index) else {
+        return Ok(None);
+    };
+    let (shard, container) = run.reader.place();
+    let view = run.reader.view()?;
+    let snapshot = &*view.snapshot;
+    let state = index_state::get(snapshot, shard, container).map_err(failed)?;
+    if !index_state::is_usable(state.as_ref(), index.key, index.since, run.reader.replica.read_ts) {
+        return Ok(None);
+    }
+    let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);
+    let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
+    let Some(values) = exceptions.pop() else { return Ok(None) };
+    exceptions.extend(nan_texts().iter().filter(|_| order.nan_is_first).flat_map(ranges));
+    let items = if let WantedValues::First(items) = order.wanted { items as usize } else { 0 };
+    let left = ORDERED_DOCUMENTS_MAX.saturating_add(items.saturating_mul(2));
+    let mut chosen = Chosen { names: BTreeSet::new(), cost: &|_| 1, left };
+    let exceptions = exceptions.into_iter().flat_map(|range| snapshot.scan(Cf::Index, range));
+    if !chosen.add_all(exceptions.map(|pair| posting::document_of(&pair?.0)).map(|name| name.map_err(failed)))? {
+        return Ok(None);
+    }
+    let context = run.context(&[]);
+    let mut runner = run.fragment.plan.query.runner(&context);
+    let look = |name: &DocumentName| {
+        let Some(version) = view.version(name)? else { return Ok(Some(Keys::new())) };
+        // Its parts may fit into the memory where its tree does not.
+        if version.info.text_bytes > DOCUMENT_BYTES_MAX as u64 {
+            return Ok(None);
+        }
+        let document = view.document(&version);
+        let tree = document.tree(&run.request().container_name, document.open()?)?;
+        keys(run, order, &mut runner, &tree).map(Some)
+    };
+    let is_enough = if order.wanted == WantedValues::Distinct {
+        chosen.add_distinct(snapshot, values, look)?
+    } else {
+        let postings = if order.descending {
+            snapshot.scan_backwards(Cf::Index, values)
+        } else {
+            snapshot.scan(Cf::Index, values)
+        };
+        chosen.add_first(order, postings.map(|pair| ranked(&pair.map_err(failed)?.0)), look)?
+    };
+    Ok(is_enough.then(|| chosen.names.into_iter().collect()))
+}
+
+/// The part of a projection that is enough for the fragment; `runner` is what runs over it. `None` if all is needed.
+pub(crate) fn by_projection_order(
+    run: &ShardRun<'_>,
+    projection: &Projection,
+    parts: &Parts,
+    runner: &mut Runner,
+) -> Result<Option<Projection>> {
+    // Conditions may leave out so much that running over all rows is faster.
+    let is_wanted = |order: &&ValueOrder| !order.is_filtered && order.wanted != WantedValues::Distinct;
+    let Some(order) = run.fragment.value_order().filter(is_wanted) else { return Ok(None) };
+    let segments = &projection.segments;
+    let columns: Vec<_> = segments.iter().map(|segment| segment.columns.get(&segment.tree, order)).collect();
+    let name = |at: usize, row: u32| DocumentName::parse(segments[at].document_of(row)).map_err(failed);
+    let rows: usize = segments.iter().map(|segment| segment.tree.len() as usize).sum();
+    let (cost, left) = (&|name: &DocumentName| projection.rows_of(name), ORDERED_ROWS_MIN.max(rows / ORDERED_PART_MAX));
+    let mut chosen = Chosen { names: BTreeSet::new(), cost, left };
+    let exceptions =
+        columns.iter().enumerate().flat_map(|(at, column)| column.exceptions(order).map(move |row| (at, row)));
+    if !chosen.add_all(exceptions.map(|(at, row)| name(at, row)))? {
+        return Ok(None);
+    }
+    // The next value of each segment, and the rows behind it.
+    let mut rest: Vec<_> = columns.iter().map(|column| column.ranked.iter().copied()).collect();
+    let mut advance = |at: usize| {
+        let row = if order.descending { rest[at].next_back() } else { rest[at].next() }?;
+        Some((rank(order.key_type, segments[at].tree.string_value(row))?, at, row))
+    };
+    let mut next: BTreeSet<(Rank, usize, u32)> = (0..segments.len()).filter_map(&mut advance).collect();
+    let ranked = std::iter::from_fn(|| {
+        let (rank, at, row) = if order.descending { next.pop_last() } else { next.pop_first() }?;
+        next.extend(advance(at));
+        Some(name(at, row).map(|name| (rank, name)))
+    });
+    let look = |name: &DocumentName| {
+        let alone = projection.only(parts, [name])?;
+        alone.segments.first().map(|segment| keys(run, order, runner, &segment.tree)).transpose()
+    };
+    chosen.add_first(order, ranked, look)?.then(|| projection.only(parts, &chosen.names)).transpose()
+}

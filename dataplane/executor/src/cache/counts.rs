@@ -1,0 +1,126 @@
+//! Keeps how many documents containers have, so that a count looks only at what was committed since.
+//!
+//! A count at a timestamp never changes: a reader waits until nothing can commit at or below its timestamp any more. So
+//! a kept count also holds for every later timestamp, as long as nothing was committed in between. A few commits are added to
+//! it or taken away.
+
+use super::container::{CacheEntry, ContainerCache, HeapSize};
+use crate::limits::{COUNT_CACHE_BYTES, COUNT_CORRECTED_MAX};
+use crate::replica::recent_commits::RecentCommits;
+use crate::replica::state::InstallGuard;
+use phoenixmldb_shard::{meta, read, safe_point};
+use phoenixmldb_store::keyspace::MetaTag;
+use phoenixmldb_store::{KvError, Snapshot, mvcc};
+use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use std::sync::Arc;
+
+/// Number of documents, and bytes of their texts.
+pub(crate) type DocumentsAndBytes = (u64, u64);
+
+impl HeapSize for DocumentsAndBytes {
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+}
+
+/// The last count of each container, by shard.
+pub struct Counts(ContainerCache<(), DocumentsAndBytes>);
+
+impl Default for Counts {
+    fn default() -> Self {
+        Self(ContainerCache::new(COUNT_CACHE_BYTES))
+    }
+}
+
+impl Counts {
+    /// Counts the documents that a reader at `at` sees. The view has to be ready for reads at that timestamp, and taken
+    /// after the guard.
+    pub fn count(
+        &self,
+        view: &dyn Snapshot,
+        guard: &InstallGuard,
+        place: (ShardId, ContainerId),
+        at: Timestamp,
+    ) -> Result<DocumentsAndBytes, KvError> {
+        let last_commit = meta::timestamp(view, place.0, MetaTag::LastCommit)?;
+        // Other writes can still commit below the end of time.
+        let is_settled = at != Timestamp::MAX;
+        let corrected = match self.0.get(place, &(), guard.state()).filter(|entry| entry.at <= at) {
+            Some(entry) if last_commit <= entry.at => return Ok(*entry.value),
+            Some(entry) if is_settled => corrected(view, guard.commits(), last_commit, place, &entry, at)?,
+            Some(_) | None => None,
+        };
+        let counted = corrected.map_or_else(|| mvcc::count(view, place.0, place.1, at), Ok)?;
+        if is_settled {
+            self.0.put(place, &(), CacheEntry { state: guard.state(), at, value: Arc::new(counted) });
+        }
+        Ok(counted)
+    }
+}
+
+/// Corrects an earlier count by what was committed since. `None`: that was too much, or the versions of then are gone.
+fn corrected(
+    view: &dyn Snapshot,
+    commits: &RecentCommits,
+    last_commit: Timestamp,
+    (shard, container): (ShardId, ContainerId),
+    kept: &CacheEntry<DocumentsAndBytes>,
+    at: Timestamp,
+) -> Result<Option<DocumentsAndBytes>, KvError> {
+    let changed = commits.listed(last_commit, (shard, container), (kept.at, at))?;
+    let Some(changed) = changed.filter(|changed| changed.len() <= COUNT_CORRECTED_MAX) else { return Ok(None) };
+    if safe_point::get(view, shard)? > kept.at {
+        return Ok(None);
+    }
+    let (mut documents, mut bytes) = *kept.value;
+    for name in changed {
+        if let Some(before) = read::info(view, shard, container, &name, kept.at)? {
+            (documents, bytes) = (documents.saturating_sub(1), bytes.saturating_sub(before.text_bytes));
+        }
+        if let Some(now) = read::info(view, shard, container, &name, at)? {
+            (documents, bytes) = (documents + 1, bytes.saturating_add(now.text_bytes));
+        }
+    }
+    Ok(Some((documents, bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture_test::{PLACE, write};
+    use crate::replica::state::{RunningInstall, StateChanges};
+    use phoenixmldb_shard::Change;
+    use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv};
+    use phoenixmldb_xdm::ParseOptions;
+
+    #[test]
+    fn a_cached_count_holds_until_the_next_commit() {
+        let kv = MemoryKv::default();
+        let changes = Arc::new(StateChanges::default());
+        let counts = Counts::default();
+        let write = |name: &str, change, at| write(&kv, &changes, name, change, at);
+        let put = || Change::Put(EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap());
+        let count = |at| {
+            let view = kv.snapshot();
+            let counted = counts.count(&*view, &changes.guard(), PLACE, at).unwrap();
+            assert_eq!(counted, mvcc::count(&*view, PLACE.0, PLACE.1, at).unwrap(), "{at:?}");
+            counted.0
+        };
+        let kept = || counts.0.get(PLACE, &(), changes.guard().state()).map(|kept| kept.at.0);
+        write("a", put(), 10);
+        write("b", put(), 20);
+        assert_eq!((count(Timestamp(30)), kept()), (2, Some(30)));
+        assert_eq!((count(Timestamp(40)), kept()), (2, Some(30)), "nothing is counted again");
+        assert_eq!((count(Timestamp::MAX), kept()), (2, Some(30)));
+        assert_eq!((count(Timestamp(15)), kept()), (1, Some(30)), "an older reader sees less");
+        // Commits do not arrive in the order of their timestamps.
+        write("c", put(), 60);
+        assert_eq!((count(Timestamp(45)), kept()), (2, Some(45)));
+        write("a", Change::Delete, 50);
+        assert_eq!((count(Timestamp(55)), kept()), (1, Some(55)));
+        assert_eq!((count(Timestamp::MAX), kept()), (2, Some(55)));
+        assert_eq!((count(Timestamp(70)), kept()), (2, Some(70)));
+        drop(RunningInstall::begin(&changes));
+        assert_eq!((count(Timestamp(65)), kept()), (2, Some(65)), "the state was replaced");
+    }
+}

@@ -1,0 +1,100 @@
+//! What the queries of a node reuse, and how the memory is divided among it.
+//!
+//! | file | caches | valid |
+//! |---|---|---|
+//! | `documents`, `shared_names` | decoded documents | for exactly one version |
+//! | `outlines` | which names a block contains | always: a block never changes |
+//! | `listing`, `counts` | the documents of a container, and their number | see `container` |
+//! | `values`, `value_keys` | which documents have a value | see `container` |
+//! | `path_summary` | which paths occur, and how often | see `container` |
+//! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
+//!
+//! Writes never touch a cache. A reader checks that an entry fits what it sees.
+
+pub(crate) mod container;
+pub(crate) mod counts;
+pub(crate) mod documents;
+pub(crate) mod listing;
+pub(crate) mod outlines;
+pub(crate) mod path_summary;
+pub(crate) mod projection;
+mod shared_names;
+pub(crate) mod sorted_column;
+pub(crate) mod value_keys;
+pub(crate) mod values;
+
+use crate::limits::{
+    DECODED_PER_LISTING_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES,
+    DECODED_PER_VALUE_BYTES,
+};
+use crate::metrics::Counters;
+use container::ContainerCache;
+use counts::Counts;
+use documents::{CachedDocument, DocumentCache, DocumentRef};
+use listing::Listing;
+use outlines::Outlines;
+use path_summary::PathSummary;
+use phoenixmldb_coordinator::{KeptTree, KeptTrees};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
+use phoenixmldb_xquery::distribute::projection::Parts;
+use projection::ProjectionEntry;
+use shared_names::SharedNames;
+use value_keys::ValueSource;
+use values::CachedValues;
+
+pub struct Caches {
+    /// Whether queries cache anything but decoded documents and counts.
+    pub(crate) auto_index: bool,
+    pub counters: Counters,
+    pub(crate) documents: DocumentCache,
+    pub(crate) names: SharedNames,
+    pub outlines: Outlines,
+    pub counts: Counts,
+    pub(crate) listings: ContainerCache<(), Listing>,
+    pub(crate) values: ContainerCache<ValueSource, CachedValues>,
+    pub(crate) summaries: ContainerCache<(), PathSummary>,
+    pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
+}
+
+impl Caches {
+    /// The other caches get memory in proportion to `decoded_bytes`, the size of the document cache.
+    pub(crate) fn new(decoded_bytes: u64, auto_index: bool) -> Self {
+        Self {
+            auto_index,
+            counters: Counters::default(),
+            documents: DocumentCache::new(decoded_bytes),
+            names: SharedNames::default(),
+            outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
+            counts: Counts::default(),
+            listings: ContainerCache::new(decoded_bytes / DECODED_PER_LISTING_BYTES),
+            values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
+            summaries: ContainerCache::new(decoded_bytes / DECODED_PER_SUMMARY_BYTES),
+            projections: ContainerCache::new(decoded_bytes / DECODED_PER_PROJECTION_BYTES),
+        }
+    }
+
+    /// Removes the cached data of deleted containers.
+    pub fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
+        self.documents.evict_containers(is_deleted);
+        self.outlines.evict_containers(is_deleted);
+        self.listings.evict_containers(is_deleted);
+        self.values.evict_containers(is_deleted);
+        self.summaries.evict_containers(is_deleted);
+        self.projections.evict_containers(is_deleted);
+    }
+}
+
+/// Stands for the shard of a document that the coordinator has fetched, which belongs to no replica here.
+const FETCHED: ShardId = ShardId(u32::MAX);
+
+impl KeptTrees for Caches {
+    fn get(&self, container: ContainerId, name: &DocumentName) -> Option<KeptTree> {
+        let cached = self.documents.get(DocumentRef { shard: FETCHED, container, name })?;
+        Some(KeptTree { version: cached.commit_ts, tree: cached.tree, parts: cached.parts })
+    }
+
+    fn put(&self, container: ContainerId, name: &DocumentName, KeptTree { version, tree, parts }: KeptTree) {
+        let cached = CachedDocument::new(0, version, tree, parts);
+        self.documents.put(DocumentRef { shard: FETCHED, container, name }, cached, true);
+    }
+}

@@ -1,0 +1,250 @@
+//! Turns the values in documents, and those that conditions accept, into keys that sort as the values do.
+//!
+//! | first byte | rest | matches |
+//! |---|---|---|
+//! | 0 | nothing: the values are too many or unknown | every condition |
+//! | 1 | nothing: a value is not of the type, so comparing it is an error | every condition on numbers |
+//! | 2 | a number, date or boolean | its range |
+//! | 3 | a text or word; of a long one the beginning and a hash | its range |
+
+use super::container::HeapSize;
+use crate::key_ranges::KeyRanges;
+use crate::limits::{CACHED_TEXT_BYTES_MAX, CACHED_VALUES_PER_DOCUMENT_MAX};
+use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
+use phoenixmldb_xquery::fulltext::words::{Form, words};
+use std::collections::BTreeSet;
+use std::hash::{Hash, Hasher};
+use xxhash_rust::xxh3::xxh3_64;
+
+const ANY: u8 = 0;
+const INVALID: u8 = 1;
+const NUMBER: u8 = 2;
+const TEXT: u8 = 3;
+
+/// The nodes whose values are cached together, and how the values are read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ValueSource {
+    name: QName,
+    is_attribute: bool,
+    any_namespace: bool,
+    is_text_node: bool,
+    /// The element that directly contains the node, if the condition names it.
+    parent: Option<QName>,
+    compared_as: ComparedAs,
+}
+
+impl Hash for ValueSource {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&*self.name.local, self.parent.as_ref().map(|parent| &*parent.local)).hash(state);
+    }
+}
+
+impl HeapSize for ValueSource {
+    fn heap_bytes(&self) -> usize {
+        self.parent.iter().chain([&self.name]).map(|name| name.uri.len() + name.local.len()).sum()
+    }
+}
+
+impl std::fmt::Display for ValueSource {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let at = if self.is_attribute { "@" } else { "" };
+        if self.any_namespace { write!(out, "{at}*:{}", self.name.local) } else { write!(out, "{at}{}", self.name) }
+    }
+}
+
+impl ValueSource {
+    /// `None` if cached values cannot check the condition.
+    pub(crate) fn of(condition: &Condition) -> Option<Self> {
+        let fits = |range: &ValueRange| match condition.compared_as {
+            ComparedAs::Untyped => true,
+            ComparedAs::Word | ComparedAs::Stem(_) => matches!(range, ValueRange::Texts(Some(_), Some(_))),
+            ComparedAs::Date | ComparedAs::DateTime | ComparedAs::Boolean => matches!(range, ValueRange::Numbers(..)),
+        };
+        (!condition.is_metadata && condition.values.iter().all(fits)).then(|| Self {
+            name: condition.name.clone(),
+            is_attribute: condition.is_attribute,
+            any_namespace: condition.any_namespace,
+            is_text_node: condition.is_text_node,
+            parent: condition.parents.first().cloned(),
+            compared_as: condition.compared_as,
+        })
+    }
+
+    fn covers(&self, name: &QName, is_attribute: bool, parent: Option<&QName>) -> bool {
+        self.is_attribute == is_attribute
+            && self.name.local == name.local
+            && (self.any_namespace || self.name.uri == name.uri)
+            && self.parent.as_ref().is_none_or(|wanted| parent == Some(wanted))
+    }
+
+    /// Adds the keys of one value. `None` stands for a value that is not known.
+    fn add_keys(&self, value: Option<&str>, keys: &mut Keys) {
+        if keys.contains(&[ANY][..]) {
+            return;
+        }
+        let form = match self.compared_as {
+            ComparedAs::Word => Some(Form::default()),
+            ComparedAs::Stem(language) => Some(Form { stems_of: Some(language), ..Form::default() }),
+            ComparedAs::Untyped | ComparedAs::Date | ComparedAs::DateTime | ComparedAs::Boolean => None,
+        };
+        match (value, form) {
+            (None, _) => {}
+            (Some(value), Some(form)) => {
+                for word in words(value) {
+                    keys.insert(text_key(&form.of(word)));
+                    if keys.len() > CACHED_VALUES_PER_DOCUMENT_MAX {
+                        break;
+                    }
+                }
+            }
+            (Some(value), None) => {
+                keys.extend((self.compared_as == ComparedAs::Untyped).then(|| text_key(value)));
+                keys.extend(match number_of(value, self.compared_as) {
+                    // NaN equals nothing.
+                    Some(number) => (!number.is_nan()).then(|| number_key(number)),
+                    None => Some(vec![INVALID]),
+                });
+            }
+        }
+        if value.is_none() || keys.len() > CACHED_VALUES_PER_DOCUMENT_MAX {
+            *keys = Keys::from([vec![ANY]]);
+        }
+    }
+}
+
+/// The keys of one source in one document.
+pub(crate) type Keys = BTreeSet<Vec<u8>>;
+
+fn number_key(number: f64) -> Vec<u8> {
+    // Adding zero turns -0.0 into 0.0, which is equal to it.
+    let bits = (number + 0.0).to_bits();
+    let sortable = if bits >> 63 == 0 { bits | 1 << 63 } else { !bits };
+    [&[NUMBER][..], &sortable.to_be_bytes()].concat()
+}
+
+/// The part of a text's key that keeps the order of texts.
+fn text_prefix(text: &str) -> Vec<u8> {
+    [&[TEXT][..], &text.as_bytes()[..text.len().min(CACHED_TEXT_BYTES_MAX)]].concat()
+}
+
+fn text_key(text: &str) -> Vec<u8> {
+    let mut key = text_prefix(text);
+    if text.len() > CACHED_TEXT_BYTES_MAX {
+        key.extend(xxh3_64(text.as_bytes()).to_be_bytes());
+    }
+    key
+}
+
+/// The keys of the documents that may have one of these values.
+pub(crate) fn accepted_keys(values: &[ValueRange]) -> KeyRanges {
+    let followed_by = |key: Vec<u8>, suffix: &[u8]| [&key[..], suffix].concat();
+    let range = |values: &ValueRange| match values {
+        ValueRange::Numbers(from, to) => number_key(*from)..followed_by(number_key(*to), &[0]),
+        ValueRange::Texts(Some(from), Some(to)) if from == to => text_key(from)..followed_by(text_key(to), &[0]),
+        ValueRange::Texts(from, to) => {
+            let end = match to {
+                None => vec![TEXT + 1],
+                Some(to) if to.len() < CACHED_TEXT_BYTES_MAX => followed_by(text_prefix(to), &[0]),
+                // Sorts after every hash.
+                Some(to) => followed_by(text_prefix(to), &[u8::MAX; 9]),
+            };
+            text_prefix(from.as_deref().unwrap_or_default())..end
+        }
+    };
+    let has_numbers = values.iter().any(|values| matches!(values, ValueRange::Numbers(..)));
+    let always = vec![ANY]..vec![if has_numbers { NUMBER } else { INVALID }];
+    values.iter().map(range).chain([always]).collect()
+}
+
+/// Collects the keys of one source from the events of a document, so that no tree is needed.
+pub(crate) struct KeyCollector<'a> {
+    source: &'a ValueSource,
+    keys: Keys,
+    /// For each open element: its name, if that is the source's parent.
+    parents: Vec<Option<&'a QName>>,
+    /// The open elements of the source, which may be nested.
+    open: Vec<OpenElement>,
+    /// All text inside the outermost of them.
+    text: String,
+}
+
+struct OpenElement {
+    depth: usize,
+    text_start: usize,
+    has_only_text: bool,
+}
+
+impl<'a> KeyCollector<'a> {
+    pub(crate) fn new(source: &'a ValueSource) -> Self {
+        Self { source, keys: Keys::new(), parents: Vec::new(), open: Vec::new(), text: String::new() }
+    }
+
+    /// Returns the keys of the document, and is then ready for the next one.
+    pub(crate) fn take(&mut self) -> Keys {
+        std::mem::take(&mut self.keys)
+    }
+
+    fn covers(&self, name: &QName, is_attribute: bool) -> bool {
+        self.source.covers(name, is_attribute, self.parents.last().copied().flatten())
+    }
+
+    fn other_child(&mut self) -> Result<(), SinkError> {
+        if let Some(element) = self.open.last_mut() {
+            element.has_only_text = false;
+        }
+        Ok(())
+    }
+}
+
+impl EventSink for KeyCollector<'_> {
+    fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
+        self.other_child()?;
+        if self.covers(name, false) {
+            self.open.push(OpenElement { depth: self.parents.len(), text_start: self.text.len(), has_only_text: true });
+        }
+        self.parents.push(self.source.parent.as_ref().filter(|parent| *parent == name));
+        Ok(())
+    }
+
+    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        if self.covers(name, true) {
+            self.source.add_keys(Some(value), &mut self.keys);
+        }
+        Ok(())
+    }
+
+    fn end_element(&mut self) -> Result<(), SinkError> {
+        self.parents.pop();
+        if let Some(element) = self.open.pop_if(|element| element.depth == self.parents.len()) {
+            let is_known = element.has_only_text || !self.source.is_text_node;
+            self.source.add_keys(is_known.then(|| &self.text[element.text_start..]), &mut self.keys);
+            if self.open.is_empty() {
+                self.text.clear();
+            }
+        }
+        Ok(())
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), SinkError> {
+        if !self.open.is_empty() {
+            self.text.push_str(text);
+        }
+        // Only a streamed document has this much.
+        if self.text.len() > phoenixmldb_types::limits::DOCUMENT_BYTES_MAX {
+            self.source.add_keys(None, &mut self.keys);
+            self.open.clear();
+            self.text = String::new();
+        }
+        Ok(())
+    }
+
+    fn comment(&mut self, _: &str) -> Result<(), SinkError> {
+        self.other_child()
+    }
+
+    fn processing_instruction(&mut self, _: &str, _: &str) -> Result<(), SinkError> {
+        self.other_child()
+    }
+}

@@ -1,0 +1,244 @@
+//! Starts fragments and scans.
+//!
+//! They run on blocking threads, because evaluating a query would hold up an async runtime. A slow reader slows down
+//! the thread, and the thread ends soon after the deadline has passed or the reader is gone.
+
+use crate::cache::Caches;
+use crate::error::{Result, failed};
+use crate::execute::execute;
+use crate::fragment::{AccessObserver, BoundFragment, Invocation};
+use crate::limits::FRAGMENT_BYTES_BUFFERED;
+use crate::metrics::increment;
+use crate::operators::join::{Fetches, JoinedContainers};
+use crate::replica::reader::{ReadyReplica, ShardReader};
+use crate::schedule::byte_channel::{self, Sender};
+use crate::schedule::slots::Slots;
+use crate::schedule::task::{IsCanceled, Task};
+use crate::schedule::workers::{Turn, Workers};
+use crate::shard_run::{PartSender, ShardRun};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use phoenixmldb_coordinator::catch_panic;
+use phoenixmldb_coordinator::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
+use phoenixmldb_types::exposition::Family;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{ContainerId, DocumentName};
+use std::cell::RefCell;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::time::Instant;
+
+/// What all fragments and scans of a node share.
+pub struct Executor {
+    caches: Arc<Caches>,
+    slots: Slots,
+    fetches: Fetches,
+    observer: OnceLock<Arc<dyn AccessObserver>>,
+    cores: usize,
+}
+
+/// One request for a fragment, on any number of this node's shards.
+#[derive(Clone)]
+pub struct Execution {
+    request: Arc<SharedRequest>,
+    workers: Arc<Workers>,
+}
+
+struct SharedRequest {
+    executor: Arc<Executor>,
+    invocation: Invocation,
+    /// Bound by the first shard that runs.
+    fragment: OnceLock<Result<BoundFragment>>,
+    joined: JoinedContainers,
+}
+
+/// When a task has to end, and whether its reader wants results before it does.
+#[derive(Clone, Copy)]
+struct Schedule {
+    deadline: Option<Instant>,
+    is_streaming: bool,
+}
+
+impl Executor {
+    /// `decoded_bytes` is the size of the document cache. Without `auto_index`, nothing else is cached for queries.
+    #[must_use]
+    pub fn new(decoded_bytes: u64, auto_index: bool) -> Arc<Self> {
+        Arc::new(Self {
+            caches: Arc::new(Caches::new(decoded_bytes, auto_index)),
+            slots: Slots::default(),
+            fetches: Fetches::default(),
+            observer: OnceLock::new(),
+            cores: std::thread::available_parallelism().map_or(1, usize::from),
+        })
+    }
+
+    #[must_use]
+    pub fn caches(&self) -> &Arc<Caches> {
+        &self.caches
+    }
+
+    #[must_use]
+    pub fn auto_index(&self) -> bool {
+        self.caches.auto_index
+    }
+
+    /// Only the first call has an effect.
+    pub fn set_observer(&self, observer: Arc<dyn AccessObserver>) {
+        drop(self.observer.set(observer));
+    }
+
+    #[must_use]
+    pub fn reader(&self, replica: ReadyReplica, container: ContainerId) -> ShardReader {
+        ShardReader::new(replica, container, self.caches.clone())
+    }
+
+    /// Add the shards that are ready at once, then call [`Execution::start`]. Others can be added later.
+    #[must_use]
+    pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
+        let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
+        let request = SharedRequest { executor: self.clone(), invocation, fragment: OnceLock::new(), joined };
+        Execution { request: Arc::new(request), workers: Workers::new(self.cores) }
+    }
+
+    /// Starts a scan of all documents, or of those with these sorted names. Error: too many scans are open.
+    pub fn scan(self: &Arc<Self>, reader: ShardReader, names: Option<Vec<DocumentName>>) -> Result<DocumentStream> {
+        let workers = Workers::new(1);
+        workers.start();
+        self.submit(&workers, Schedule { deadline: None, is_streaming: true }, move |task, sender| {
+            reader.for_each(names.as_deref(), |document| {
+                task.checkpoint()?;
+                let content = document.encoded(DOCUMENT_BYTES_MAX)?;
+                let bytes = content.encoded_bytes();
+                task.send(sender, Ok(Some((document.stored(), content))), bytes).map(|()| true)
+            })?;
+            Ok(None)
+        })
+    }
+
+    /// Queues work that sends messages and returns the last one.
+    fn submit<T: Send + 'static>(
+        self: &Arc<Self>,
+        workers: &Arc<Workers>,
+        schedule: Schedule,
+        work: impl FnOnce(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
+    ) -> Result<BoxStream<'static, Result<T>>> {
+        let slot = self.slots.open()?;
+        increment(&self.caches.counters.fragments);
+        let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
+        let executor = self.clone();
+        workers.submit(Box::new(move |turn: &Turn| {
+            let probe = sender.clone();
+            let is_canceled: IsCanceled =
+                Arc::new(move |now| schedule.deadline.is_some_and(|deadline| now >= deadline) || probe.is_closed());
+            let task = Task::new(&executor.slots, turn, is_canceled, schedule.is_streaming);
+            // Without an error, the coordinator would take the replica for lost and send the same fragment to the next.
+            let last = catch_panic("scanning documents", || work(&task, &sender));
+            if (task.is_canceled)(Instant::now()) {
+                increment(&executor.caches.counters.fragments_cut_short);
+            }
+            drop(slot);
+            sender.send_last(last.unwrap_or_else(|error| Err(failed(error))));
+        }));
+        Ok(receiver.boxed())
+    }
+
+    #[must_use]
+    pub fn metrics(&self) -> Vec<Family> {
+        let Caches { counters, documents, values, projections, .. } = &*self.caches;
+        let counter =
+            |name, help, value: &AtomicU64| Family::counter(name, help).with(&[], value.load(Ordering::Relaxed));
+        let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);
+        vec![
+            counter(
+                "phoenixmldb_fragments_total",
+                "Query fragments and scans started on this node.",
+                &counters.fragments,
+            ),
+            gauge(
+                "phoenixmldb_fragments_running",
+                "Query fragments and scans currently open on this node.",
+                self.slots.open_count() as u64,
+            ),
+            counter(
+                "phoenixmldb_fragments_cut_short_total",
+                "Query fragments and scans canceled because the deadline expired or the reader disconnected.",
+                &counters.fragments_cut_short,
+            ),
+            counter(
+                "phoenixmldb_fragment_documents_total",
+                "Documents read by query fragments and scans.",
+                &counters.fragment_documents,
+            ),
+            counter(
+                "phoenixmldb_decoded_documents_hits_total",
+                "Documents that query fragments found in the decoded document cache.",
+                &counters.decoded_hits,
+            ),
+            counter(
+                "phoenixmldb_decoded_documents_misses_total",
+                "Documents that query fragments had to decode (cache misses).",
+                &counters.decoded_misses,
+            ),
+            gauge(
+                "phoenixmldb_decoded_documents_bytes",
+                "Estimated memory used by the decoded document cache.",
+                documents.bytes(),
+            ),
+            gauge(
+                "phoenixmldb_known_values_bytes",
+                "Memory used by cached values that queries have compared.",
+                values.bytes(),
+            ),
+            gauge("phoenixmldb_projections_bytes", "Memory used by cached projections.", projections.bytes()),
+            counter(
+                "phoenixmldb_skipped_blocks_total",
+                "Blocks of large documents that queries skipped because they did not need them.",
+                &counters.skipped_blocks,
+            ),
+            counter(
+                "phoenixmldb_damaged_blocks_total",
+                "Reads that found a corrupt or missing document block on this node.",
+                &counters.damaged_blocks,
+            ),
+            counter(
+                "phoenixmldb_repaired_blocks_total",
+                "Corrupt or missing blocks repaired from other replicas.",
+                &counters.repaired_blocks,
+            ),
+        ]
+    }
+}
+
+impl Execution {
+    /// Queues the fragment for one shard. Error: too many fragments are open on this node.
+    pub fn add(&self, replica: ReadyReplica) -> Result<FragmentStream> {
+        let shared = self.request.clone();
+        let Invocation { request, deadline, .. } = &shared.invocation;
+        let reader = shared.executor.reader(replica, request.container);
+        let schedule =
+            Schedule { deadline: Some(*deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
+        self.request.executor.submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender))
+    }
+
+    pub fn start(&self) {
+        self.workers.start();
+    }
+}
+
+impl SharedRequest {
+    /// Returns the last part, which has the summary and the values of an aggregate.
+    fn run(&self, reader: &ShardReader, task: &Task<'_>, sender: &PartSender) -> Result<FragmentPart> {
+        let started = Instant::now();
+        let invocation = &self.invocation;
+        let fragment =
+            self.fragment.get_or_init(|| BoundFragment::new(invocation, reader.replica.coordinator.as_ref()));
+        let fragment = fragment.as_ref().map_err(Clone::clone)?;
+        let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
+        let run = ShardRun { invocation, fragment, reader, task, sender, summary };
+        let values = execute(&run, &self.joined, self.executor.observer.get().map(Arc::as_ref))?;
+        let mut summary = run.summary.into_inner();
+        summary.items += values.len() as u64;
+        summary.elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+        Ok(FragmentPart { values, summary: Some(summary), ..FragmentPart::default() })
+    }
+}

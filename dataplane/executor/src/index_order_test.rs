@@ -1,0 +1,117 @@
+//! Going through values in order changes no result and no error, and spares most documents.
+
+use crate::fixture_test::{Replica, first, request, without_indexes};
+use phoenixmldb_coordinator::transport::Output;
+use proptest::prelude::*;
+
+const INDEXES: [&str; 4] = ["v", "@k", "@d as date", "w as number"];
+
+fn orders(items: u32, filter: &str, keys: &[(&str, &str)]) -> String {
+    first(items, &format!("for $o in $D//o {filter}"), keys, "$o/v, string($o/@k)")
+}
+
+fn distinct(path: &str) -> String {
+    format!("(# distinct #) {{ distinct-values($D{path}) ! [., ()] }}")
+}
+
+#[test]
+fn an_index_names_the_few_documents_with_the_first_values() {
+    // The values are 0 to 999 in no order, on ten days, with three keys.
+    let mut replica = Replica::with_indexes(&INDEXES, false).with_documents(1_000, |number| {
+        let value = number * 7_919 % 1_000;
+        format!("<o k='k{}' d='2026-01-{}'><v>{value}</v><w>{value}</w></o>", number % 3, number % 10 + 10)
+    });
+    // The index still has its old value, which was the largest.
+    replica.write(321, Some("<o><v>5</v></o>"));
+    for (fragment, found_by, documents) in [
+        ("max($D//v)".to_owned(), "index v", 2),
+        ("min($D/o/v)".to_owned(), "index v", 1),
+        ("max($D//@k/string())".to_owned(), "index @k", 1),
+        ("max($D//@d/xs:date(.))".to_owned(), "index @d", 100),
+        (distinct("//@k"), "index @k", 3),
+        (orders(10, "", &[("number($o/w[1])", "descending")]), "index w", 6),
+        (orders(2, "where $o/@k != 'k0'", &[("xs:double($o/v[1])", "empty greatest")]), "index v", 2),
+        // NaN is the result, and an index of numbers does not have it.
+        ("max($D//w)".to_owned(), "full scan", 1_000),
+        (orders(2, "", &[("number($o/v)", "descending")]), "full scan", 1_000),
+        (orders(2, "", &[("$o/@k", "descending")]), "full scan", 1_000),
+    ] {
+        let found = replica.ask(&fragment);
+        let expected = replica.answer(&without_indexes(&request(&fragment, Output::Items)), replica.now);
+        assert_eq!(found.result, expected.result, "{fragment}");
+        assert_eq!((found.summary.found_by.as_str(), found.summary.documents), (found_by, documents), "{fragment}");
+    }
+}
+
+#[test]
+fn a_missing_key_is_as_good_as_an_empty_string() {
+    for mut replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+        replica.write(0, Some("<o><v>1</v></o>"));
+        replica.write(1, Some("<o k=''><v>2</v></o>"));
+        let found = replica.ask(&orders(1, "", &[("string($o/@k)", "descending")]));
+        assert_eq!(found.result.unwrap(), "<v>1</v> of 0000;");
+    }
+}
+
+fn fragments() -> Vec<String> {
+    let mut fragments = Vec::new();
+    for path in ["//v", "/o/v", "//o/w", "//o[@k = 'a']/v", "//@k"] {
+        for converted in ["", "/string()", "/number()", "/xs:decimal(.)"] {
+            fragments.extend(["min", "max"].map(|aggregate| format!("{aggregate}($D{path}{converted})")));
+        }
+        fragments.push(distinct(path));
+        fragments.push(first(1, &format!("for $v in $D{path}"), &[("$v", "")], "string($v)"));
+    }
+    for key in ["number(v)", "string(v)", "xs:integer(v)", "xs:date(@d)"] {
+        fragments.extend(["min", "max"].map(|aggregate| format!("{aggregate}($D//o/{key})")));
+    }
+    let keys =
+        ["$o/v", "$o/@k", "string($o/@k)", "number($o/v[1])", "number($o/w[1])", "xs:decimal($o/v)", "xs:date($o/@d)"];
+    for key in keys {
+        for modifiers in ["", "descending", "empty greatest", "descending empty greatest"] {
+            fragments.push(orders(3, "", &[(key, modifiers)]));
+        }
+        fragments.push(orders(3, "", &[(key, "descending"), ("$o/@k", "")]));
+        fragments.push(orders(1, "where $o/@k = 'a'", &[(key, "descending")]));
+    }
+    fragments
+}
+
+/// Mostly values that fit, so that many queries have a result and not an error.
+fn document() -> impl Strategy<Value = String> {
+    let odd = prop::sample::select(vec!["NaN", " NaN ", "x", "", "-0", "1e1", "INF", "2.50", " 7 "]);
+    let value = prop_oneof![30 => "[0-9]{1,2}", 1 => odd.prop_map(str::to_owned)];
+    let values = prop_oneof![30 => Just(1), 1 => Just(0), 1 => Just(2)]
+        .prop_flat_map(move |count| prop::collection::vec(value.clone(), count));
+    let key = prop_oneof![8 => " k='[ab1-3]'", 2 => " k='y{63}[zé]a?'", 1 => " k=''", 1 => ""];
+    let day = prop_oneof![30 => " d='2026-01-0[1-4](Z|-12:00|\\+12:00|)'", 1 => " d='soon'", 2 => ""];
+    let order = (key, day, values).prop_map(|(key, day, values)| {
+        let values: String = values.iter().map(|value| format!("<v>{value}</v><w>{value}</w>")).collect();
+        format!("<o{key}{day}>{values}</o>")
+    });
+    prop::collection::vec(order, 1..3).prop_map(|orders| match orders.as_slice() {
+        [only] => only.clone(),
+        _ => format!("<r>{}</r>", orders.concat()),
+    })
+}
+
+proptest! {
+    // Each case asks hundreds of queries.
+    #![proptest_config(ProptestConfig::with_cases(16))]
+
+    /// Documents are replaced and deleted, so that indexes have values which the reader does not see.
+    #[test]
+    fn values_in_order_change_no_result_and_no_error(
+        writes in prop::collection::vec((0usize..14, prop::option::weighted(0.9, document())), 4..24),
+        back in 0u64..4,
+    ) {
+        for mut replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+            writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref()));
+            for fragment in fragments() {
+                let request = request(&fragment, Output::Items);
+                let expected = replica.answer(&without_indexes(&request), replica.now - back).result;
+                prop_assert_eq!(replica.answer(&request, replica.now - back).result, expected, "{}", fragment);
+            }
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Runs fragments, the parts of a query that shards evaluate, over the replicas of a node.
+//!
+//! ```text
+//!  request ─► bind once ─► for each shard: choose the access path ─► documents ─► operator ─► bounded channel
+//!            (fragment.rs)  (execute.rs)    (plan.rs)                (access/)    (operators/)  (schedule/)
+//! ```
+//!
+//! | where | what |
+//! |---|---|
+//! | `executor` | the entry points: fragments and scans |
+//! | `execute` | runs a fragment on one shard |
+//! | `plan` | chooses the access path; a pure function |
+//! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
+//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection |
+//! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
+//! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
+//! | `cache/` | what queries reuse: documents, listings, counts, values, path summaries, projections, outlines |
+//! | `schedule/` | threads, admission and backpressure |
+//!
+//! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
+//! a timestamp first.
+
+// Only crates of this workspace use this one. Comments are written where a name does not say enough.
+#![allow(missing_docs)]
+
+mod access;
+mod cache;
+mod error;
+mod execute;
+mod executor;
+mod fragment;
+mod key_ranges;
+pub mod limits;
+mod metrics;
+mod operators;
+mod plan;
+mod replica;
+mod schedule;
+mod shard_run;
+mod tuples;
+
+#[cfg(test)]
+mod execute_test;
+#[cfg(test)]
+mod fixture_test;
+#[cfg(test)]
+mod index_order_test;
+#[cfg(test)]
+mod projection_test;
+#[cfg(test)]
+mod values_test;
+
+pub use cache::Caches;
+pub use executor::{Execution, Executor};
+pub use fragment::{Access, AccessObserver, Invocation};
+pub use metrics::Counters;
+pub use plan::AccessPath;
+pub use replica::reader::{ReadyReplica, ShardReader, stored};
+pub use replica::repair::StoredVersion;
+pub use replica::state::{InstallGuard, RunningInstall, StateChanges, check_view};

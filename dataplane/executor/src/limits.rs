@@ -1,0 +1,184 @@
+//! Bounds of the executor, each with its unit and reason.
+
+/// Fragments and scans that use a processor at the same time on a node, in threads; the others wait.
+pub const FRAGMENTS_RUNNING_MAX: usize = 16;
+
+/// Open fragments and scans on a node, in threads; more are refused. Most of them wait for their readers. The runtime
+/// has 512 threads for blocking work, and other work needs some of them.
+pub const FRAGMENTS_OPEN_MAX: usize = 384;
+
+/// Unsent results of one fragment, or unsent documents of one scan, in bytes; beyond it the thread waits. Multiplied by
+/// the shards of a query, this is the memory that a slow reader occupies. One item may be larger.
+pub const FRAGMENT_BYTES_BUFFERED: usize = 1 << 20;
+
+/// Text of the items in one part of a fragment's result, in bytes: several parts fit into the buffer. One item may be
+/// larger.
+pub const FRAGMENT_PART_BYTES: usize = 128 << 10;
+
+/// Documents that an aggregate evaluates together, in documents: enough that starting the evaluation costs little.
+pub const AGGREGATED_DOCUMENTS_MAX: usize = 256;
+
+/// Text of the documents that an aggregate evaluates together, in bytes. Multiplied by the fragments that run at the
+/// same time, this is the memory of all aggregates. One document may be larger.
+pub const AGGREGATED_BYTES_MAX: u64 = 1 << 20;
+
+/// Values that a fragment remembers to send each one once, in values. The coordinator removes what comes twice after that.
+pub const DISTINCT_REMEMBERED_MAX: usize = 100_000;
+
+/// Fewest tuples that a fragment keeps before it looks for those that it can leave out, in tuples: sorting them takes
+/// less time than finding them.
+pub const FIRST_TUPLES_KEPT_MIN: usize = 1_000;
+
+/// Documents and results that a fragment keeps while it looks for the first ones, in bytes. Multiplied by the fragments
+/// that run at the same time, this is the memory of all such queries.
+pub const FIRST_BYTES_KEPT_MAX: u64 = 32 << 20;
+
+/// Documents that a scan lists at once, in documents. A view of the database lives that long.
+pub const SCAN_PAGE_DOCUMENTS: usize = 256;
+
+/// Memory that a query reserves for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
+pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
+
+/// Postings read to select documents, in postings: beyond it, evaluating all documents costs little more.
+pub const POSTINGS_READ_MAX: usize = 50_000;
+
+/// Documents that a query looks for one by one in any container, in documents.
+pub const SELECTED_DOCUMENTS_MIN: usize = 64;
+
+/// Part of the documents up to which a query looks for them one by one, in documents of a container for each of them: reading all
+/// in their order costs less beyond it.
+pub const SELECTED_PART_MAX: u64 = 4;
+
+/// Part of the documents from which a repeated query runs over a projection although an index names them, in documents of a container
+/// for each of them: looking at a document costs about as much as passing a hundred in a projection.
+pub const PROJECTED_PART_MIN: u64 = 100;
+
+/// Part of its time that a query may spend on a projection that it can do without, in milliseconds left for each that it spends: the
+/// rest is for its answer.
+pub const PROJECTING_TIME_PART_MAX: u32 = 3;
+
+/// Tree of one segment of a projection, in bytes: thousands of small documents. What a query holds while it runs over one is a small
+/// multiple, and a changed document has it copied.
+pub const PROJECTION_SEGMENT_BYTES: usize = 1 << 20;
+
+/// Memory of a segment with the paths and values that queries look up in it, in multiples of its tree.
+pub const PROJECTION_SUMMARY_FACTOR: usize = 2;
+
+/// Time after which a projection that was too large is tried again, in milliseconds. It takes reading documents in vain.
+pub const PROJECTION_RETRIED_MS: u64 = 600_000;
+
+/// Documents that a fragment takes from the end of an index, beside twice as many as it wants items, in documents: enough for the values of a
+/// day or a status. Beyond it the kept parts are faster.
+pub const ORDERED_DOCUMENTS_MAX: usize = 256;
+
+/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: one document after
+/// the other takes about ten times as long as all together.
+pub const ORDERED_PART_MAX: usize = 16;
+
+/// Rows that a fragment may take in that order from any projection, in rows: they take a millisecond.
+pub const ORDERED_ROWS_MIN: usize = 256;
+
+/// Orders of values that a segment of a projection keeps, in orders: few applications sort the same parts by more keys. Each takes a tenth
+/// of the segment at most.
+pub const SORTED_COLUMNS_MAX: usize = 4;
+
+/// Different paths in the summary of a container on one shard, in paths. Where keys of objects are data there are more, and a summary
+/// would be as large as the documents.
+pub const SUMMARY_PATHS_MAX: usize = 16_384;
+
+/// Longest value of which a path summary notes whether it is a number, in bytes: longer ones are taken for none.
+pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
+
+/// Fewest blocks of a document for a fragment to keep their outlines, in blocks: of fewer it would seldom leave one out.
+pub const OUTLINED_BLOCKS_MIN: usize = 16;
+
+/// Commits that a replica remembers, in bytes: some thousands, so that a query after an import looks through the keys of the
+/// container instead.
+pub const RECENT_COMMITS_BYTES_MAX: usize = 512 << 10;
+
+/// Changed documents up to which a kept count is corrected, in documents; beyond it all keys are counted again.
+pub const COUNT_CORRECTED_MAX: usize = 1_000;
+
+/// Memory that a decoded document takes for each name of its elements and attributes, in bytes: the name itself, and its
+/// entries in two hash tables.
+pub const DECODED_NAME_BYTES: usize = 200;
+
+/// Memory of a large decoded document with the summary of its paths and values, in multiples of the document alone.
+pub const DECODED_SUMMARY_FACTOR: usize = 3;
+
+/// How often a large decoded document is served before it is decoded anew, in times. Each query may add values of other
+/// paths to its summary, which would grow without a bound.
+pub const DECODED_USES_MAX: u32 = 100;
+
+/// Tables of names that decoded documents share, in tables: some for each of a thousand kinds of documents.
+pub const NAME_TABLES_MAX: usize = 4_096;
+
+/// Memory of decoded documents for each byte of the values that queries have compared, in bytes: the values of one element take a
+/// hundredth of what its documents take.
+pub const DECODED_PER_VALUE_BYTES: u64 = 8;
+
+/// Memory of decoded documents for each byte of projections, in bytes. Most queries look at a tenth of their documents.
+pub const DECODED_PER_PROJECTION_BYTES: u64 = 4;
+
+/// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
+pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
+
+/// Memory of decoded documents for each byte of the outlines of blocks, in bytes: an outline takes a fiftieth of its block.
+pub const DECODED_PER_OUTLINE_BYTES: u64 = 16;
+
+/// Memory of decoded documents for each byte of listings, in bytes: an entry is about a twentieth of a small document's tree.
+pub const DECODED_PER_LISTING_BYTES: u64 = 8;
+
+/// Memory for the document counts of containers, in bytes: some thousand containers on sixteen shards.
+pub const COUNT_CACHE_BYTES: u64 = 8 << 20;
+
+/// Expected size of a decoded document, in bytes. Like the next two, it only sets how many evicted keys a cache remembers,
+/// which should be fewer than it holds, so that a repeated scan of a larger container does not evict everything.
+pub const DECODED_DOCUMENT_BYTES: u64 = 16 << 10;
+
+/// Expected size of the values, listing or projection of a container in one shard, in bytes.
+pub const CONTAINER_ENTRY_BYTES: u64 = 64 << 10;
+
+/// Expected size of the outline of a block, in bytes.
+pub const OUTLINE_BYTES: u64 = 1 << 10;
+
+/// Items, tuples or documents in one part of a fragment's result, in items: enough to cost little, and few enough to stream.
+pub const FRAGMENT_PART_ITEMS: usize = 256;
+
+/// Selected documents in the first part of a response, in documents: a page of results.
+pub const SELECTED_PART_DOCUMENTS_MIN: usize = 16;
+
+/// Documents without a match after which selected ones are sent although their part is not full, in documents: some
+/// milliseconds of work.
+pub const SELECTED_PART_DELAY_DOCUMENTS: usize = 4_096;
+
+/// Time after which a request that is still running gets another thread, in milliseconds: waking one costs a few percent
+/// of that.
+pub const RECRUIT_INTERVAL_MS: u64 = 1;
+
+/// Time for which a shard with streamed results may keep the other shards of its request waiting, in milliseconds: the
+/// reader needs the first result of each.
+pub const STREAMING_TURN_MS: u64 = 20;
+
+/// Candidates from which further conditions are looked up, in documents: reading one document costs about as much as a lookup.
+pub const CANDIDATES_NARROWED_MIN: usize = 2;
+
+/// Entries that are read to check a further condition, for each candidate, in entries: reading a cached document costs about
+/// as much.
+pub const ENTRIES_PER_CANDIDATE_MAX: usize = 16;
+
+/// Postings that a lookup of many values passes over before it seeks, in postings: a seek costs about as much.
+pub const POSTINGS_SKIPPED_MAX: usize = 8;
+
+/// Conditions whose values one scan caches, in conditions: few queries have more, and each is checked for every node.
+pub const LEARNED_CONDITIONS_MAX: usize = 4;
+
+/// Keys of one document in the cached values of one name, in keys. A document with more is a candidate for every condition.
+pub const CACHED_VALUES_PER_DOCUMENT_MAX: usize = 50_000;
+
+/// Prefix of a text that cached values keep in order, in bytes: longer than most keys and search prefixes. A hash stands for
+/// the rest.
+pub const CACHED_TEXT_BYTES_MAX: usize = 48;
+
+/// Changed documents whose cached values are kept apart before all are merged, in documents: each write copies that many.
+pub const RECENT_VALUES_DOCUMENTS_MAX: usize = 256;

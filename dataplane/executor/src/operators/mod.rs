@@ -1,0 +1,21 @@
+//! Evaluates a fragment over the documents that an access path provides, and sends the results.
+//!
+//! | file | what |
+//! |---|---|
+//! | `stream` | all results, or the first ones in document order |
+//! | `select` | the documents in which the fragment finds something |
+//! | `aggregate` | partial aggregates, partial groups and distinct values |
+//! | `top_n` | the first tuples of a sorted result |
+//! | `projected` | the same results from a projection, thousands of documents at a time |
+//! | `join` | the other side of a join |
+//! | `writer` | turns results into the parts of the response |
+//!
+//! A fragment's `Reduction` says which results the coordinator does not need.
+
+pub(crate) mod aggregate;
+pub(crate) mod join;
+pub(crate) mod projected;
+pub(crate) mod select;
+pub(crate) mod stream;
+pub(crate) mod top_n;
+mod writer;

@@ -1,0 +1,130 @@
+//! Chooses how a shard finds the documents of a fragment.
+//!
+//! Every access path gives the same result, so a wrong choice only costs time. A path may also decline once it has
+//! looked at the data; the choice is then made again without it.
+
+use crate::limits::{PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AccessPath {
+    /// Reads the names of the documents, or only their number.
+    KeysOnly,
+    /// The path summary has the result, or shows that no document can match.
+    PathSummary,
+    /// Runs over the cached parts of all documents, and builds them first if necessary.
+    Projection,
+    /// Reads the documents that an index names.
+    IndexLookup,
+    /// Follows an index in order until the first results are certain.
+    IndexOrder,
+    /// Reads the documents that cached values name.
+    CachedValues,
+    FullScan,
+}
+
+/// What is known about a fragment and a shard before any document is read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Situation {
+    /// The fragment needs no more than the names of documents.
+    pub(crate) ignores_content: bool,
+    /// The fragment counts the nodes on a path and a summary can be used, or the summary rules out every document.
+    pub(crate) summary_answers: bool,
+    pub(crate) projection: ProjectionState,
+    pub(crate) candidates: Option<CandidateCount>,
+    /// An index has the values in the order that the fragment wants.
+    pub(crate) has_ordering_index: bool,
+    /// The number of documents in the shard. It is not counted just for the first run of a query.
+    pub(crate) documents: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum ProjectionState {
+    /// The fragment needs whole documents, or their parts do not fit into the cache.
+    #[default]
+    Unusable,
+    /// Earlier runs have read this many documents instead of building it.
+    Missing {
+        documents_read: u64,
+    },
+    Cached,
+}
+
+/// How many documents may satisfy the conditions of the fragment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CandidateCount {
+    pub(crate) documents: u64,
+    /// The most selective source is an index rather than cached values.
+    pub(crate) is_from_index: bool,
+}
+
+pub(crate) fn choose(situation: &Situation) -> AccessPath {
+    let Situation { ignores_content, summary_answers, projection, candidates, has_ordering_index, documents } =
+        *situation;
+    if ignores_content {
+        return AccessPath::KeysOnly;
+    }
+    if summary_answers {
+        return AccessPath::PathSummary;
+    }
+    let Some(CandidateCount { documents: named, is_from_index }) = candidates else {
+        return match projection {
+            ProjectionState::Cached => AccessPath::Projection,
+            _ if has_ordering_index => AccessPath::IndexOrder,
+            ProjectionState::Missing { .. } => AccessPath::Projection,
+            ProjectionState::Unusable => AccessPath::FullScan,
+        };
+    };
+    let lookup = if is_from_index { AccessPath::IndexLookup } else { AccessPath::CachedValues };
+    let projection_is_faster = documents.is_some_and(|all| named * PROJECTED_PART_MIN >= all);
+    match projection {
+        ProjectionState::Cached if projection_is_faster => AccessPath::Projection,
+        ProjectionState::Cached => lookup,
+        _ if named <= SELECTED_DOCUMENTS_MIN as u64 => lookup,
+        _ if has_ordering_index => AccessPath::IndexOrder,
+        // A repeated query soon reads more candidates than it takes to read all documents once.
+        ProjectionState::Missing { documents_read }
+            if projection_is_faster && documents.is_some_and(|all| documents_read * SELECTED_PART_MAX >= all) =>
+        {
+            AccessPath::Projection
+        }
+        ProjectionState::Missing { .. } | ProjectionState::Unusable => lookup,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::AccessPath::*;
+    use super::ProjectionState::{Cached, Missing, Unusable};
+    use super::*;
+
+    #[test]
+    fn the_cheapest_access_path_is_chosen() {
+        let index = |documents| Some(CandidateCount { documents, is_from_index: true });
+        let values = |documents| Some(CandidateCount { documents, is_from_index: false });
+        let new = Missing { documents_read: 0 };
+        // The shard has 10,000 documents.
+        for (projection, candidates, has_ordering_index, expected) in [
+            (Unusable, None, false, FullScan),
+            (Unusable, None, true, IndexOrder),
+            (Unusable, index(1), true, IndexLookup),
+            (Unusable, values(0), false, CachedValues),
+            (Unusable, index(5_000), false, IndexLookup),
+            (Unusable, index(5_000), true, IndexOrder),
+            (new, None, false, Projection),
+            (new, None, true, IndexOrder),
+            (new, values(1_000), false, CachedValues),
+            (Missing { documents_read: 2_000 }, index(1_000), false, IndexLookup),
+            (Missing { documents_read: 3_000 }, index(1_000), false, Projection),
+            (Missing { documents_read: 9_000 }, index(99), false, IndexLookup),
+            (Cached, None, true, Projection),
+            (Cached, index(99), false, IndexLookup),
+            (Cached, values(100), false, Projection),
+        ] {
+            let documents = Some(10_000);
+            let situation = Situation { projection, candidates, has_ordering_index, documents, ..Situation::default() };
+            assert_eq!(choose(&situation), expected, "{situation:?}");
+            assert_eq!(choose(&Situation { summary_answers: true, ..situation }), PathSummary);
+            assert_eq!(choose(&Situation { ignores_content: true, ..situation }), KeysOnly);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Tells a reader whether its view of a replica is complete: no snapshot has replaced the state, and no version that it
+//! may see has been removed.
+
+use super::recent_commits::RecentCommits;
+use crate::error::failed;
+use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_shard::{containers, safe_point};
+use phoenixmldb_store::{Batch, Snapshot};
+use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// What changes the state of one replica: commits, and installations that replace all of it.
+#[derive(Debug, Default)]
+pub struct StateChanges {
+    /// Counts the begins and ends of installations; odd while one runs.
+    installs: AtomicU64,
+    commits: RecentCommits,
+}
+
+/// Proves to a reader that no installation has replaced the shard's state since the guard was taken.
+#[derive(Clone, Debug)]
+pub struct InstallGuard {
+    changes: Arc<StateChanges>,
+    seen: u64,
+}
+
+impl StateChanges {
+    #[must_use]
+    pub fn new(recent_commits_bytes_max: usize) -> Self {
+        Self { installs: AtomicU64::new(0), commits: RecentCommits::new(recent_commits_bytes_max) }
+    }
+
+    /// Take the guard before the first view of the database.
+    #[must_use]
+    pub fn guard(self: &Arc<Self>) -> InstallGuard {
+        InstallGuard { changes: self.clone(), seen: self.installs.load(Ordering::Acquire) }
+    }
+
+    /// Records what a batch commits. Call it before the batch is written, because a reader may see it at once.
+    pub fn record(&self, batch: &Batch) {
+        self.commits.record(batch);
+    }
+
+    fn step(&self) {
+        self.installs.fetch_add(1, Ordering::AcqRel);
+    }
+}
+
+impl InstallGuard {
+    /// True if all views taken since the guard show one and the same complete state.
+    #[must_use]
+    pub fn is_intact(&self) -> bool {
+        self.seen.is_multiple_of(2) && self.changes.installs.load(Ordering::Acquire) == self.seen
+    }
+
+    /// The commits that the replica has applied lately.
+    #[must_use]
+    pub(crate) fn commits(&self) -> &RecentCommits {
+        &self.changes.commits
+    }
+
+    /// The number of the state that an intact guard belongs to. A state that replaces it has another number.
+    #[must_use]
+    pub(crate) fn state(&self) -> u64 {
+        self.seen
+    }
+
+    /// Error: a view taken since the guard may show a state that was half replaced.
+    pub fn check(&self) -> Result<(), TransportError> {
+        let refused = || TransportError::Unreachable("the replica is installing a snapshot".to_owned());
+        if self.is_intact() { Ok(()) } else { Err(refused()) }
+    }
+}
+
+/// Counts an installation's begin, and its end when dropped.
+pub struct RunningInstall<'a>(&'a StateChanges);
+
+impl<'a> RunningInstall<'a> {
+    #[must_use]
+    pub fn begin(changes: &'a StateChanges) -> Self {
+        changes.step();
+        Self(changes)
+    }
+}
+
+impl Drop for RunningInstall<'_> {
+    fn drop(&mut self) {
+        self.0.commits.clear();
+        self.0.step();
+    }
+}
+
+/// Checks that a view still has every version of the container that a reader at `at` may see. Take the view after
+/// `guard`. Errors: a snapshot has replaced the state, the container was deleted, or `at` is below the safe point.
+pub fn check_view(
+    view: &dyn Snapshot,
+    guard: &InstallGuard,
+    (shard, container): (ShardId, ContainerId),
+    at: Timestamp,
+) -> Result<(), TransportError> {
+    guard.check()?;
+    if containers::is_dropped(view, shard, container).map_err(failed)? {
+        return Err(TransportError::ContainerDropped(container));
+    }
+    // The newest versions are never removed.
+    if at == Timestamp::MAX {
+        return Ok(());
+    }
+    let safe_point = safe_point::get(view, shard).map_err(failed)?;
+    if at < safe_point { Err(TransportError::TooOld { safe_point }) } else { Ok(()) }
+}

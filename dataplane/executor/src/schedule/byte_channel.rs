@@ -1,0 +1,101 @@
+//! A channel from a thread to a stream, bounded by bytes: it holds many small messages or one large message.
+//!
+//! A bound on the number of messages would not protect the memory: sixteen shards with a few documents of 60 MB each
+//! would fill it.
+
+use futures::Stream;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+
+/// Bytes that one permit stands for. A smaller message takes one permit as well.
+const UNIT_BYTES: usize = 1 << 10;
+
+pub(crate) struct Sender<T> {
+    messages: mpsc::UnboundedSender<(T, Option<OwnedSemaphorePermit>)>,
+    free_units: Arc<Semaphore>,
+    units_max: usize,
+}
+
+impl<T> Clone for Sender<T> {
+    fn clone(&self) -> Self {
+        Self { messages: self.messages.clone(), free_units: self.free_units.clone(), units_max: self.units_max }
+    }
+}
+
+/// A channel in which messages of `bytes_max` bytes can wait, or one larger message.
+pub(crate) fn channel<T>(bytes_max: usize) -> (Sender<T>, impl Stream<Item = T>) {
+    let (messages, received) = mpsc::unbounded_channel();
+    let units_max = bytes_max.div_ceil(UNIT_BYTES);
+    // Drops the permits: a message that the reader has taken no longer counts.
+    let received = UnboundedReceiverStream::new(received).map(|(message, _)| message);
+    (Sender { messages, free_units: Arc::new(Semaphore::new(units_max)), units_max }, received)
+}
+
+impl<T> Sender<T> {
+    fn units(&self, bytes: usize) -> usize {
+        (bytes / UNIT_BYTES).clamp(1, self.units_max)
+    }
+
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.free_units.available_permits() >= self.units(bytes)
+    }
+
+    /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
+    pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
+        let permits = self.free_units.clone().acquire_many_owned(u32::try_from(self.units(bytes)).unwrap_or(u32::MAX));
+        // A reader that goes away drops the waiting messages, so this never blocks for ever.
+        futures::executor::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
+    }
+
+    /// Sends one of the last messages without waiting, so that the thread can go on to other work.
+    pub(crate) fn send_last(&self, message: T) {
+        drop(self.messages.send((message, None)));
+    }
+
+    /// Whether the reader is gone.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.messages.is_closed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    /// Sends messages of `bytes` bytes to a reader that takes three and goes away. Returns how many messages were
+    /// waiting each time.
+    fn sent_ahead(bytes: usize) -> Vec<usize> {
+        let (sender, received) = channel(8 * UNIT_BYTES);
+        let sent = Arc::new(AtomicUsize::new(0));
+        let count = sent.clone();
+        let thread = std::thread::spawn(move || {
+            while sender.send((), bytes) {
+                count.fetch_add(1, Ordering::SeqCst);
+            }
+            sender.is_closed()
+        });
+        let mut received = futures::executor::block_on_stream(Box::pin(received));
+        let mut ahead = Vec::new();
+        for taken in 0..3 {
+            // The thread fills the channel and then waits.
+            let room = (8 * UNIT_BYTES / bytes).max(1);
+            while sent.load(Ordering::SeqCst) < taken + room {
+                std::thread::yield_now();
+            }
+            ahead.push(sent.load(Ordering::SeqCst) - taken);
+            received.next().unwrap();
+        }
+        drop(received);
+        assert!(thread.join().unwrap());
+        ahead
+    }
+
+    #[test]
+    fn the_bound_counts_bytes_and_a_lost_reader_frees_the_sender() {
+        assert_eq!(sent_ahead(2 * UNIT_BYTES), [4, 4, 4]);
+        assert_eq!(sent_ahead(100 * UNIT_BYTES), [1, 1, 1]);
+    }
+}

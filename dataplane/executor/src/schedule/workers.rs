@@ -1,0 +1,129 @@
+//! Runs the shards of one request on as few blocking threads as possible.
+//!
+//! One thread takes the shards in turn, which is fastest for a lookup. A shard with much work recruits more threads, up
+//! to the number of cores. Each request has its own workers, so a long query holds up no other.
+
+use parking_lot::Mutex;
+use phoenixmldb_coordinator::run_at_process_priority;
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub(crate) type Job = Box<dyn FnOnce(&Turn) + Send>;
+
+pub(crate) struct Workers {
+    threads_max: usize,
+    queue: Mutex<Queue>,
+}
+
+#[derive(Default)]
+struct Queue {
+    jobs: VecDeque<Job>,
+    /// Threads that take the next job when theirs is done.
+    threads: usize,
+    is_started: bool,
+}
+
+/// The right of a thread to take jobs.
+pub(crate) struct Turn {
+    workers: Arc<Workers>,
+    is_held: Cell<bool>,
+    pub(crate) started: Instant,
+}
+
+impl Workers {
+    /// Jobs only queue until [`Self::start`], so that a quick worker does not run out of them and end.
+    pub(crate) fn new(threads_max: usize) -> Arc<Self> {
+        Arc::new(Self { threads_max, queue: Mutex::default() })
+    }
+
+    pub(crate) fn submit(self: &Arc<Self>, job: Job) {
+        self.queue.lock().jobs.push_back(job);
+        self.add_thread_below(1);
+    }
+
+    pub(crate) fn start(self: &Arc<Self>) {
+        self.queue.lock().is_started = true;
+        self.add_thread_below(1);
+    }
+
+    fn add_thread_below(self: &Arc<Self>, threads: usize) {
+        let mut queue = self.queue.lock();
+        if !queue.is_started || queue.jobs.is_empty() || queue.threads >= threads {
+            return;
+        }
+        queue.threads += 1;
+        drop(queue);
+        let workers = self.clone();
+        tokio::task::spawn_blocking(move || {
+            let turn = Turn { workers, is_held: Cell::new(true), started: Instant::now() };
+            // Once for all jobs: changing the priority takes as long as a short one.
+            run_at_process_priority(|| {
+                while let Some(job) = turn.next_job() {
+                    job(&turn);
+                }
+            });
+        });
+    }
+}
+
+impl Turn {
+    /// Starts another thread if jobs are waiting and a core is left.
+    pub(crate) fn recruit(&self) {
+        self.workers.add_thread_below(self.workers.threads_max);
+    }
+
+    /// Lets another thread take the remaining jobs. This one ends with its current job.
+    pub(crate) fn hand_over(&self) {
+        if self.is_held.replace(false) {
+            self.workers.queue.lock().threads -= 1;
+            self.recruit();
+        }
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        if !self.is_held.get() {
+            return None;
+        }
+        let mut queue = self.workers.queue.lock();
+        let job = queue.jobs.pop_front();
+        queue.threads -= usize::from(job.is_none());
+        job
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashSet;
+    use std::sync::mpsc::channel;
+
+    #[tokio::test]
+    async fn short_jobs_share_one_thread() {
+        let workers = Workers::new(4);
+        let (done, ended) = channel();
+        for done in std::iter::repeat_n(done, 16) {
+            workers.submit(Box::new(move |_| done.send(std::thread::current().id()).unwrap()));
+        }
+        workers.start();
+        let threads: Vec<_> = ended.iter().collect();
+        assert_eq!((threads.len(), threads.iter().collect::<HashSet<_>>().len()), (16, 1));
+    }
+
+    #[tokio::test]
+    async fn a_job_that_recruits_or_hands_over_lets_the_next_one_run() {
+        for (threads_max, make_room) in [(2, Turn::recruit as fn(&Turn)), (1, Turn::hand_over)] {
+            let workers = Workers::new(threads_max);
+            let (second, awaited) = channel();
+            let (done, ended) = channel();
+            workers.submit(Box::new(move |turn| {
+                make_room(turn);
+                done.send(awaited.recv()).unwrap();
+            }));
+            workers.submit(Box::new(move |_| second.send("the second has run").unwrap()));
+            workers.start();
+            assert_eq!(ended.recv(), Ok(Ok("the second has run")));
+        }
+    }
+}

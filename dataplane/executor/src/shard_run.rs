@@ -1,0 +1,74 @@
+//! The run of a fragment on one shard: what access paths and operators share.
+
+use crate::error::Result;
+use crate::fragment::{BoundFragment, Invocation};
+use crate::replica::reader::{Document, ShardReader};
+use crate::schedule::byte_channel::Sender;
+use crate::schedule::task::Task;
+use phoenixmldb_coordinator::transport::{FragmentPart, FragmentRequest, FragmentSummary, Output};
+use phoenixmldb_xdm::{QueryBudget, Sequence};
+use phoenixmldb_xquery::distribute::{Needs, joined_variable};
+use phoenixmldb_xquery::{DynamicContext, NoResolver};
+use std::cell::RefCell;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+pub(crate) type PartSender = Sender<Result<FragmentPart>>;
+
+pub(crate) struct ShardRun<'a> {
+    pub(crate) invocation: &'a Invocation,
+    pub(crate) fragment: &'a BoundFragment,
+    pub(crate) reader: &'a ShardReader,
+    pub(crate) task: &'a Task<'a>,
+    pub(crate) sender: &'a PartSender,
+    pub(crate) summary: RefCell<FragmentSummary>,
+}
+
+impl ShardRun<'_> {
+    pub(crate) fn request(&self) -> &FragmentRequest {
+        &self.invocation.request
+    }
+
+    pub(crate) fn is_estimate(&self) -> bool {
+        self.request().output == Output::Estimate
+    }
+
+    /// Whether the run may use and fill the caches of values, summaries and projections.
+    pub(crate) fn may_cache(&self) -> bool {
+        self.reader.may_cache() && !self.fragment.plan.without_indexes
+    }
+
+    pub(crate) fn ignores_content(&self) -> bool {
+        self.fragment.plan.needs != Needs::Content && !self.fragment.selects_documents
+    }
+
+    /// Counts a document before it is read. Error: the run has been canceled.
+    pub(crate) fn examine(&self, document: &Document<'_>) -> Result<()> {
+        self.task.checkpoint()?;
+        let mut summary = self.summary.borrow_mut();
+        summary.documents += 1;
+        if !self.ignores_content() {
+            summary.bytes += document.info.text_bytes;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn count_items(&self, items: u64) {
+        self.summary.borrow_mut().items += items;
+    }
+
+    /// A context for the engine, with the documents of the joined containers in the order of the request.
+    pub(crate) fn context(&self, joined: &[Sequence]) -> DynamicContext {
+        let mut context = DynamicContext::new(self.request().current, Arc::new(NoResolver));
+        let joined = joined.iter().enumerate().map(|(place, roots)| (joined_variable(place), roots.clone()));
+        context.variables = self.fragment.variables.iter().cloned().chain(joined).collect();
+        let is_canceled = self.task.is_canceled.clone();
+        context.budget = Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(move || is_canceled(Instant::now())))));
+        context
+    }
+
+    /// Error: the reader is gone.
+    pub(crate) fn send(&self, part: FragmentPart, bytes: usize) -> Result<()> {
+        self.task.send(self.sender, Ok(part), bytes)
+    }
+}

@@ -1,0 +1,234 @@
+//! Carries the fragments of several shards over one call, with flow control for each shard.
+//!
+//! ```text
+//!  coordinator ── start(shards) ──────────────────────── consumed(shard 3) ── cancel(shard 7) ── end ─►
+//!  node        ◄─ started(3) ─ started(7) ─ part(3) ─ part(7) ─ part(3) ─ … ─ ended(3) ────────── end ─
+//! ```
+//!
+//! The coordinator merges shards by document name, so it may leave one unread while it waits for another. The node
+//! therefore sends only [`SHARD_WINDOW_BYTES`] of a shard ahead of its reader, and the coordinator can always accept
+//! whatever arrives. The node ends the call only after the coordinator has, so neither side resets an HTTP/2 stream; a
+//! connection tolerates only a limited number of resets.
+
+use super::fragment_wire::{part_from_wire, part_to_wire};
+use super::wire::{error_from_wire, error_to_wire};
+use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, Stream, StreamExt, future};
+use phoenixmldb_coordinator::transport::{FragmentStart, FragmentStream, TransportError};
+use phoenixmldb_proto::internal::fragments_request::Kind;
+use phoenixmldb_proto::internal::fragments_response::Event;
+use phoenixmldb_proto::internal::{
+    FragmentResponse, FragmentsRequest, FragmentsResponse, FragmentsStart, ShardConsumed, ShardFailure,
+};
+use prost::Message;
+use std::collections::HashMap;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::Status;
+
+/// What a part takes of its shard's window.
+fn window_bytes(part: &FragmentResponse) -> u64 {
+    part.encoded_len() as u64 + PART_OVERHEAD_BYTES
+}
+
+fn failure(status: &Status) -> Event {
+    let details = status.details().to_vec().into();
+    Event::Failure(ShardFailure { code: status.code().into(), message: status.message().to_owned(), details })
+}
+
+/// The node's side: the responses for these shards, governed by the coordinator's further `requests`.
+pub(crate) fn respond(
+    shards: impl Iterator<Item = (u32, FragmentStart)>,
+    requests: impl Stream<Item = Result<FragmentsRequest, Status>> + Send + 'static,
+) -> BoxStream<'static, FragmentsResponse> {
+    let mut controls = HashMap::new();
+    let mut responses = stream::SelectAll::new();
+    for (shard, start) in shards {
+        let (consumed, window) = watch::channel(0);
+        let (events, cancel) = stream::abortable(events(start, window));
+        controls.insert(shard, (consumed, cancel));
+        responses.push(events.map(move |event| FragmentsResponse { shard, event: Some(event) }));
+    }
+    let control = requests.take_while(|request| future::ready(request.is_ok())).for_each(move |request| {
+        match request.ok().and_then(|request| request.kind) {
+            Some(Kind::Consumed(ShardConsumed { shard, bytes })) => {
+                controls.get(&shard).into_iter().for_each(|(consumed, _)| _ = consumed.send(bytes));
+            }
+            Some(Kind::Cancel(shard)) => controls.get(&shard).into_iter().for_each(|(_, cancel)| cancel.abort()),
+            Some(Kind::Start(_)) | None => {}
+        }
+        future::ready(())
+    });
+    responses.chain(stream::pending()).take_until(control).boxed()
+}
+
+fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'static, Event> {
+    let failed = |error: TransportError| failure(&error_to_wire(error).into());
+    let parts = move |parts: FragmentStream| {
+        stream::unfold((parts, consumed, 0), move |(mut parts, mut consumed, sent)| async move {
+            consumed.wait_for(|consumed| sent < consumed.saturating_add(SHARD_WINDOW_BYTES)).await.map(drop).ok()?;
+            Some(match parts.next().await?.map(part_to_wire) {
+                Ok(part) => {
+                    let sent = sent + window_bytes(&part);
+                    (Event::Part(part), (parts, consumed, sent))
+                }
+                Err(error) => (failed(error), (parts, consumed, sent)),
+            })
+        })
+    };
+    let events = start.map(move |started| match started {
+        Ok(started) => {
+            stream::iter([Event::Started(true)]).chain(parts(started)).chain(stream::iter([Event::Ended(true)])).boxed()
+        }
+        Err(error) => stream::iter([failed(error)]).boxed(),
+    });
+    events.flatten_stream().boxed()
+}
+
+/// The coordinator's side: makes the call in a task of its own, and returns one future for each shard of `start`.
+pub(super) fn request<Call, Responses>(
+    start: FragmentsStart,
+    call: impl FnOnce(UnboundedReceiverStream<FragmentsRequest>) -> Call,
+) -> Vec<FragmentStart>
+where
+    Call: Future<Output = Result<Responses, Status>> + Send + 'static,
+    Responses: Stream<Item = Result<FragmentsResponse, Status>> + Send + Unpin + 'static,
+{
+    let (requests, outgoing) = mpsc::unbounded_channel();
+    let mut inboxes = HashMap::new();
+    let mut starts = Vec::new();
+    for &shard in &start.shards {
+        let (inbox, events) = mpsc::unbounded_channel();
+        inboxes.insert(shard, inbox);
+        let receiver =
+            ShardReceiver { shard, events, requests: requests.clone(), consumed: 0, reported: 0, is_complete: false };
+        starts.push(receiver.started().boxed());
+    }
+    drop(requests.send(FragmentsRequest { kind: Some(Kind::Start(start)) }));
+    let call = call(UnboundedReceiverStream::new(outgoing));
+    tokio::spawn(async move {
+        let delivered = async {
+            let mut responses = call.await?;
+            while let Some(FragmentsResponse { shard, event }) = responses.next().await.transpose()? {
+                inboxes.get(&shard).zip(event).into_iter().for_each(|(inbox, event)| drop(inbox.send(Ok(event))));
+            }
+            Ok::<(), Status>(())
+        };
+        if let Err(status) = delivered.await {
+            inboxes.values().for_each(|inbox| drop(inbox.send(Err(error_from_wire(&status)))));
+        }
+    });
+    starts
+}
+
+/// The coordinator's end of one shard. The call ends when all of them have been dropped.
+struct ShardReceiver {
+    shard: u32,
+    events: mpsc::UnboundedReceiver<Result<Event, TransportError>>,
+    requests: mpsc::UnboundedSender<FragmentsRequest>,
+    consumed: u64,
+    reported: u64,
+    is_complete: bool,
+}
+
+impl ShardReceiver {
+    fn send(&self, kind: Kind) {
+        drop(self.requests.send(FragmentsRequest { kind: Some(kind) }));
+    }
+
+    async fn next_event(&mut self) -> Result<Event, TransportError> {
+        let lost = || TransportError::Lost("the response ended prematurely".to_owned());
+        let event = self.events.recv().await.unwrap_or_else(|| Err(lost()));
+        match event? {
+            Event::Failure(ShardFailure { code, message, details }) => {
+                Err(error_from_wire(&Status::with_details(code.into(), message, details)))
+            }
+            event => Ok(event),
+        }
+    }
+
+    async fn started(mut self) -> Result<FragmentStream, TransportError> {
+        self.next_event().await?;
+        let parts = stream::try_unfold(self, |mut receiver| async move {
+            if receiver.is_complete {
+                return Ok(None);
+            }
+            let Event::Part(part) = receiver.next_event().await? else { return Ok(None) };
+            receiver.is_complete = part.summary.is_some();
+            receiver.consumed += window_bytes(&part);
+            if receiver.consumed - receiver.reported >= SHARD_WINDOW_BYTES / 2 {
+                receiver.reported = receiver.consumed;
+                receiver.send(Kind::Consumed(ShardConsumed { shard: receiver.shard, bytes: receiver.consumed }));
+            }
+            Ok(Some((part_from_wire(part)?, receiver)))
+        });
+        Ok(parts.fuse().boxed())
+    }
+}
+
+impl Drop for ShardReceiver {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            self.send(Kind::Cancel(self.shard));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::TryStreamExt;
+    use phoenixmldb_coordinator::transport::{FragmentPart, FragmentSummary};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    const PART_BYTES: u64 = 10_000;
+
+    /// Connects both sides without a network.
+    fn connected(node: Vec<FragmentStart>) -> Vec<FragmentStart> {
+        let start = FragmentsStart { shards: (0..).take(node.len()).collect(), ..FragmentsStart::default() };
+        request(start, |requests| future::ok(respond((0..).zip(node), requests.map(Ok)).map(Ok)))
+    }
+
+    fn part() -> FragmentPart {
+        FragmentPart { document: "x".repeat(PART_BYTES as usize), ..FragmentPart::default() }
+    }
+
+    #[tokio::test]
+    async fn an_unread_shard_holds_up_no_other_and_stops_when_dropped() {
+        let produced = Arc::new(AtomicU64::new(0));
+        let (is_alive, mut is_dropped) = mpsc::channel::<()>(1);
+        let counter = produced.clone();
+        let endless = stream::repeat_with(move || {
+            let _ = &is_alive;
+            counter.fetch_add(1, Ordering::Relaxed);
+            Ok(part())
+        });
+        let last = FragmentPart { summary: Some(FragmentSummary::default()), ..FragmentPart::default() };
+        let long = stream::iter(std::iter::repeat_n(part(), 500).chain([last]).map(Ok));
+        let refused = future::err(TransportError::NotLeader { leader: None });
+        let node = vec![
+            future::pending().boxed(),
+            future::ok(endless.boxed()).boxed(),
+            future::ok(long.boxed()).boxed(),
+            refused.boxed(),
+        ];
+        let Ok([_never_started, unread, long, refused]) = <[_; 4]>::try_from(connected(node)) else { unreachable!() };
+        let unread = unread.await.unwrap();
+        assert!(matches!(refused.await, Err(TransportError::NotLeader { leader: None })));
+        assert_eq!(long.await.unwrap().try_collect::<Vec<_>>().await.unwrap().len(), 501);
+        assert!(produced.load(Ordering::Relaxed) <= SHARD_WINDOW_BYTES / PART_BYTES + 1);
+        drop(unread);
+        assert_eq!(is_dropped.recv().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_broken_call_fails_every_shard() {
+        let start = FragmentsStart { shards: vec![1, 2], ..FragmentsStart::default() };
+        let started = FragmentsResponse { shard: 1, event: Some(Event::Started(true)) };
+        let mut starts = request(start, |_| future::ok(stream::iter([Ok(started), Err(Status::unknown("reset"))])));
+        assert!(matches!(starts.remove(0).await.unwrap().next().await, Some(Err(TransportError::Lost(_)))));
+        assert!(matches!(starts.remove(0).await, Err(TransportError::Lost(_))));
+    }
+}
