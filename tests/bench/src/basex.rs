@@ -4,7 +4,7 @@ use crate::machine;
 use crate::measured::{Measured, RUNS, WARM, size_of_files};
 use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// What `--systems` calls it.
@@ -17,22 +17,30 @@ pub(crate) fn is_installed() -> bool {
     Path::new(JAR).exists() && Command::new("javac").arg("-version").output().is_ok()
 }
 
-/// Stores a file, or those of a folder, as the collection `orders`, and measures the queries.
-pub(crate) fn measure(folder: &Path, files: &Path, queries: &[&str]) -> Result<Measured> {
-    let source = folder.join("CollectionPeer.java");
-    std::fs::write(&source, include_str!("../peers/CollectionPeer.java"))?;
+/// The directory in which BaseX keeps its databases.
+pub(crate) fn home(folder: &Path) -> PathBuf {
+    folder.join("basex")
+}
+
+/// Compiles a Java driver, and returns the command that runs it with piped input and output.
+pub(crate) fn driver(folder: &Path, class: &str, text: &str) -> Result<Command> {
+    let source = folder.join(format!("{class}.java"));
+    std::fs::write(&source, text)?;
     let compiled = Command::new("javac").args(["-cp", JAR, "-d"]).arg(folder).arg(&source).status()?;
     ensure!(compiled.success(), "the driver does not compile against {JAR}");
-    let home = folder.join("basex");
-    std::fs::create_dir(&home)?;
-    let mut peer = Command::new("java")
-        .arg(format!("-Dorg.basex.path={}", home.display()))
-        .args(["-cp", &format!("{}:{JAR}", folder.display()), "CollectionPeer"])
+    std::fs::create_dir(home(folder))?;
+    let mut command = Command::new("java");
+    command.arg(format!("-Dorg.basex.path={}", home(folder).display()));
+    command.args(["-cp", &format!("{}:{JAR}", folder.display()), class]);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    Ok(command)
+}
+
+/// Stores a file, or those of a folder, as the collection `orders`, and measures the queries.
+pub(crate) fn measure(folder: &Path, files: &Path, queries: &[&str]) -> Result<Measured> {
+    let mut peer = driver(folder, "CollectionPeer", include_str!("../peers/CollectionPeer.java"))?
         .arg(files)
         .args([WARM.as_millis().to_string(), RUNS.to_string()])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
         .spawn()?;
     let mut questions = peer.stdin.take().context("its input")?;
     for query in queries {
@@ -53,6 +61,6 @@ pub(crate) fn measure(folder: &Path, files: &Path, queries: &[&str]) -> Result<M
         measured.results.push(result.to_owned());
     }
     ensure!(peer.wait()?.success() && measured.results.len() == queries.len(), "BaseX has not answered every query");
-    measured.disk_bytes = size_of_files(&home)?;
+    measured.disk_bytes = size_of_files(&home(folder))?;
     Ok(measured)
 }

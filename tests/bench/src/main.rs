@@ -13,6 +13,7 @@
 //! | [`machine`] | describes the machine, and measures CPU time |
 //! | [`report`] | medians and ratios, as a table and as JSON |
 //! | [`collection`] | `--collection`: queries over many documents, beside BaseX and [`postgresql`] |
+//! | [`applications`], [`applications_data`] | `--applications`: queries as applications write them, beside BaseX |
 //! | [`large_document`] | `--large`: one large document is put, got and updated |
 //! | [`busy_machine`] | `--busy`: performance on a busy machine |
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
@@ -21,6 +22,8 @@
 //! | [`failover`] | `--failover`: write unavailability when a node stops |
 //! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
+mod applications;
+mod applications_data;
 mod basex;
 mod busy_machine;
 mod collection;
@@ -59,6 +62,7 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
   phoenixmldb-bench --grow 1000 --nodes 3,5
   phoenixmldb-bench --collection 60000
+  phoenixmldb-bench --applications 20000
   phoenixmldb-bench --large 1000
   phoenixmldb-bench --indexes 60000";
 
@@ -108,6 +112,10 @@ struct Args {
     #[arg(long, value_name = "ROUNDS")]
     #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large"])]
     failover: Option<usize>,
+    /// Store so many documents of a billing application on one node, and run its queries and updates, beside BaseX
+    #[arg(long, value_name = "DOCUMENTS")]
+    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large", "failover"])]
+    applications: Option<u32>,
     /// Print the benchmarks page for the results that tests/bench/run has stored, without measuring
     #[arg(long, value_name = "FILE")]
     render: Option<PathBuf>,
@@ -201,6 +209,11 @@ async fn main() -> Result<()> {
     }
     if let Some(documents) = args.collection {
         let report = Box::pin(collection::measure(folder.path(), documents, &args.systems, say)).await?;
+        let text = if args.json { report.json()? } else { report.table() };
+        return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
+    }
+    if let Some(documents) = args.applications {
+        let report = Box::pin(applications::measure(folder.path(), documents, &args.systems, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
