@@ -122,7 +122,7 @@ async fn ours(folder: &Path, module: &Path, data: Data, queries: &[Query], say: 
     std::fs::create_dir(folder)?;
     let (mut cluster, client) = formed(folder, 1).await?;
     let mut put = std::process::Command::new(sibling("phoenixmldb-cluster")?);
-    put.args(["--endpoints", &cluster.endpoints().join(","), "module", "put"]).arg(module);
+    put.args(["module", "put"]).arg(module).env("PHOENIXMLDB_ENDPOINTS", cluster.endpoints().join(","));
     let stored = put.env("PHOENIXMLDB_CONTEXTS", folder.join("contexts")).output()?;
     ensure!(stored.status.success(), "storing the module: {}", String::from_utf8_lossy(&stored.stderr));
     let begun = Instant::now();
