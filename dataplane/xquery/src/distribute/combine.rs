@@ -87,6 +87,7 @@ impl Sorting {
             descending: key.descending,
             empty_greatest: key.empty_greatest,
             collation: key.collation.clone(),
+            collation_uri: key.collation_uri.clone(),
         };
         Self { keys: keys.iter().map(modifiers).collect() }
     }

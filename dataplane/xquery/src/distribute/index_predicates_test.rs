@@ -87,6 +87,7 @@ fn equivalent_spellings_give_the_same_condition() {
         "[xs:string(b) eq 'x']",
         "[b cast as xs:string? = 'x']",
         "[b/string() = 'x']",
+        "[(function($value as xs:string*) { $value })(b) = 'x']",
         "[b ! string(.) = 'x']",
         "[b[1] = 'x']",
         "[(b)[last()] = 'x']",

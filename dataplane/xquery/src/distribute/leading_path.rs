@@ -92,6 +92,7 @@ fn aggregated(body: &Plan) -> &Plan {
 fn driving_operand(plan: &Plan) -> Option<&Plan> {
     match (&plan.op, standard_call(plan)) {
         (Op::SimpleMap(input, _) | Op::Filter(input, _), _) => Some(input),
+        (Op::Let(slot, _, input, body), _) if matches!(body.op, Op::Local(read) if read == *slot) => Some(input),
         (Op::Flwor(clauses, _), _) => match clauses.first()? {
             Clause::For { allowing_empty: false, input, .. } => Some(input),
             _ => None,
@@ -140,6 +141,7 @@ mod tests {
             ("count(($D/a)[b]/c)", "/a"),
             ("count($D/a/descendant-or-self::node())", "/a"),
             ("$D//a[1]", "//a"),
+            ("count(let $checked as element()* := $D/a return $checked)", "/a"),
             ("sum($D/a, ())", "/a"),
             ("(#merge #) { [(count(($D/a))), ()] }", "/a"),
             ("distinct-values(($D//a)) ! [., ()]", "//a"),

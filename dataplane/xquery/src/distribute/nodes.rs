@@ -9,7 +9,7 @@ use crate::context::{CODEPOINT_COLLATION, DATABASE_NAMESPACE, FN_NAMESPACE, SLEE
 use crate::functions::signature::Depends;
 use crate::limits::CONDITION_PARENTS_MAX;
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::types::{KindTest, NameTest};
+use phoenixmldb_xdm::types::{ItemType, KindTest, NameTest, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, QName, Sequence};
 use std::collections::HashMap;
 
@@ -152,22 +152,31 @@ pub(super) struct Converting<'p> {
     pub(super) conversion: Conversion,
     /// `None`: the context item.
     pub(super) operand: Option<&'p Plan>,
+    /// How many items the operand may have without an error.
+    pub(super) occurrence: Occurrence,
     /// Whether an empty operand gives the empty string or NaN.
     pub(super) has_default: bool,
 }
 
 impl<'p> Converting<'p> {
     pub(super) fn of(plan: &'p Plan) -> Option<Self> {
-        if let Op::Cast(operand, target, ..) = &plan.op {
+        let cast = match &plan.op {
+            Op::Cast(operand, target, is_optional, _) => {
+                Some((&**operand, *target, if *is_optional { Occurrence::Optional } else { Occurrence::One }))
+            }
+            _ => function_conversion(plan),
+        };
+        if let Some((operand, target, occurrence)) = cast {
             let conversion = match target {
+                AtomicType::AnyAtomic => Conversion::Untyped,
                 AtomicType::String => Conversion::Text,
                 AtomicType::Double | AtomicType::Date | AtomicType::DateTime | AtomicType::Boolean => {
-                    Conversion::Cast(*target)
+                    Conversion::Cast(target)
                 }
-                _ if target.derives_from(AtomicType::Decimal) => Conversion::Cast(*target),
+                _ if target.derives_from(AtomicType::Decimal) => Conversion::Cast(target),
                 _ => return None,
             };
-            return Some(Self { conversion, operand: Some(operand), has_default: false });
+            return Some(Self { conversion, operand: Some(operand), occurrence, has_default: false });
         }
         let (name, args) = standard_call(plan)?;
         let conversion = match (name, args) {
@@ -178,8 +187,21 @@ impl<'p> Converting<'p> {
             ("substring-before", _) => Conversion::Prefix,
             _ => return None,
         };
-        Some(Self { conversion, operand: args.first(), has_default: name != "data" })
+        let occurrence = if name == "data" { Occurrence::Any } else { Occurrence::Optional };
+        Some(Self { conversion, operand: args.first(), occurrence, has_default: name != "data" })
     }
+}
+
+/// Recognises `(function($value as T) { $value })(operand)` for an atomic type, which is how the planner writes the
+/// argument of a function that it has inlined.
+pub(super) fn function_conversion(plan: &Plan) -> Option<(&Plan, AtomicType, Occurrence)> {
+    let Op::CallDynamic(function, args) = &plan.op else { return None };
+    let (Op::Closure(function, _), [Some(operand)]) = (&function.op, args.as_slice()) else { return None };
+    let [Some(SequenceType { item: ItemType::Atomic(target), occurrence })] = function.params.as_slice() else {
+        return None;
+    };
+    let is_identity = function.result.is_none() && matches!(function.body.as_ref()?.op, Op::Local(0));
+    is_identity.then_some((operand, *target, *occurrence))
 }
 
 /// The items of an expression.
@@ -207,7 +229,8 @@ impl Items {
             (Conversion::Prefix | Conversion::Cast(_), _) => return None,
         };
         let has_default = self.has_default || converting.has_default && !self.is_present;
-        Some(Self { conversion, has_default, is_single: true, ..self })
+        let is_single = self.is_single || !converting.occurrence.accepts_many();
+        Some(Self { conversion, has_default, is_single, ..self })
     }
 }
 

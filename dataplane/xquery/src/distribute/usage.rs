@@ -5,7 +5,7 @@
 //! name are exact in it, and so are all downward steps inside recorded content. Any other use of a stored node ends the
 //! walk with `None`.
 
-use super::nodes::{expanded, name_test, reads_focus};
+use super::nodes::{expanded, function_conversion, name_test, reads_focus};
 use crate::compile::children;
 use crate::compile::plan::{Builtin, Clause, Key, Op, Plan, Predicate, Program, Slot, Step, StepTest};
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE};
@@ -196,6 +196,9 @@ impl<'p> Usage<'p> {
         let op = &plan.op;
         let is_fragment = self.reading != Reading::Doc;
         let nothing = Stored::default;
+        if let Some((operand, ..)) = function_conversion(plan) {
+            return self.read(operand).map(|()| nothing());
+        }
         match op {
             Op::Const(_) | Op::Position | Op::Last | Op::Fail(..) => Some(nothing()),
             Op::Local(slot) => {

@@ -255,9 +255,9 @@ impl Search {
         if let Some(converting) = Converting::of(plan) {
             let key = operand(converting.operand).filter(|key| key.key_type.is_none())?;
             let key_type = match converting.conversion {
-                Conversion::Untyped => return Some(key),
                 // Without `?`, a cast fails for a missing node.
-                _ if matches!(plan.op, Op::Cast(_, _, false, _)) && key.child.is_some() => return None,
+                _ if !converting.occurrence.accepts_none() && key.child.is_some() => return None,
+                Conversion::Untyped if converting.occurrence.accepts_many() => return Some(key),
                 Conversion::Text => KeyType::Text,
                 Conversion::Cast(AtomicType::Double) => KeyType::Double,
                 Conversion::Cast(AtomicType::Decimal) => KeyType::Decimal,

@@ -1,9 +1,7 @@
 //! The variables through which a fragment receives documents.
 
+pub use crate::fragment::FRAGMENT_NAMESPACE;
 use phoenixmldb_xdm::QName;
-
-/// Namespace of the variables and pragmas of fragments.
-pub const FRAGMENT_NAMESPACE: &str = "urn:phoenixmldb:fragment";
 
 /// What the local names of [`joined_variable`] begin with.
 const JOINED: &str = "joined";
