@@ -8,7 +8,7 @@ use crate::error::CoordinatorError;
 use crate::kept_trees::KeptTrees;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
 use crate::memory_pool::{MemoryReservation, QueryAdmission};
-use crate::query::compiled::{CompileKey, CompiledQuery};
+use crate::query::compiled::CompiledQuery;
 use crate::query_cache::QueryCache;
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
@@ -42,7 +42,7 @@ pub struct Coordinator {
     spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
-    compiled_queries: Arc<QueryCache<CompileKey, CompiledQuery>>,
+    compiled_queries: Arc<QueryCache<(), CompiledQuery>>,
     fragment_plans: Arc<QueryCache<(), Arc<FragmentPlan>>>,
     /// The disks of the peers that have answered the generation probe.
     probed_peers: Arc<Mutex<HashSet<RaftId>>>,
@@ -132,7 +132,7 @@ impl Coordinator {
         &self.probed_peers
     }
 
-    pub(crate) fn compiled_queries(&self) -> &QueryCache<CompileKey, CompiledQuery> {
+    pub(crate) fn compiled_queries(&self) -> &QueryCache<(), CompiledQuery> {
         &self.compiled_queries
     }
 

@@ -6,7 +6,6 @@ use phoenixmldb_types::{Code, ContainerId, Epoch, KeyPathError, NameError, Shard
 use phoenixmldb_xdm::ParseError;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::error::Location;
-use phoenixmldb_xquery::distribute::Fragment;
 use phoenixmldb_xquery::syntax::locate;
 use std::time::Duration;
 
@@ -256,14 +255,16 @@ pub(crate) fn line_and_column(query: &str, offset: u32) -> (u32, u32) {
     (location.line, location.column)
 }
 
-/// An error of the query engine, with its place in the text of the query. `fragment` is the part of the query in which
-/// the engine counts offsets; `None`: the whole query.
-pub(crate) fn engine_error(
-    error: &phoenixmldb_xdm::Error,
-    query: &str,
-    fragment: Option<&Fragment>,
-) -> CoordinatorError {
-    let offset = error.span.map(|(start, _)| fragment.map_or(start, |fragment| fragment.original(start)));
+/// The byte offset of a line and a column; the inverse of [`line_and_column`].
+pub(crate) fn byte_offset(text: &str, (line, column): (u32, u32)) -> u32 {
+    let before: usize = text.split_inclusive('\n').take(line.saturating_sub(1) as usize).map(str::len).sum();
+    let within: usize = text[before..].chars().take(column.saturating_sub(1) as usize).map(char::len_utf8).sum();
+    u32::try_from(before + within).unwrap_or(u32::MAX - 1)
+}
+
+/// An error of the query engine, with its place in the text of the query.
+pub(crate) fn engine_error(error: &phoenixmldb_xdm::Error, query: &str) -> CoordinatorError {
+    let offset = error.span.map(|(start, _)| start);
     // The place of an error in an imported module is one in the text of that module.
     let module = error.location.as_ref().filter(|location| location.module.is_some());
     let place = offset.filter(|_| module.is_none()).map(|offset| line_and_column(query, offset));

@@ -17,7 +17,7 @@
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
-//! | `kept_queries.rs`, `kept_trees.rs` | compiled queries, and what the node offers for keeping decoded documents |
+//! | `cache.rs`, `query_cache.rs`, `kept_trees.rs` | the one cache type, compiled queries, and what the node offers for keeping decoded documents |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
 //! | `item_size.rs` | the limit on one item of a result |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
@@ -34,6 +34,7 @@
 #![allow(missing_docs)]
 
 mod blocking;
+pub mod cache;
 mod change;
 mod coordinator;
 pub mod crash_point;
@@ -41,14 +42,15 @@ pub mod documents;
 mod error;
 mod generation;
 pub mod item_size;
-mod kept_queries;
 mod kept_trees;
 pub mod limits;
 pub mod memory_pool;
 mod query;
+mod query_cache;
 mod running_queries;
 mod shards;
 mod slow_queries;
+mod spill_space;
 mod time;
 mod transactions;
 
@@ -59,12 +61,11 @@ pub use documents::index_values::{ValueCollector, indexed_conditions};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
-pub use kept_queries::KeptQueries;
 pub use kept_trees::{KeptTree, KeptTrees};
 pub use query::batch::{ItemBatch, ItemRun};
-pub use query::joins::JoinedDocuments;
 pub use query::projecting::{Projecting, wanted_names};
 pub use query::request::{QueryRequest, ResultPart, Summary};
+pub use query::resolver::JoinedDocuments;
 pub use query::trees;
 pub use running_queries::{QueryId, QueryInfo};
 pub use shards::router::Router;

@@ -141,7 +141,7 @@ impl ShardTransport for Shards {
             let part = FragmentPart { document: format!("{shard}.xml"), items: item("a"), ..FragmentPart::default() };
             parts.insert(
                 0,
-                Ok(FragmentPart { tuples: vec![Tuple { first: 0, keys, document: String::new() }], ..part.clone() }),
+                Ok(FragmentPart { tuples: vec![Tuple { first: 0, keys, ..Tuple::default() }], ..part.clone() }),
             );
             parts.insert(1, Ok(FragmentPart { items: item("b"), ..part }));
         }

@@ -2,6 +2,7 @@
 //!
 //! The program listens on the two ports, because the controller role has services there as well.
 
+use crate::automatic_indexes::AutomaticIndexes;
 use crate::limits::{GENERATION_PROBE_INTERVAL_MS, MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
 use crate::memory::{block_cache_bytes, buffered_bytes_max, queries_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
@@ -55,7 +56,7 @@ pub struct DataNodeConfig {
     pub transaction_bytes_max: u64,
     /// Time from which a query is logged as slow. `None`: none is.
     pub slow_query: Option<Duration>,
-    /// Whether queries keep values, parts and paths of documents for later ones.
+    /// Whether queries cache values, parts and paths of documents, and get automatic indexes.
     pub auto_index: bool,
     /// The query timeout and result limit of the configuration file.
     pub query_limits: crate::rpc::QueryLimits,
@@ -118,7 +119,8 @@ impl DataNode {
         let timestamps = Timestamps::start(source, &groups.config().runtime);
         let transport =
             NodeTransport::new(name.clone(), cluster_id.to_string(), replicas.clone(), timestamps.clone(), peers);
-        let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
+        let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control.clone())
+            .with_spill_directory(config.data.clone())
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
             .with_buffered_bytes_max(buffered_bytes_max())
             .with_slow_queries_from(config.slow_query)
@@ -142,7 +144,12 @@ impl DataNode {
                 }
             }
         });
-        let background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
+        let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
+        if config.auto_index {
+            let automatic = AutomaticIndexes::new();
+            replicas.executor().set_observer(automatic.clone());
+            background_tasks.push(tokio::spawn(automatic.run(replicas.clone(), control)));
+        }
         Ok(Self {
             coordinator,
             replicas,

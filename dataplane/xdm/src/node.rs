@@ -53,10 +53,10 @@ impl Node {
         self.tree.parent(self.pre).map(|pre| Self { tree: self.tree.clone(), pre })
     }
 
-    /// Document order; trees among each other in order of creation.
+    /// Document order; see [`Tree::document_order`] for nodes of different trees.
     #[must_use]
     pub fn document_order(&self, other: &Self) -> Ordering {
-        (self.tree.serial(), self.pre).cmp(&(other.tree.serial(), other.pre))
+        self.tree.document_order(&other.tree).then(self.pre.cmp(&other.pre))
     }
 
     /// Sends the events of the node and of everything below it to a sink.

@@ -18,6 +18,7 @@ use crate::limits;
 use crate::names::{NameId, NameTable};
 use crate::path_summary::Summary;
 use crate::{Doctype, QName, Str};
+use std::any::Any;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -73,14 +74,31 @@ impl Columns {
     }
 }
 
+/// The columns with their path summary, which all [handles](Tree::handle) of a tree share.
+#[derive(Debug)]
+pub(crate) struct SharedColumns {
+    columns: Columns,
+    summary: OnceLock<Option<Box<Summary>>>,
+}
+
+impl std::ops::Deref for SharedColumns {
+    type Target = Columns;
+
+    fn deref(&self) -> &Columns {
+        &self.columns
+    }
+}
+
 /// An immutable tree. It is shared by reference: a [`Node`](crate::Node) is a tree and a row.
 #[derive(Debug)]
 pub struct Tree {
-    pub(crate) columns: Columns,
+    pub(crate) columns: Arc<SharedColumns>,
     pub(crate) names: Arc<NameTable>,
     serial: u64,
+    /// The tree's place in document order. Documents of one collection share a rank.
+    rank: u64,
+    owner: Option<Arc<dyn Any + Send + Sync>>,
     document_uri: Option<Str>,
-    summary: OnceLock<Option<Box<Summary>>>,
     base_uri: Option<Str>,
     facts: Option<Arc<Facts>>,
     is_json: bool,
@@ -99,7 +117,48 @@ impl Tree {
         // The number only gives the trees of this process an order among each other.
         let serial = SERIAL.fetch_add(1, Ordering::Relaxed);
         let names = Arc::new(names);
-        Arc::new(Self { columns, names, serial, document_uri, base_uri, facts, is_json, summary: OnceLock::new() })
+        let columns = Arc::new(SharedColumns { columns, summary: OnceLock::new() });
+        Arc::new(Self { columns, names, serial, rank: serial, owner: None, document_uri, base_uri, facts, is_json })
+    }
+
+    /// A tree with the same content but its own identity, without copying the content. It follows all existing trees in
+    /// document order, unless it is given a `rank`. `owner` is dropped with the handle.
+    #[must_use]
+    pub fn handle(self: &Arc<Self>, rank: Option<u64>, owner: Option<Arc<dyn Any + Send + Sync>>) -> Arc<Self> {
+        let serial = SERIAL.fetch_add(1, Ordering::Relaxed);
+        Arc::new(Self {
+            columns: self.columns.clone(),
+            names: self.names.clone(),
+            serial,
+            rank: rank.unwrap_or(serial),
+            owner,
+            document_uri: self.document_uri.clone(),
+            base_uri: self.base_uri.clone(),
+            facts: self.facts.clone(),
+            is_json: self.is_json,
+        })
+    }
+
+    /// Reserves a place in document order for the documents of a collection, which can then be loaded in any order.
+    #[must_use]
+    pub fn new_rank() -> u64 {
+        SERIAL.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// What was attached to this [handle](Self::handle).
+    #[must_use]
+    pub fn owner(&self) -> Option<&(dyn Any + Send + Sync)> {
+        self.owner.as_deref()
+    }
+
+    /// Document order among trees: by rank, and documents of the same rank by name.
+    #[must_use]
+    pub fn document_order(&self, other: &Self) -> std::cmp::Ordering {
+        if self.rank != other.rank || self.serial == other.serial {
+            return self.rank.cmp(&other.rank);
+        }
+        let by_name = self.facts().map(|facts| &facts.name).cmp(&other.facts().map(|facts| &facts.name));
+        by_name.then(self.serial.cmp(&other.serial))
     }
 
     /// Number of nodes, attributes included.
@@ -140,7 +199,7 @@ impl Tree {
         if self.len() < limits::SUMMARY_ROWS_MIN {
             return None;
         }
-        self.summary.get_or_init(|| Summary::build(self).map(Box::new)).as_deref()
+        self.columns.summary.get_or_init(|| Summary::build(self).map(Box::new)).as_deref()
     }
 
     /// The same as [`Self::summary`] for a tree that a query made: the query's budget retains the memory of the summary
@@ -150,11 +209,11 @@ impl Tree {
         if self.len() < limits::SUMMARY_ROWS_MIN {
             return None;
         }
-        if let Some(built) = self.summary.get() {
+        if let Some(built) = self.columns.summary.get() {
             return built.as_deref();
         }
         let built = Summary::build_within(self, budget)?;
-        self.summary.get_or_init(|| built.map(Box::new)).as_deref()
+        self.columns.summary.get_or_init(|| built.map(Box::new)).as_deref()
     }
 
     /// The serial number of the next tree that this process makes.
@@ -169,7 +228,7 @@ impl Tree {
         self.columns.namespaces.is_empty()
     }
 
-    /// The serial number, which orders the trees of this process by creation.
+    /// The serial number, which identifies the tree within this process.
     #[must_use]
     pub fn serial(&self) -> u64 {
         self.serial

@@ -4,6 +4,7 @@
 //! XQuery 3.1 §2.1. The compiler builds the static context from [`Options`] and the prolog; all function items of a
 //! module share it. The dynamic context is passed to each run.
 
+use crate::shards::Shards;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
@@ -210,6 +211,10 @@ pub trait Resolver: Send + Sync {
     /// The items of a collection; `None` asks for the default one. Error: FODC0002.
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
         Err(fail("FODC0002", format!("collection not found: {}", uri.unwrap_or("the default collection"))))
+    }
+    /// The shards that hold the collections. Without them, a planned query reads whole collections.
+    fn shards(&self) -> Option<&dyn Shards> {
+        None
     }
     /// The URIs of the documents in a collection. Error: FODC0002.
     fn uri_collection(&self, uri: Option<&str>) -> Result<Vec<Str>> {

@@ -2,8 +2,9 @@
 //!
 //! ```text
 //!  text ─► syntax (parse) ─► syntax tree ─► compile (names, slots, static errors) ─► plan ─► eval ─► items
-//!                                 │
-//!                                 └─► distribute: what of a query runs on the shards of a database
+//!                                                                                   │
+//!                    in a database: planner (operators that read collections) ◄─────┘
+//!                                      └─► fragments ─► distribute (how a shard runs a fragment)
 //! ```
 //!
 //! Knows no storage and no network: documents come through a [`context::Resolver`]. `functions/signature.rs` has the
@@ -13,12 +14,18 @@ mod compile;
 pub mod context;
 pub mod distribute;
 mod eval;
+mod fault;
+pub mod fragment;
 pub mod fulltext;
 pub mod functions;
 pub mod limits;
+mod planned_query;
+mod planner;
 pub mod query;
+pub mod shards;
 mod stack;
 pub mod syntax;
 
 pub use context::{DynamicContext, NoResolver, Options, Resolver, StaticContext};
+pub use planned_query::{OperatorLine, PlanLine, PlannedQuery, Sources};
 pub use query::{ENGINE_FAULT, Produced, Query, Receiver};

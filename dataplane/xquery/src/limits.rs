@@ -47,8 +47,27 @@ pub const SUMMARY_STEPS_MAX: usize = 63;
 /// Aggregates or document filters of one query that the shards run, in fragments: each is a call to every shard, one after the other.
 pub const FRAGMENTS_MAX: usize = 64;
 
-/// Values of one condition that an index looks up, in values: each is a search, and each document may be compared with all.
-pub const CONDITION_VALUES_MAX: usize = 1_000;
+/// Values of one condition that an index looks up, in values: each is a search. A longer list gives no condition.
+pub const CONDITION_VALUES_MAX: usize = 100_000;
+
+/// Conditions that are derived from one fragment, in conditions: each may cost an index lookup.
+pub const CONDITIONS_MAX: usize = 32;
+
+/// Comparisons of one fragment that contribute to conditions, in comparisons: combining them takes quadratic time.
+pub const CONDITION_TESTS_MAX: usize = 2_000;
+
+/// Local variables on which the value of a condition may depend, in variables: each is evaluated again for each value.
+pub const CONDITION_VARIABLES_MAX: usize = 64;
+
+/// Work for computing the values of a fragment's conditions, in steps: enough to convert the longest list of values.
+/// It has no deadline, and the fragment repeats it.
+pub const CONDITION_STEPS_MAX: u64 = 2_000_000;
+
+/// Memory for computing the values of a fragment's conditions, in bytes: enough for the longest list of values.
+pub const CONDITION_MEMORY_BYTES_MAX: u64 = 64 << 20;
+
+/// Function calls and prolog variables that the search for a projection follows, in calls. It ends recursion, too.
+pub const PROJECTION_CALLS_MAX: usize = 128;
 
 /// Highest plan that inlining a variable may produce, in levels. Inlining adds up heights that [`QUERY_CHAIN_MAX`] limits
 /// only one by one.
@@ -61,9 +80,9 @@ pub const TYPE_DEPTH_MAX: usize = 64;
 /// Longest word with wildcards, in characters and wildcards. Matching takes this many passes over a word.
 pub const WILDCARD_PIECES_MAX: usize = 1_000;
 
-/// Values that the search for index conditions copies from variables, in bytes. Every reference copies them again.
-/// Later references give no condition.
-pub const CONDITION_COPIES_BYTES_MAX: usize = 16 << 20;
+/// Values in all conditions of a fragment, in bytes: every reference to a variable copies its values again. Later
+/// comparisons give no condition.
+pub const CONDITION_COPIES_BYTES_MAX: usize = 32 << 20;
 
 /// Longest full-text search for which an index is considered, in bytes. Planning has no memory budget, and a compiled
 /// search is a hundred times as large as its text.
@@ -74,3 +93,54 @@ pub const CONDITION_PARENTS_MAX: usize = 64;
 
 /// Memory charged for a module that is loaded at run time, in bytes for each byte of its text: about the size of its plan.
 pub const LOADED_BYTES_PER_TEXT_BYTE: u64 = 32;
+
+/// Operations that the planner may copy for one query, in operations. Inlining and filters copy parts of the plan, and
+/// copies of copies could grow exponentially. Beyond the limit, a collection is read without a filter.
+pub const PLANNER_COPIED_OPERATIONS_MAX: usize = 200_000;
+
+/// Largest function that is inlined because it reads or receives a collection, in operations: a page or two of code.
+pub const INLINED_OPERATIONS_MAX: usize = 1_000;
+
+/// Largest function that is inlined only to expose its conditions, in operations: a line or two of code.
+pub const INLINED_SMALL_OPERATIONS_MAX: usize = 40;
+
+/// Deepest chain of inlined calls, in calls: more layers than the modules of an application have.
+pub const INLINED_CALLS_MAX: usize = 8;
+
+/// Values of the parameters of one fragment, in values: they travel in one message.
+pub const PARAMETER_VALUES_MAX: usize = 100_000;
+
+/// Text of the parameters of one fragment, in bytes: they travel in one message.
+pub const PARAMETER_BYTES_MAX: u64 = 8 << 20;
+
+/// Largest selection that counts as small, in documents: fetching it costs about as much as a few requests to all shards.
+pub const FEW_DOCUMENTS_MAX: usize = 1_000;
+
+/// Largest input whose keys filter the other side of a join, in documents: looking up more keys is no faster than a scan.
+pub const SEMI_JOIN_DOCUMENTS_MAX: usize = 10_000;
+
+/// Documents that one operator keeps for reuse, in bytes of their text: a quarter of what a query may hold.
+pub const HELD_DOCUMENTS_BYTES_MAX: u64 = 128 << 20;
+
+/// Documents that a scan evaluates together, in documents. Their join keys are looked up in one request.
+pub const BATCH_DOCUMENTS_MAX: usize = 2_048;
+
+/// Documents that a scan evaluates together, in bytes of their text. They are in memory at the same time.
+pub const BATCH_BYTES_MAX: u64 = 8 << 20;
+
+/// Cost of a request to all shards, in documents that could be fetched instead.
+pub const REQUEST_COST_DOCUMENTS: usize = 100;
+
+/// Most keys for which an aggregate in a loop is computed on the shards, in keys: each is a request. For more, the
+/// documents are fetched with one request.
+pub const PUSHED_LOOP_ITEMS_MAX: usize = 8;
+
+/// Shortest sequence that is hashed for repeated comparisons, in items: comparing with a shorter one is as fast.
+pub const HASHED_ITEMS_MIN: usize = 16;
+
+/// Hashed sequences that an evaluation keeps, in sequences: one for each list in a typical predicate.
+pub const HASHED_SEQUENCES_MAX: usize = 4;
+
+/// Bindings and conditions that a filter is derived from, in clauses. Relating them takes quadratic time, and the first
+/// few hundred select as well as all of them.
+pub const CHAIN_LINKS_MAX: usize = 256;

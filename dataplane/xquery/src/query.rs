@@ -4,27 +4,13 @@ use crate::compile::plan::Program;
 use crate::compile::{compile_program, explain};
 use crate::context::{DynamicContext, Options, Resolver, StaticContext};
 use crate::eval;
-use phoenixmldb_xdm::error::{Error, ErrorCode, Result, fail};
+pub use crate::fault::ENGINE_FAULT;
+use crate::fault::guarded;
+use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Item, Sequence};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-
-/// Code of errors that are faults of the engine and not of the query. They should be reported.
-pub const ENGINE_FAULT: ErrorCode = ErrorCode("PXIE0001");
-
-/// Runs a part of the engine. A panic in it ends this query with [`ENGINE_FAULT`], but neither the thread nor other
-/// queries on it.
-fn guarded<T>(part: impl FnOnce() -> Result<T>) -> Result<T> {
-    // Unwinding is safe here: values are immutable, and the state of the evaluation is dropped.
-    catch_unwind(AssertUnwindSafe(part)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let reason = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("unknown cause");
-        let message = format!("internal error in the query engine; please report it: {reason}");
-        Err(Box::new(Error::new(ENGINE_FAULT, message)))
-    })
-}
 
 /// A compiled query. Immutable, and can be shared between threads.
 #[derive(Clone, Debug)]
@@ -51,6 +37,14 @@ impl Query {
     /// Errors: the static errors of XQuery 3.1 (XPST…, XQST…), with line and column.
     pub fn compile(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Self> {
         guarded(|| Ok(Self { program: Arc::new(compile_program(text, options, resolver)?) }))
+    }
+
+    pub(crate) fn from_program(program: Program) -> Self {
+        Self { program: Arc::new(program) }
+    }
+
+    pub(crate) const fn program(&self) -> &Arc<Program> {
+        &self.program
     }
 
     /// Whether the query can ask for updates, because its body is an updating expression (Update Facility 3.0 §2.2).

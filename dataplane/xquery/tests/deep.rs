@@ -8,8 +8,7 @@ use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{Atomic, Item, QName, QueryBudget, Sequence};
 use phoenixmldb_xquery::distribute::FragmentPlan;
-use phoenixmldb_xquery::syntax::parse_module;
-use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, Query};
+use phoenixmldb_xquery::{DynamicContext, ENGINE_FAULT, NoResolver, Options, PlannedQuery, Query};
 use std::sync::Arc;
 
 const DEEP: usize = 100_000;
@@ -422,6 +421,11 @@ fn the_highest_queries_are_planned_and_explained() {
             format!("D/{}", nested("a[", "b = 1", "]")),
             format!("for $d in D return {}", nested("<a>{", "$d/b", "}</a>")),
         ] {
+            let query = body.replace('D', "collection('c')");
+            let planned = PlannedQuery::compile(&query, &Options::default(), &NoResolver).unwrap();
+            assert!(
+                !planned.operators(&DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver))).unwrap().is_empty()
+            );
             let plan = FragmentPlan::analyze(&body.replace('D', "$Q{urn:phoenixmldb:fragment}documents")).unwrap();
             std::hint::black_box(plan.conditions(&[], Moment::DEFAULT));
         }

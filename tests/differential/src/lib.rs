@@ -1,6 +1,6 @@
 //! The differential test of the query planner: a generator of writes and queries, and a model that answers the queries
-//! with the engine alone. Neither does I/O. The drivers are the cluster test `generated_queries` and the planner's own
-//! test of the same name.
+//! with the engine alone. Neither does I/O. The drivers are the cluster test `generated_queries`, and this crate's
+//! test of the same name, whose shards are in memory.
 
 #![allow(missing_docs)] // only our own tests import this crate
 
@@ -10,8 +10,10 @@ mod model;
 mod queries;
 mod random;
 mod schema;
+mod sharded;
 
 pub use case::{Answer, Case, Tally, Variable};
 pub use model::Model;
 pub use queries::Generator;
 pub use schema::{CONTAINERS, Container, MODULE, MODULE_NAMESPACE, Write};
+pub use sharded::Cost;

@@ -2,12 +2,13 @@
 
 use crate::case::{Answer, Case};
 use crate::schema::{CONTAINERS, MODULE, Write};
+use crate::sharded::{Cost, Sharded};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, ParseOptions, QName, Sequence, Str, parse_xml};
-use phoenixmldb_xquery::{DynamicContext, Options, Query, Resolver};
+use phoenixmldb_xquery::{DynamicContext, Options, PlannedQuery, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,7 +16,36 @@ use std::sync::Arc;
 type Address = (&'static str, String);
 
 /// The parsed documents. Trees are ordered by their creation, so all are parsed again after a write.
-struct Trees(BTreeMap<Address, Node>);
+pub(crate) struct Trees(BTreeMap<Address, Node>);
+
+impl Trees {
+    /// The names and roots of a container's documents, in the order of their names.
+    pub(crate) fn documents(&self, uri: Option<&str>) -> Result<impl Iterator<Item = (&str, &Node)>> {
+        let known = CONTAINERS.iter().find(|container| Some(container.name) == uri);
+        let name = known.ok_or_else(|| fail("FODC0002", "no such container"))?.name;
+        let documents = self.0.iter().filter(move |((container, _), _)| *container == name);
+        Ok(documents.map(|((_, name), root)| (name.as_str(), root)))
+    }
+}
+
+fn context_of(case: &Case, resolver: Arc<dyn Resolver>) -> Result<DynamicContext> {
+    let mut context = DynamicContext::new(Moment::DEFAULT, resolver);
+    for variable in &case.variables {
+        let target = AtomicType::from_local_name(variable.type_name).expect("variables have built-in types");
+        let typed = |text: &String| Atomic::string(text.as_str()).cast_as(target, &|_| None).map(Item::Atomic);
+        let values: Vec<Item> = variable.values.iter().map(typed).collect::<Result<_>>()?;
+        context.variables.insert(QName::local(variable.name.as_str()), Sequence::from(values));
+    }
+    Ok(context)
+}
+
+fn serialized(items: Result<Sequence>) -> Answer {
+    let text = |item: Item| match &item {
+        Item::Node(node) => Ok(to_xml(node)),
+        _ => item.string_value().map(|text| text.to_string()),
+    };
+    items.and_then(|items| items.iter().map(text).collect()).map_err(|error| error.to_string())
+}
 
 impl Resolver for Trees {
     fn is_collection_name(&self, text: &str) -> bool {
@@ -23,10 +53,7 @@ impl Resolver for Trees {
     }
 
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        let name =
-            uri.filter(|name| self.is_collection_name(name)).ok_or_else(|| fail("FODC0002", "no such container"))?;
-        let documents = self.0.iter().filter(|((container, _), _)| *container == name);
-        Ok(documents.map(|(_, root)| Item::Node(root.clone())).collect())
+        Ok(self.documents(uri)?.map(|(_, root)| Item::Node(root.clone())).collect())
     }
 
     fn module(&self, _: &str, _: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
@@ -69,22 +96,22 @@ impl Model {
         let trees = self.trees();
         let options = Options { optimize: false, ..Options::default() };
         let query = Query::compile(&case.text, &options, &*trees).unwrap_or_else(|error| panic!("{case}\n{error}"));
-        let mut context = DynamicContext::new(Moment::DEFAULT, trees);
-        for variable in &case.variables {
-            let target = AtomicType::from_local_name(variable.type_name).expect("variables have built-in types");
-            let typed = |text: &String| Atomic::string(text.as_str()).cast_as(target, &|_| None).map(Item::Atomic);
-            let values: Vec<Item> = variable.values.iter().map(typed).collect::<Result<_>>()?;
-            context.variables.insert(QName::local(variable.name.as_str()), Sequence::from(values));
-        }
-        query.update(&context)
+        query.update(&context_of(case, trees)?)
     }
 
     pub fn answer(&mut self, case: &Case) -> Answer {
-        let text = |item: Item| match &item {
-            Item::Node(node) => Ok(to_xml(node)),
-            _ => item.string_value().map(|text| text.to_string()),
+        serialized(self.run(case).map(|(items, _)| items))
+    }
+
+    /// The answer of the planned query over shards in memory.
+    pub fn planned_answer(&mut self, case: &Case) -> (Answer, Cost) {
+        let shards = Arc::new(Sharded::new(self.trees()));
+        let run = || {
+            let planned = PlannedQuery::compile(&case.text, &Options::default(), &*shards)?;
+            let (items, _) = planned.query().update(&context_of(case, shards.clone())?)?;
+            Ok(shards.delivered(&planned)?.unwrap_or(items))
         };
-        self.run(case).and_then(|(items, _)| items.iter().map(text).collect()).map_err(|error| error.to_string())
+        (serialized(run()), shards.cost())
     }
 
     /// Applies an updating query. Returns false, and changes nothing, if it fails.

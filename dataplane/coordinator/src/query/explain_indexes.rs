@@ -9,48 +9,25 @@
 
 use crate::documents::index_order::{ordering_index, why_no_index};
 use crate::documents::index_values::indexed_conditions;
-use crate::query::compiled::CompiledQuery;
-use crate::query::plan::{describe_document_parts, describe_parts};
-use crate::query::request::QueryRequest;
-use phoenixmldb_types::{ClusterMap, DeclaredIndex, MapContainer};
-use phoenixmldb_xquery::distribute::Fragment;
-use phoenixmldb_xquery::distribute::document_filters::DocumentFilter;
-use phoenixmldb_xquery::distribute::index_predicates::{Condition, conditions};
-use phoenixmldb_xquery::distribute::pragmas::is_without_indexes;
+use phoenixmldb_types::{DeclaredIndex, MapContainer};
+use phoenixmldb_xquery::distribute::FragmentPlan;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
-use phoenixmldb_xquery::distribute::value_order::{ValueOrder, value_order};
+use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
-/// Lines that say which documents a query reads, and how the shards find them.
-pub(crate) fn describe_reading(map: &ClusterMap, compiled: &CompiledQuery, request: &QueryRequest) -> String {
-    if compiled.plan.fragment().is_some() {
-        let describe = |fragment| describe_parts(fragment) + &describe_indexes(map, fragment, request);
-        return compiled.plan.fragments().map(describe).collect();
+/// One line for each condition of a fragment, and one for the order of its values.
+pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, conditions: &[Condition]) -> Vec<String> {
+    if plan.without_indexes {
+        return vec!["no index used: indexes are disabled by a pragma comment in the query".to_owned()];
     }
-    let describe = |DocumentFilter { fragment, .. }: &DocumentFilter| {
-        let (text, indexes) = (fragment.text.trim().replace('\n', "\n  "), describe_indexes(map, fragment, request));
-        format!("\nfilter on container {}, pushed down to the shards:\n  {text}{indexes}", fragment.container)
-    };
-    let filters = compiled.filters.iter().filter(|_| !request.allow_partial);
-    filters.map(describe).collect::<String>() + &describe_document_parts(compiled)
-}
-
-/// One line for each condition of the fragment, and one for the order of its values.
-fn describe_indexes(map: &ClusterMap, fragment: &Fragment, request: &QueryRequest) -> String {
-    let Some(container) = map.containers.iter().find(|known| known.name.as_str() == fragment.container) else {
-        return String::new();
-    };
-    if is_without_indexes(&fragment.text) {
-        return "\nno index used: indexes are disabled by a pragma comment in the query".to_owned();
-    }
-    let conditions = conditions(&fragment.text, &request.variables);
     let mut lines: BTreeSet<String> = conditions.iter().map(|condition| describe(container, condition)).collect();
-    lines.extend(value_order(&fragment.text).map(|order| describe_order(container, &order)));
+    lines.extend(plan.value_order.iter().map(|order| describe_order(container, order)));
     if lines.is_empty() && !container.all_indexes().is_empty() {
-        return "\nno index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned();
+        return vec!["no index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned()];
     }
-    lines.into_iter().fold(String::new(), |lines, line| lines + "\n" + &line)
+    lines.into_iter().collect()
 }
 
 fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {

@@ -1,31 +1,39 @@
-//! Evaluates a query on this node, over documents that are fetched from the shards.
+//! Evaluates the plan of a query on this node. Its operators read from the shards, or leave the whole result to them.
 //!
 //! ```text
 //!  thread of the engine:  items ─► BatchWriter ─► queue ─┐
-//!  task of the query:                                    └─► ResultSender ─► the reader
+//!  task of the query:                                    ├─► ResultSender ─► the reader
+//!  or, for a delivered result:      shards ─► Merge ─────┘
 //! ```
 //!
-//! Batches leave while the engine still works, once the query has all its documents. The engine never waits for the reader: a slow one
-//! would hold a thread. What is in the queue counts as memory of the query.
+//! Batches leave while the engine still works, once the query has begun to read its only source. The engine never waits
+//! for the reader: a slow one would hold a thread. What is in the queue counts as memory of the query.
 
+use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
 use crate::error::{CoordinatorError, engine_error};
 use crate::memory_pool::EvaluationMemory;
 use crate::query::batch::{ItemBatch, ItemRun};
-use crate::query::evaluate::{CancelOnDrop, bindings, run_engine};
-use crate::query::filters::Filters;
+use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
+use crate::query::explain::profile;
 use crate::query::query_run::QueryRun;
-use crate::query::resolver::{ClusterResolver, ReadScope};
-use crate::query::results::ResultSender;
-use crate::shards::items::{ItemKind, OutputForm, serialize};
+use crate::query::reader::{ClusterReader, ReadScope};
+use crate::query::request::Summary;
+use crate::query::requests::{Target, is_static_error};
+use crate::query::resolver::{ClusterResolver, document_of};
+use crate::query::results::{Merge, ResultSender};
+use crate::query::shards::Handover;
+use crate::query::statistics::Work;
+use crate::shards::items::{ItemKind, OutputForm, Style, serialize};
+use crate::shards::transport::{FragmentRequest, Output};
 use crate::time::utc;
-use crate::transactions::active::TransactionState;
+use crate::transactions::active::{TransactionGuard, TransactionState};
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Item, NodeKind, size};
-use phoenixmldb_xquery::distribute::sources::Sources;
-use phoenixmldb_xquery::{DynamicContext, Produced};
+use phoenixmldb_xquery::{Produced, Sources};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -33,7 +41,6 @@ type EngineResult<T> = phoenixmldb_xdm::error::Result<T>;
 
 /// Collects the items of the engine in batches.
 struct BatchWriter<'a> {
-    resolver: &'a ClusterResolver,
     parameters: &'a Parameters,
     queue: mpsc::UnboundedSender<ItemBatch>,
     batch: ItemBatch,
@@ -64,13 +71,22 @@ impl BatchWriter<'_> {
         let run = Some((kind, item.and_then(Item::as_node).map(|node| node.tree.serial())));
         let mut kept = (text.len() + size_of::<usize>()) as u64;
         if std::mem::replace(&mut self.run, run) != run {
-            let document = item.map(|item| self.resolver.document_of(item)).unwrap_or_default();
+            let document = item.map(document_of).unwrap_or_default();
             kept += size::places(2) + document.len() as u64;
             self.batch.runs.push(ItemRun { items: 0, kind: kind.name(), document });
         }
         self.batch.push_to_last_run(text);
         kept
     }
+}
+
+/// What the engine has produced.
+struct Evaluation {
+    /// The batches that have not been sent.
+    batches: Vec<ItemBatch>,
+    is_too_long: bool,
+    changes: Vec<(DocumentKey, Write)>,
+    parameters: Parameters,
 }
 
 impl QueryRun<'_> {
@@ -83,50 +99,100 @@ impl QueryRun<'_> {
             TransactionState::Ended(_) => None,
         });
         let scope = ReadScope {
+            query: Some(compiled.clone()),
             default_container: request.default_container.clone(),
             read: point.read,
             deadline,
-            restriction: self.restriction.clone(),
+            current: utc(request.now_ms),
+            shard_key: request.shard_key.clone(),
             allow_partial: request.allow_partial,
             transaction: self.transaction.clone(),
             writes: writes.unwrap_or_default(),
-            is_updating: compiled.query.is_updating(),
-            parts: compiled.parts.clone(),
-            filters: Filters {
-                all: compiled.filters.clone(),
-                variables: request.variables.clone(),
-                current: utc(request.now_ms),
-            },
+            is_updating: compiled.planned.query().is_updating(),
         };
         let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope));
+        let ended = self.produce(&resolver, &mut guard, output).await;
+        let reader = resolver.reader();
+        reader.statistics.lock().report(&mut output.summary);
+        if request.profile && ended.is_ok() {
+            output.summary.plan = profile(compiled, request, reader).await?;
+        }
+        ended
+    }
+
+    async fn produce(
+        &self,
+        resolver: &Arc<ClusterResolver>,
+        guard: &mut Option<TransactionGuard>,
+        output: &mut ResultSender,
+    ) -> Result<(), CoordinatorError> {
+        let reader = resolver.reader();
+        loop {
+            let evaluated = self.evaluate(resolver, output).await;
+            let handover = resolver.shards.handover.lock().take();
+            // Before the client learns of anything, also of a failure, on which it may rely.
+            if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.is_serializable()) {
+                if let Some(Handover::Result { target, .. }) = &handover {
+                    guard.buffer().reads.containers.insert(target.container.id);
+                }
+                reader.report_reads(&mut guard.buffer().reads);
+            }
+            if let Some(error) = reader.failure() {
+                return Err(error);
+            }
+            match handover {
+                Some(Handover::Aggregate { target, shape }) => resolver.shards.answer(target, &shape).await,
+                Some(Handover::Result { target, sort_keys }) => {
+                    // The transaction can go on while its client reads the result.
+                    drop(guard.take());
+                    match self.deliver(reader, &target, sort_keys, &evaluated?.parameters, output).await {
+                        Err(error) if output.summary.items == 0 && is_worth_evaluating_here(&error, &target) => {
+                            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
+                        }
+                        ended => return ended,
+                    }
+                }
+                None => return self.finish(evaluated?, guard.take(), output).await,
+            }
+        }
+    }
+
+    /// Runs the engine once.
+    async fn evaluate(
+        &self,
+        resolver: &Arc<ClusterResolver>,
+        output: &mut ResultSender,
+    ) -> Result<Evaluation, CoordinatorError> {
+        let Self { coordinator, request, compiled, deadline, .. } = *self;
         let reservation = coordinator.queries().reservation();
         let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
-        let mut context = DynamicContext::new(utc(request.now_ms), resolver.clone());
-        context.variables = bindings(&request.variables);
+        let mut context = dynamic_context(request, resolver.clone());
         context.budget = budget.clone();
         // If the caller drops this future, nobody wants the result any more.
         let _cancel = CancelOnDrop(budget);
-        let (query, style, source) = (compiled.query.clone(), request.style.clone(), resolver.clone());
+        let (planned, style, source) = (compiled.planned.clone(), request.style.clone(), resolver.clone());
         let ((queue, mut batches), items_max) = (mpsc::unbounded_channel(), output.items_max);
         let evaluation = run_engine(move || {
-            let (resolver, parameters) = (&*source, &style.parameters(&query, &*source)?);
+            let query = planned.query();
+            let parameters = style.parameters(query, &*source)?;
             let batch = ItemBatch::default();
-            let mut writer = BatchWriter { resolver, parameters, queue, batch, run: None, items: 0, items_max };
+            let mut writer = BatchWriter { parameters: &parameters, queue, batch, run: None, items: 0, items_max };
             let (written, changes) = if query.is_updating() {
                 let (sequence, updates) = query.update(&context)?;
-                let changes = resolver.changes(&updates, query.static_context().copy_namespaces.1)?;
+                let changes = source.reader().changes(&updates, query.static_context().copy_namespaces.1)?;
                 (sequence.iter().try_for_each(|item| writer.add(Produced::Item(&item)).map(drop)), changes)
             } else {
-                (query.produce(&context, parameters, &mut |produced| writer.add(produced)), Vec::new())
+                (query.produce(&context, &parameters, &mut |produced| writer.add(produced)), Vec::new())
             };
             let is_too_long = writer.items > items_max;
             if !is_too_long {
                 written?;
             }
-            EngineResult::Ok((writer.batch, is_too_long, changes, OutputForm::of(parameters)))
+            EngineResult::Ok(Evaluation { batches: vec![writer.batch], is_too_long, changes, parameters })
         });
         // A transaction has to note what was read before its client learns of it.
-        let sources = if guard.is_some() { Sources::Unknown } else { compiled.sources };
+        let sources = if self.transaction.is_some() { Sources::Unknown } else { compiled.planned.sources() };
+        let reader = resolver.reader();
         let (mut evaluation, mut waiting) = (std::pin::pin!(evaluation), Vec::new());
         let evaluated = loop {
             tokio::select! {
@@ -134,36 +200,78 @@ impl QueryRun<'_> {
                 evaluated = &mut evaluation => break evaluated?,
                 Some(batch) = batches.recv(), if sources != Sources::Unknown => waiting.push(batch),
             }
-            if (sources == Sources::None || resolver.has_fetched()) && resolver.failure().is_none() {
+            if (sources == Sources::None || reader.has_fetched.load(Ordering::Relaxed)) && reader.failure().is_none() {
                 send(output, waiting.drain(..)).await?;
             }
         };
-        // Also if the query fails, because the client may rely on the failure.
-        if let Some(guard) = &mut guard
-            && guard.transaction.is_serializable()
-        {
-            resolver.report_reads(&mut guard.buffer().reads);
-        }
-        if let Some(error) = resolver.failure().or_else(|| memory.refusal()) {
+        if let Some(error) = memory.refusal() {
             return Err(error);
         }
-        let (last, is_too_long, changes, form) =
-            evaluated.map_err(|error| engine_error(&error, &request.text, None))?;
+        let mut evaluation = evaluated.map_err(|error| engine_error(&error, &request.text))?;
+        waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()));
+        evaluation.batches.splice(..0, waiting);
+        Ok(evaluation)
+    }
+
+    async fn finish(
+        &self,
+        evaluation: Evaluation,
+        guard: Option<TransactionGuard>,
+        output: &mut ResultSender,
+    ) -> Result<(), CoordinatorError> {
+        let Evaluation { batches, is_too_long, changes, parameters } = evaluation;
         if output.summary.items == 0 {
-            output.form = form;
+            output.form = OutputForm::of(&parameters);
         }
-        resolver.report_shards(&mut output.summary);
         output.summary.documents_changed = changes.len() as u64;
         if let Some(mut guard) = guard {
             // Before the changes become writes: a query that is refused changes nothing.
             if is_too_long && !output.truncate {
-                return Err(CoordinatorError::TooManyResults { max: items_max });
+                return Err(CoordinatorError::TooManyResults { max: output.items_max });
             }
-            coordinator.buffer_writes(&mut guard, changes)?;
+            self.coordinator.buffer_writes(&mut guard, changes)?;
         }
-        waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()).chain([last]));
-        send(output, waiting.into_iter()).await
+        send(output, batches.into_iter()).await
     }
+
+    /// Streams the items of a fragment from the shards to the reader.
+    async fn deliver(
+        &self,
+        reader: &ClusterReader,
+        target: &Target,
+        sort_keys: usize,
+        parameters: &Parameters,
+        output: &mut ResultSender,
+    ) -> Result<(), CoordinatorError> {
+        let begun = Instant::now();
+        // Shards of the first releases look only at the style, and not at what the query declares.
+        let style = Style { method: parameters.method.name().to_owned(), indent: parameters.indent };
+        let request = FragmentRequest { sort_keys, style, ..reader.fragment_request(target, Output::Items, None) };
+        let mut merge = Merge::new(reader.start(target, request).await?, reader.error_mapper(&target.request));
+        if let Some(sorting) = self.compiled.planned.sorting(target.request.operator) {
+            merge.send_sorted(self.coordinator, sorting, reader.scope.current, output).await?;
+        } else {
+            while let Some(part) = merge.next(&mut output.summary).await? {
+                if output.send(part.items.into_iter().collect()).await?.is_err() {
+                    break;
+                }
+            }
+        }
+        let shards = std::mem::take(&mut output.summary.shards);
+        reader.record(
+            target,
+            Work::PerDocument,
+            Summary { items: output.summary.items, shards, ..Summary::default() },
+            begun,
+        );
+        Ok(())
+    }
+}
+
+/// Whether the error of a delivered fragment may be due to running it on the shards.
+fn is_worth_evaluating_here(error: &CoordinatorError, target: &Target) -> bool {
+    let is_join = target.request.fragment.as_ref().is_some_and(|fragment| !fragment.joined().is_empty());
+    is_static_error(error) || is_join && matches!(error, CoordinatorError::Query { .. })
 }
 
 async fn send(output: &mut ResultSender, batches: impl Iterator<Item = ItemBatch>) -> Result<(), CoordinatorError> {

@@ -1,25 +1,23 @@
 //! Queries, from their text to their results.
 //!
 //! ```text
-//!  compile ─► one timestamp for all shards ─┬─ a fragment of the query on each shard ─► results merged or sorted
-//!                                           └─ the whole query on this node, over documents fetched from the shards
+//!  compile and plan ─► one timestamp for all shards ─► evaluate the plan, whose operators send fragments to the shards
 //! ```
 //!
 //! | file | what |
 //! |---|---|
-//! | `start` | the calls of clients: query and explain, with or without a transaction |
+//! | `start`, `compiled`, `modules` | the calls of clients; compiles a query with the modules that are stored in the cluster |
 //! | `query_run`, `run` | runs a query, at a strong or a stale timestamp |
-//! | `here` | evaluates a query on this node |
-//! | `joins` | whether a join runs on the shards; the documents that they get for it |
-//! | `resolver` | fetches documents for queries that run on this node, and turns updates into writes |
-//! | `filters` | asks the shards which documents such a query needs |
+//! | `here`, `evaluate` | evaluates the plan on this node |
+//! | `resolver`, `shards` | what the engine asks for: documents, collections, and the requests of its operators |
+//! | `reader`, `held_documents` | reads single documents; keeps track of those that a query holds |
+//! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
+//! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
-//! | `results` | merges the results of the shards, and hands them to the reader |
-//! | `evaluate` | the engine's work on this node |
-//! | `plan`, `compiled` | compiles a query, and finds the containers and shards that it reads |
-//! | `explain_indexes` | says which indexes a query uses, and why not |
+//! | `results`, `spill`, `partial_groups` | merges and sorts the results of the shards, and hands them to the reader |
+//! | `updates` | turns the updates of a query into writes |
+//! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
-//! | `modules` | library modules that are stored in the cluster |
 //! | `request`, `batch` | what clients ask, and what they get |
 //! | `running` | operators list and end the queries of all nodes |
 
@@ -27,19 +25,30 @@ pub(crate) mod batch;
 pub(crate) mod compiled;
 mod document_parts;
 pub(crate) mod evaluate;
+mod explain;
 mod explain_indexes;
-mod filters;
+mod fan_out;
+mod held_documents;
 mod here;
-pub(crate) mod joins;
 pub(crate) mod modules;
-pub(crate) mod plan;
+mod partial_groups;
+mod previous_release;
 pub(crate) mod projecting;
+mod pruning;
+mod pushdown;
 mod query_run;
+mod reader;
 pub(crate) mod request;
+mod requests;
 pub(crate) mod resolver;
 pub(crate) mod results;
 mod run;
 mod running;
+mod selection;
+mod shards;
+mod spill;
 pub(crate) mod start;
+mod statistics;
 pub mod trees;
+mod updates;
 pub(crate) mod uris;

@@ -2,13 +2,14 @@
 
 use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
+use crate::query::compiled::ModuleVersion;
 use crate::query::uris::document_uri;
 use crate::shards::transport::ReadConsistency;
+use parking_lot::Mutex;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xquery::Resolver;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -20,11 +21,27 @@ pub(crate) struct StoredModules {
     pub(crate) at: Option<u64>,
     pub(crate) deadline: Instant,
     pub(crate) runtime: Handle,
-    /// Whether the compiler has asked for a module.
-    pub(crate) was_asked: AtomicBool,
+    /// The modules that the compiler has read.
+    pub(crate) versions: Mutex<Vec<ModuleVersion>>,
 }
 
 impl StoredModules {
+    /// Whether the caller would read these versions now. After an error, compiling again reports it.
+    pub(crate) async fn are_current(&self, modules: &[ModuleVersion]) -> bool {
+        let limit = self.deadline.saturating_duration_since(Instant::now());
+        let read = |module: &ModuleVersion| {
+            let ModuleVersion { document, version } = module.clone();
+            async move {
+                let found = self
+                    .coordinator
+                    .get_document(MODULES_CONTAINER, &document, self.consistency, self.at, false, limit)
+                    .await;
+                found.is_ok_and(|found| found.document.is_some_and(|(info, _)| info.stored.version == version))
+            }
+        };
+        futures::future::join_all(modules.iter().map(read)).await.into_iter().all(|is_current| is_current)
+    }
+
     /// The text of a module; `None`: there is none for this namespace.
     async fn text(&self, document: &str) -> std::result::Result<Option<String>, CoordinatorError> {
         let limit = self.deadline.saturating_duration_since(Instant::now());
@@ -32,7 +49,12 @@ impl StoredModules {
         let found = self.coordinator.get_document(MODULES_CONTAINER, document, consistency, at, true, limit).await;
         let content = match found {
             Err(CoordinatorError::ContainerNotFound { .. }) => None,
-            found => found?.document.and_then(|(_, content)| content),
+            found => found?.document.and_then(|(info, content)| {
+                self.versions
+                    .lock()
+                    .push(ModuleVersion { document: document.to_owned(), version: info.stored.version });
+                content
+            }),
         };
         let tree = content.map(|content| content.to_tree(None)).transpose();
         let damaged = |error: phoenixmldb_store::DecodeError| CoordinatorError::Internal {
@@ -46,7 +68,6 @@ impl StoredModules {
 impl Resolver for StoredModules {
     /// Locations have no meaning in a cluster: the namespace is enough.
     fn module(&self, namespace: &str, _: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
-        self.was_asked.store(true, Ordering::Relaxed);
         let wrong = |why: &dyn std::fmt::Display| fail("XQST0059", format!("namespace {namespace}: {why}"));
         let document = document_of(namespace).map_err(|error| wrong(&error))?;
         let text = self.runtime.block_on(self.text(document.as_str())).map_err(|error| wrong(&error))?;

@@ -2,7 +2,6 @@
 
 use crate::coordinator::Coordinator;
 use crate::query::compiled::CompiledQuery;
-use crate::query::plan::ShardRestriction;
 use crate::query::request::QueryRequest;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use std::sync::Arc;
@@ -12,9 +11,8 @@ pub(crate) struct QueryRun<'a> {
     pub(crate) coordinator: &'a Coordinator,
     pub(crate) request: &'a QueryRequest,
     pub(crate) compiled: &'a CompiledQuery,
-    pub(crate) restriction: Option<ShardRestriction>,
     pub(crate) deadline: Instant,
     pub(crate) transaction: Option<Arc<ActiveTransaction>>,
-    /// The lock on the transaction, if the query runs on this node.
+    /// The lock on the transaction.
     pub(crate) guard: tokio::sync::Mutex<Option<TransactionGuard>>,
 }

@@ -27,6 +27,8 @@ pub struct QueryRequest {
     /// Leave out shards that are out of reach, and name them in the summary.
     pub allow_partial: bool,
     pub style: Style,
+    /// Describe the operators and what they have done in the summary.
+    pub profile: bool,
     /// Wall clock, in milliseconds since 1970.
     pub now_ms: u64,
     /// Address from which the query came, for operators; empty if it is not known.
@@ -56,6 +58,8 @@ pub struct Summary {
     pub truncated: bool,
     pub elapsed_us: u64,
     pub shards: Vec<(ShardId, FragmentSummary)>,
+    /// The operator tree with actual rows and times, if the request asks for it.
+    pub plan: String,
 }
 
 /// A piece of a result.

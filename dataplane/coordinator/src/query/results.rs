@@ -253,9 +253,8 @@ impl Merge {
         output: &mut ResultSender,
     ) -> Result<(), CoordinatorError> {
         let sorting = sorting.clone();
-        let order: Order = Arc::new(move |keys| {
-            sorting.order(keys, current).map_err(|error| crate::error::engine_error(&error, "", None))
-        });
+        let order: Order =
+            Arc::new(move |keys| sorting.order(keys, current).map_err(|error| crate::error::engine_error(&error, "")));
         self.sort(order, coordinator.spill_space(), &coordinator.query_memory(), output).await
     }
 

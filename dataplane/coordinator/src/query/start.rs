@@ -1,30 +1,30 @@
 //! Starts queries, with or without a transaction.
 //!
-//! In a transaction a query reads at the transaction's start timestamp, and sees the transaction's own writes. A query
-//! that reads a container with such writes, or that updates documents, runs on this node and keeps the lock on the
-//! transaction.
+//! In a transaction a query reads at the transaction's start timestamp, and sees the transaction's own writes. It keeps the
+//! lock on the transaction while its plan is evaluated.
 
 use crate::blocking::catch_panic_async;
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
+use crate::error::{CoordinatorError, engine_error};
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
-use crate::query::compiled::CompiledQuery;
+use crate::query::compiled::{CompiledQuery, plan, with_line_ends};
 use crate::query::evaluate::{RUNNING, run_engine};
-use crate::query::explain_indexes::describe_reading;
+use crate::query::explain::explain;
 use crate::query::modules::StoredModules;
-use crate::query::plan::{ShardRestriction, compile, compile_key, only_key, requested_key, with_line_ends};
+use crate::query::pruning::requested_key;
 use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
 use crate::running_queries::{Beginning, RunningQuery};
+use crate::shards::items::OutputForm;
 use crate::shards::transport::ReadConsistency;
 use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{ClusterMap, ContainerName, TxnHandle, boxed};
-use phoenixmldb_xquery::distribute::Plan;
-use std::sync::atomic::{AtomicBool, Ordering};
+use phoenixmldb_types::{TxnHandle, boxed};
+use phoenixmldb_xquery::NoResolver;
+use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -64,67 +64,39 @@ impl Coordinator {
     fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
         let (coordinator, runtime) = (self.clone(), Handle::current());
         let (consistency, at) = (request.consistency, request.at);
-        StoredModules { coordinator, consistency, at, deadline, runtime, was_asked: AtomicBool::new(false) }
+        StoredModules { coordinator, consistency, at, deadline, runtime, versions: parking_lot::Mutex::default() }
     }
 
-    /// Compiles a query, unless this node has done that before. `map` is what the caller sees. Must be called on the runtime.
-    async fn compiled(
-        &self,
-        request: &QueryRequest,
-        map: &ClusterMap,
-        deadline: Instant,
-    ) -> Result<CompiledQuery, CoordinatorError> {
-        let key = compile_key(request, map);
-        let compiled = match self.kept_queries().get(&request.text, &key) {
-            Some(known) => known,
-            None => {
-                let (modules, request, key) = (self.modules(request, deadline), request.clone(), key.clone());
-                let compile_and_keep = move || {
-                    let compiled = compile(&request, &key, &modules)?;
-                    // A module may have changed by the next time.
-                    if !modules.was_asked.load(Ordering::Relaxed) {
-                        modules.coordinator.kept_queries().put(&request.text, key, &compiled);
-                    }
-                    Ok::<_, CoordinatorError>(compiled)
-                };
-                run_engine(compile_and_keep).await??
-            }
-        };
-        if request.variables.is_empty() || !key.may_restrict(&compiled) {
-            return Ok(compiled);
+    /// Compiles a query, unless this node has done so with the same versions of its modules. Must be called on the runtime.
+    async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
+        let modules = self.modules(request, deadline);
+        if let Some(known) = self.compiled_queries().get(&request.text, &())
+            && modules.are_current(&known.modules).await
+        {
+            return Ok(known);
         }
-        let request = request.clone();
-        Ok(CompiledQuery { only_key: run_engine(move || only_key(&request, &key)).await?, ..compiled })
+        let text = request.text.clone();
+        let compile = move || {
+            let planned = plan(&text, &modules)?;
+            Ok::<_, CoordinatorError>(CompiledQuery {
+                text: text.into(),
+                planned,
+                modules: modules.versions.into_inner().into(),
+            })
+        };
+        let compiled = run_engine(compile).await??;
+        self.compiled_queries().put(&request.text, (), &compiled);
+        Ok(compiled)
     }
 
     /// Describes how a query would run.
     #[boxed]
     pub async fn explain(&self, request: QueryRequest) -> Result<String, CoordinatorError> {
         let request = with_line_ends(request);
-        let limit = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT);
-        let map = self.visible_map()?;
-        let requested_key = requested_key(&request)?;
-        let shards = map.shards.shards.len();
-        let mut compiled = self.compiled(&request, &map, Instant::now() + limit).await?;
-        self.choose_join(&mut compiled, &request, limit).await;
-        let read = compiled.plan.fragments().filter_map(|fragment| ContainerName::parse(&fragment.container).ok());
-        for container in read {
-            // A plan can be made for a container that does not exist, and so for one that the caller does not see.
-            self.call().sees(container.as_str())?;
-        }
-        let planned = compiled.clone();
-        let indexes = run_engine(move || describe_reading(&map, &planned, &request)).await?;
-        let on_one_shard = |key: &str, why: &str| {
-            let plan = compiled.plan.describe(1) + &indexes;
-            format!(
-                "restricted to the shard of key {key}{why}\nshards_queried=1 of {shards}, restricted_by=shard_key\n{plan}"
-            )
-        };
-        Ok(match (requested_key, &compiled.only_key) {
-            (Some(key), _) => on_one_shard(&key, ""),
-            (None, Some((_, key))) => on_one_shard(key, ", derived from the query"),
-            (None, None) => compiled.plan.describe(shards) + &indexes,
-        })
+        requested_key(&request)?;
+        let compiled =
+            self.compiled(&request, Instant::now() + Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await?;
+        explain(self, &compiled, &request).await
     }
 
     /// Runs a query. Static errors are returned at once. The result arrives through the receiver, with the summary as
@@ -174,7 +146,7 @@ impl Coordinator {
         self.start_query(request, limit, Some(guard), admitted).await
     }
 
-    /// `guard` is the lock on the query's transaction, which the query keeps only if it runs on this node.
+    /// `guard` is the lock on the query's transaction.
     async fn start_query(
         &self,
         request: QueryRequest,
@@ -187,33 +159,30 @@ impl Coordinator {
         let deadline = started + limit;
         let shards_total = self.router().shards()?.len() as u32;
         let transaction = guard.as_ref().map(|guard| guard.transaction.clone());
-        let requested_key = requested_key(&request)?;
-        let prepared = async {
-            let mut compiled = self.compiled(&request, &*self.visible_map()?, deadline).await?;
-            // In a transaction a join runs here, where its writes are.
-            if guard.is_none() {
-                Box::pin(self.choose_join(&mut compiled, &request, limit)).await;
-            }
-            let guard = self.adapt_to_transaction(&mut compiled, guard).await?;
-            Ok::<_, CoordinatorError>((compiled, guard))
-        };
-        let (mut compiled, guard) = tokio::select! {
+        let restricted_by = if requested_key(&request)?.is_some() { "shard_key" } else { "" };
+        let compiled = tokio::select! {
             // Without this, each poll draws a random number, and a simulated history depends on when other threads end.
             biased;
-            prepared = prepared => prepared?,
+            compiled = self.compiled(&request, deadline) => compiled?,
             // Fetching a module that the query imports can take long.
             () = running.killed() => return Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
         };
+        let query = compiled.planned.query();
+        match &transaction {
+            None if query.is_updating() => return Err(needs_transaction()),
+            Some(transaction) if query.is_updating() && transaction.request.read_only => {
+                return Err(CoordinatorError::TransactionReadOnly { txn: transaction.handle });
+            }
+            _ => {}
+        }
+        // A parameter document is read when the query runs.
+        let parameters =
+            (!has_parameter_document(query.static_context())).then(|| request.style.parameters(query, &NoResolver));
+        let parameters = parameters.transpose().map_err(|error| engine_error(&error, &request.text))?;
         let (sender, receiver) = mpsc::channel(RESULT_PIECES_BUFFERED);
-        let restriction = match (requested_key, compiled.only_key.take()) {
-            (Some(key), _) => Some(ShardRestriction { key, container: None }),
-            (None, Some((container, key))) => Some(ShardRestriction { key, container: Some(container) }),
-            (None, None) => None,
-        };
-        let restricted_by = if restriction.is_some() { "shard_key" } else { "" };
-        let summary = Summary { shards_total, restricted_by, kind: compiled.kind(), ..Summary::default() };
+        let summary = Summary { shards_total, restricted_by, kind: "here", ..Summary::default() };
         let items_max = if request.max_results == 0 { MAX_RESULTS_DEFAULT } else { request.max_results };
-        let (truncate, form) = (request.truncate, compiled.form.take());
+        let (truncate, form) = (request.truncate, parameters.as_ref().and_then(OutputForm::of));
         let sent = running.sent().clone();
         let mut output = ResultSender { sender: sender.clone(), items_max, truncate, form, summary, sent };
         let this = self.for_reads(request.consistency);
@@ -223,7 +192,6 @@ impl Coordinator {
                 coordinator: &this,
                 request: &request,
                 compiled: &compiled,
-                restriction,
                 deadline,
                 transaction,
                 guard: tokio::sync::Mutex::new(guard),
@@ -288,46 +256,5 @@ impl Coordinator {
             from,
             "slow query"
         );
-    }
-
-    /// Adapts the plan to the query's transaction, if there is one. Returns the lock on the transaction if the query
-    /// has to keep it, which is the case if the query runs on this node. A serializable transaction remembers the
-    /// container that other queries read.
-    async fn adapt_to_transaction(
-        &self,
-        compiled: &mut CompiledQuery,
-        guard: Option<TransactionGuard>,
-    ) -> Result<Option<TransactionGuard>, CoordinatorError> {
-        let is_updating = compiled.query.is_updating();
-        let Some(mut guard) = guard else {
-            return if is_updating { Err(needs_transaction()) } else { Ok(None) };
-        };
-        let transaction = guard.transaction.clone();
-        if is_updating && transaction.request.read_only {
-            return Err(CoordinatorError::TransactionReadOnly { txn: transaction.handle });
-        }
-        let mut containers = Vec::new();
-        for fragment in compiled.plan.fragments() {
-            match self.find_collection(Some(&transaction), &fragment.container).await {
-                Ok(container) => containers.push(container.id),
-                // The query may never come to this aggregate.
-                Err(_) if compiled.plan.fragments().count() > 1 => {
-                    containers.clear();
-                    break;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        let buffer = guard.buffer();
-        if containers.is_empty() || buffer.writes.keys().any(|written| containers.contains(&written.container)) {
-            if compiled.plan.fragment().is_some() {
-                compiled.plan = Plan::Here("the transaction has uncommitted writes that the shards cannot see");
-            }
-            return Ok(Some(guard));
-        }
-        if transaction.is_serializable() {
-            buffer.reads.containers.extend(containers);
-        }
-        Ok(None)
     }
 }

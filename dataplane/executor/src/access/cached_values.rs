@@ -47,20 +47,22 @@ pub(crate) fn narrow<'a>(
     }
     available.sort_by_key(|found| found.entries);
     let documents = available.first().map_or(0, |found| found.values.documents);
+    // Unselective candidates must not stand in the way of a projection, or of learning the values of other conditions.
+    let has_alternative = run.fragment.projected().is_some() || !missing.is_empty();
+    let most = if has_alternative { documents / SELECTED_PART_MAX as usize } else { documents.saturating_sub(1) };
+    let most = most.max(SELECTED_DOCUMENTS_MIN);
+    let may_intersect = available.len() > 1 || candidates.names.is_some();
     for Available { condition, values, mut changed, entries } in available {
         if candidates.are_final() || entries > entries_max.min(candidates.entries_max()) {
             break;
         }
-        changed.extend(values.find(&condition.accepted).cloned());
-        candidates.intersect(changed, format!("cached values of {}", condition.source), None);
+        let names: Vec<&DocumentName> = values.find(&condition.accepted).collect();
+        if names.len() <= most || may_intersect && names.len() < documents {
+            changed.extend(names.into_iter().cloned());
+            candidates.intersect(changed, format!("cached values of {}", condition.source), None);
+        }
     }
-    // Unselective candidates must not stand in the way of a projection, or of learning the values of other conditions.
-    let most = if run.fragment.projected().is_some() || !missing.is_empty() {
-        documents / SELECTED_PART_MAX as usize
-    } else {
-        documents.saturating_sub(1)
-    };
-    if candidates.indexes.is_empty() && documents > 0 && candidates.count() > Some(most.max(SELECTED_DOCUMENTS_MIN)) {
+    if candidates.indexes.is_empty() && candidates.count() > Some(most) {
         *candidates = Candidates::default();
     }
     Ok(missing)

@@ -104,6 +104,7 @@ pub(super) fn query_from_wire(
         text,
         variables: variables.into_iter().map(variable_from_wire).collect::<Result<_, _>>()?,
         default_container: options.default_container,
+        profile: options.profile,
         max_results: options.max_results,
         truncate: options.truncate,
         at: options.at_timestamp,
@@ -133,6 +134,7 @@ fn variable_from_wire(variable: Variable) -> Result<(QName, Vec<Atomic>), Status
 
 fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
     QuerySummary {
+        plan: summary.plan,
         items: summary.items,
         shards_queried: summary.shards_queried,
         shards_total: summary.shards_total,

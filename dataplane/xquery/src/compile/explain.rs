@@ -204,7 +204,7 @@ fn spelled(test: &StepTest) -> String {
     }
 }
 
-fn constructor(construct: &Construct) -> String {
+pub(crate) fn constructor(construct: &Construct) -> String {
     let named = |kind: &str, name: &Naming| match name {
         Naming::Fixed(name) => format!("construct {kind} {}", name.lexical()),
         Naming::Computed(_) => format!("construct {kind} with a computed name"),
@@ -222,7 +222,7 @@ fn constructor(construct: &Construct) -> String {
 }
 
 /// The line for an operation whose operands are printed below it.
-fn label(op: &Op) -> String {
+pub(crate) fn label(op: &Op) -> String {
     let fixed = match op {
         Op::ContextItem => "context item",
         Op::Position => "position",
@@ -255,6 +255,11 @@ fn label(op: &Op) -> String {
         Op::SquareArray(_) | Op::CurlyArray(_) => "new array",
         Op::Lookup(..) => "lookup",
         Op::Update(..) => "update",
+        Op::Convert(..) => "convert",
+        Op::Scan(_) => "scan",
+        Op::Prefetch(_) => "prefetch",
+        Op::Deliver(_) => "deliver",
+        Op::Choose(_) => "choose",
         Op::TextTest(TextTest::Contains, ..) => "contains, by codepoints",
         Op::TextTest(TextTest::StartsWith, ..) => "starts with, by codepoints",
         Op::TextTest(TextTest::EndsWith, ..) => "ends with, by codepoints",

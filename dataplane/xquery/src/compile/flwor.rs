@@ -3,9 +3,9 @@
 use super::plan::{Clause, GroupKey, Op, Plan, SortKey, Window, WindowCondition};
 use super::{Compiler, types};
 use crate::syntax::ast::{self, EmptyOrder, Expr};
-use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
+use phoenixmldb_xdm::{QName, Str};
 
 impl Compiler {
     fn declared(&self, declared: Option<&ast::SequenceType>) -> Result<Option<SequenceType>> {
@@ -42,6 +42,12 @@ impl Compiler {
             return Ok(nested.op);
         }
         Ok(Op::Flwor(compiled, self.boxed(result)?))
+    }
+
+    /// The absolute URI of a key's collation, which is known to exist.
+    fn collation_uri(&self, written: Option<&Str>) -> Str {
+        let uri = written.unwrap_or(&self.context.default_collation);
+        crate::functions::uri::resolve(uri, self.context.base_uri.as_deref()).map_or_else(|| uri.clone(), Str::from)
     }
 
     fn bind_tuple(&mut self, name: &ast::Name, bound: &mut Vec<(QName, usize)>) -> Result<usize> {
@@ -94,6 +100,7 @@ impl Compiler {
                         key: self.expr(&spec.key)?,
                         descending: spec.descending,
                         empty_greatest,
+                        collation_uri: collation.as_ref().map(|_| self.collation_uri(spec.collation.as_ref())),
                         collation,
                     });
                 }
@@ -128,7 +135,8 @@ impl Compiler {
             };
             let slot = self.bind_tuple(&spec.variable, bound)?;
             names.push(name);
-            keys.push(GroupKey { slot, shadowed: false, value, declared_type, collation });
+            let collation_uri = collation.as_ref().map(|_| self.collation_uri(spec.collation.as_ref()));
+            keys.push(GroupKey { slot, shadowed: false, value, declared_type, collation, collation_uri });
         }
         for (index, key) in keys.iter_mut().enumerate() {
             key.shadowed = names[index + 1..].contains(&names[index]);

@@ -12,12 +12,13 @@ pub(crate) mod builtins;
 mod call;
 mod construct;
 mod declarations;
-mod explain;
+pub(crate) mod explain;
 #[cfg(test)]
 mod explain_test;
 mod expr;
 mod flwor;
 mod modules;
+pub(crate) mod operators;
 mod path;
 pub(crate) mod plan;
 mod rewrite;
@@ -29,6 +30,11 @@ mod update;
 pub(crate) use construct::check_attribute_name;
 pub(crate) use explain::explain;
 pub(crate) use modules::compile_program;
+pub(crate) use path::is_condition;
+pub(crate) use rewrite::{
+    Scope, access_children_mut, children, children_mut, clause_children, clause_children_mut, dependencies, optimize,
+    prune_groups, reads,
+};
 
 use crate::context::StaticContext;
 use crate::functions::collation;

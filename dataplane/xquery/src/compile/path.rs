@@ -102,7 +102,7 @@ impl Compiler {
 }
 
 /// Whether an expression gives a truth value or nodes, but never a number.
-fn is_condition(op: &Op) -> bool {
+pub(crate) fn is_condition(op: &Op) -> bool {
     match op {
         Op::Or(_)
         | Op::And(_)

@@ -7,12 +7,14 @@
 //!
 //! Immutable and shared. Functions are referred to by index, so that recursion makes no cycle of references.
 
+use super::operators::{Choice, Delivery, Prefetch, Scan};
 use crate::context::StaticContext;
-use crate::functions::signature::FunctionEntry;
+use crate::functions::signature::{Depends, FunctionEntry};
 use crate::stack::for_tree;
 use crate::syntax::ast::{InsertPosition, Span};
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::axes::Axis;
+use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::function::Signature;
 use phoenixmldb_xdm::types::{KindTest, NameTest, SequenceType};
 use phoenixmldb_xdm::{AtomicType, QName, Sequence, Str};
@@ -21,7 +23,7 @@ use std::sync::Arc;
 /// Index of a local variable in the frame of its function.
 pub(crate) type Slot = usize;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Program {
     pub(crate) body: Plan,
     /// Number of slots in the frame of `body`.
@@ -39,6 +41,45 @@ pub(crate) struct Program {
     /// URI and text of every module, with the main module first.
     pub(crate) modules: Vec<(Option<Str>, Str)>,
     pub(crate) optimized: Optimized,
+}
+
+/// Offsets from here on belong to code that was moved out of a library module. They count through the texts of all
+/// modules, one after the other.
+const MOVED_OFFSETS_FROM: u32 = 1 << 31;
+
+impl Program {
+    /// What to add to the spans of each module so that they stay meaningful in another one.
+    pub(crate) fn span_shifts(&self) -> Vec<u32> {
+        let mut next = MOVED_OFFSETS_FROM;
+        let shift = |(module, (_, text)): (usize, &(Option<Str>, Str))| {
+            let own = next;
+            next = next.saturating_add(u32::try_from(text.len() + 1).unwrap_or(u32::MAX));
+            if module == 0 { 0 } else { own }
+        };
+        self.modules.iter().enumerate().map(shift).collect()
+    }
+
+    /// Adds line and column to an error that has none yet. `module` contains the code that was running.
+    pub(crate) fn locate(&self, mut error: Box<Error>, module: usize) -> Box<Error> {
+        let (Some((start, _)), None) = (error.span, &error.location) else { return error };
+        let shifts = self.span_shifts();
+        let (module, offset) = match shifts.iter().rposition(|shift| (MOVED_OFFSETS_FROM..=start).contains(shift)) {
+            Some(origin) => (origin, start - shifts[origin]),
+            None => (module, start),
+        };
+        if let Some((uri, text)) = self.modules.get(module) {
+            error.location = Some(crate::syntax::locate(text, offset as usize, uri.as_ref()));
+        }
+        error
+    }
+}
+
+/// A span after its code has been moved out of a module; see [`Program::span_shifts`].
+pub(crate) fn shifted(span: Span, shift: u32) -> Span {
+    if span.end == 0 || span.start >= MOVED_OFFSETS_FROM {
+        return span;
+    }
+    Span::new(span.start.saturating_add(shift), span.end.saturating_add(shift))
 }
 
 impl Drop for Program {
@@ -111,7 +152,7 @@ pub(crate) enum FocusUse {
 }
 
 /// `declare context item`.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct ContextItem {
     /// The declared types: one for each module that declares the context item. The item has to match all of them.
     pub(crate) item_types: Vec<SequenceType>,
@@ -122,7 +163,7 @@ pub(crate) struct ContextItem {
 }
 
 /// A variable declared in a prolog.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Global {
     pub(crate) name: QName,
     pub(crate) declared_type: Option<SequenceType>,
@@ -200,6 +241,14 @@ pub(crate) struct Builtin {
 }
 
 impl Builtin {
+    /// Whether a call with this many arguments may look at the focus. Most functions do so in place of a missing
+    /// argument.
+    pub(crate) fn reads_focus(&self, arity: usize) -> bool {
+        let is_short = arity < self.params.len() || self.params.is_empty();
+        let always_reads = matches!((self.entry.local, arity), ("metadata", 1) | ("function-lookup", 2));
+        self.entry.depends_on(Depends::Focus) && (is_short || always_reads)
+    }
+
     /// The type of the parameter at an index. The last parameter of a variadic function repeats.
     #[must_use]
     pub(crate) fn param(&self, index: usize) -> &SequenceType {
@@ -331,6 +380,8 @@ pub(crate) struct SortKey {
     /// Whether empty keys come last in ascending order.
     pub(crate) empty_greatest: bool,
     pub(crate) collation: Option<Arc<dyn compare::Collation>>,
+    /// The URI of `collation`, if there is one.
+    pub(crate) collation_uri: Option<Str>,
 }
 
 /// A key of `group by`.
@@ -343,6 +394,8 @@ pub(crate) struct GroupKey {
     pub(crate) value: Plan,
     pub(crate) declared_type: Option<SequenceType>,
     pub(crate) collation: Option<Arc<dyn compare::Collation>>,
+    /// The URI of `collation`, if there is one.
+    pub(crate) collation_uri: Option<Str>,
 }
 
 /// A window clause.
@@ -527,6 +580,12 @@ pub(crate) enum Op {
     /// A value that is remembered while the given slots and part of the focus stay the same. The first field is the
     /// index of the state that the evaluator keeps.
     Memo(usize, Vec<Slot>, FocusUse, Box<Plan>),
+    /// The function conversion rules, for an argument or the result of an inlined function.
+    Convert(Box<Plan>, SequenceType),
+    Scan(Box<Scan>),
+    Prefetch(Box<Prefetch>),
+    Deliver(Box<Delivery>),
+    Choose(Box<Choice>),
 }
 
 /// The expressions of the Update Facility 3.0.

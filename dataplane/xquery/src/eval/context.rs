@@ -1,10 +1,12 @@
 //! The state of an evaluation, and the view that built-in functions have of it.
 
+use super::access::Accesses;
 use super::function;
 use super::joins::JoinState;
 use super::loop_invariants::MemoState;
 use super::maps_and_arrays::array_member;
 use super::path_summary::{LastPlace, RouteState};
+use super::text_sets::TextSets;
 use crate::compile::plan::Program;
 use crate::context::{DynamicContext, StaticContext};
 use crate::fulltext::search::{Search, SearchKey};
@@ -70,6 +72,9 @@ pub struct Evaluator {
     pub(super) last_place: Option<LastPlace>,
     pub(crate) joins: Vec<JoinState>,
     pub(crate) memos: Vec<Option<MemoState>>,
+    /// Modules that are loaded at run time have no operators, so this belongs to the query itself.
+    pub(super) accesses: Accesses,
+    pub(super) text_sets: TextSets,
     /// Steps that the budget has not been charged for yet.
     pub(crate) uncharged: Cell<usize>,
     /// Compiled regular expressions, by expression and flags.
@@ -124,6 +129,8 @@ impl Evaluator {
             last_place: None,
             joins,
             memos,
+            accesses: Accesses::default(),
+            text_sets: TextSets::default(),
             uncharged: Cell::new(0),
             regexes,
             searches: HashMap::new(),

@@ -36,13 +36,8 @@ pub(super) fn at_plan(error: Box<Error>, plan: &Plan) -> Box<Error> {
 
 impl Evaluator {
     /// Adds line and column to an error that has none yet.
-    pub(crate) fn placed(&self, mut error: Box<Error>, module: usize) -> Box<Error> {
-        if let (Some((start, _)), None) = (error.span, &error.location)
-            && let Some((uri, text)) = self.program.modules.get(module)
-        {
-            error.location = Some(crate::syntax::locate(text, start as usize, uri.as_ref()));
-        }
-        error
+    pub(crate) fn placed(&self, error: Box<Error>, module: usize) -> Box<Error> {
+        self.program.locate(error, module)
     }
 
     pub(super) fn try_catch(&mut self, body: &Plan, catches: &[Catch], env: &mut Env) -> Result<Sequence> {

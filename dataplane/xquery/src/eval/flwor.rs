@@ -6,16 +6,15 @@
 use super::Evaluator;
 use super::context::Env;
 use super::convert::mismatch;
-use super::merge_sort::merge_sort;
 use super::operators::small;
 use super::sorting;
+use crate::compile::operators::Mode;
 use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, SortKey, Window, WindowCondition};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::atomic::{MapKey, compare};
 use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::types::{Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, size};
-use std::cmp::Ordering;
 
 /// Receives each tuple after the last clause. Returning `false` ends the expression.
 type Sink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env) -> Result<bool>;
@@ -176,37 +175,54 @@ impl Evaluator {
         let Some((clause, rest)) = clauses.split_first() else { return sink(self, env) };
         match clause {
             Clause::For { slot, declared_type, allowing_empty, position, input } => {
-                let input = self.eval(input, env)?;
                 let later = &mut counts[1..];
-                if input.is_empty() && *allowing_empty {
-                    if let Some(wanted) = declared_type
-                        && !wanted.occurrence.accepts_none()
-                    {
-                        return Err(mismatch(&input, wanted));
+                let mut bind_each = |this: &mut Self, env: &mut Env, input: &Sequence, before: usize| {
+                    for (index, item) in input.iter().enumerate() {
+                        this.charge(1)?;
+                        let (held, kept) = (this.dynamic.budget.held_bytes(), this.kept_bytes);
+                        if let Some(wanted) = declared_type {
+                            check_item(&item, wanted)?;
+                        }
+                        env.slots[*slot] = Sequence::One(item);
+                        if let Some(position) = position {
+                            env.slots[*position] = Sequence::from(Atomic::count(before + index + 1));
+                        }
+                        let goes_on = this.clauses(rest, later, env, sink);
+                        if !goes_on.map_err(|error| about(error, &env.slots[*slot]))? {
+                            return Ok(false);
+                        }
+                        this.end_tuple(held, kept);
                     }
-                    env.slots[*slot] = Sequence::Empty;
-                    if let Some(position) = position {
-                        env.slots[*position] = Sequence::from(Item::integer(0));
-                    }
-                    return self.clauses(rest, later, env, sink);
+                    Result::Ok(true)
+                };
+                if let Op::Scan(scan) = &input.op
+                    && matches!(scan.mode, Mode::Items)
+                    && !*allowing_empty
+                {
+                    let mut before = 0;
+                    return self.each_batch(scan, usize::MAX, env, &mut |this, env| {
+                        let (held, kept) = (this.dynamic.budget.held_bytes(), this.kept_bytes);
+                        let input = this.eval(&scan.body, env)?;
+                        let goes_on = bind_each(this, env, &input, before)?;
+                        before += input.len();
+                        this.end_tuple(held, kept);
+                        Ok(goes_on)
+                    });
                 }
-                for (index, item) in input.iter().enumerate() {
-                    self.charge(1)?;
-                    let (held, kept) = (self.dynamic.budget.held_bytes(), self.kept_bytes);
-                    if let Some(wanted) = declared_type {
-                        check_item(&item, wanted)?;
-                    }
-                    env.slots[*slot] = Sequence::One(item);
-                    if let Some(position) = position {
-                        env.slots[*position] = Sequence::from(Atomic::count(index + 1));
-                    }
-                    let goes_on = self.clauses(rest, later, env, sink);
-                    if !goes_on.map_err(|error| about(error, &env.slots[*slot]))? {
-                        return Ok(false);
-                    }
-                    self.end_tuple(held, kept);
+                let input = self.eval(input, env)?;
+                if !input.is_empty() || !*allowing_empty {
+                    return bind_each(self, env, &input, 0);
                 }
-                Ok(true)
+                if let Some(wanted) = declared_type
+                    && !wanted.occurrence.accepts_none()
+                {
+                    return Err(mismatch(&input, wanted));
+                }
+                env.slots[*slot] = Sequence::Empty;
+                if let Some(position) = position {
+                    env.slots[*position] = Sequence::from(Item::integer(0));
+                }
+                self.clauses(rest, &mut counts[1..], env, sink)
             }
             Clause::Let { slot, declared_type, value } => {
                 let value = self.eval(value, env)?;
@@ -298,7 +314,6 @@ impl Evaluator {
         bound: &[Slot],
         env: &mut Env,
     ) -> Result<(Vec<usize>, Vec<Sequence>)> {
-        let mut tuples = 0_usize;
         let mut columns: Vec<Vec<Option<Atomic>>> = vec![Vec::new(); keys.len()];
         let mut values: Vec<Sequence> = Vec::new();
         self.collect(before, env, &mut |this, env| {
@@ -307,31 +322,9 @@ impl Evaluator {
             }
             this.hold(size::places(2 + keys.len() + bound.len()))?;
             values.extend(bound.iter().map(|slot| env.slots[*slot].clone()));
-            tuples += 1;
             Ok(true)
         })?;
-        columns.iter_mut().for_each(|column| sorting::promote(column));
-        let ranks: Option<Vec<Vec<u64>>> =
-            columns.iter().zip(keys).map(|(column, key)| sorting::ranks(column, key)).collect();
-        if let Some(ranks) = ranks {
-            self.charge(tuples.saturating_mul(tuples.max(1).ilog2() as usize))?;
-            let mut order: Vec<usize> = (0..tuples).collect();
-            order.sort_by(|a, b| {
-                ranks.iter().map(|ranks| ranks[*a].cmp(&ranks[*b])).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
-            });
-            return Ok((order, values));
-        }
-        let how: Vec<compare::Comparison> = keys.iter().map(|key| self.comparison(&key.collation)).collect();
-        let order = merge_sort(tuples, |a, b| {
-            self.charge(1)?;
-            for ((key, column), how) in keys.iter().zip(&columns).zip(&how) {
-                let order = sorting::order(&column[a], &column[b], key.empty_greatest, how)?;
-                if order.is_ne() {
-                    return Ok(if key.descending { order.reverse() } else { order });
-                }
-            }
-            Ok(Ordering::Equal)
-        })?;
+        let order = sorting::sorted_order(columns, keys, self.dynamic.implicit_zone(), &|steps| self.charge(steps))?;
         Ok((order, values))
     }
 

@@ -5,6 +5,7 @@
 //!                                          ├─ construct.rs (trees)              stream.rs (output while evaluating)
 //!                                          ├─ function.rs (calls, closures)     convert.rs (function conversion, casts)
 //!                                          ├─ update.rs (pending updates)       modules.rs (modules loaded while running)
+//!                                          ├─ for the planner's operators: scan.rs  pushdown.rs  access.rs  key_table.rs
 //!                                          └─ for what compile/rewrite made faster: path_summary.rs  shortcuts.rs
 //!                                             joins.rs  join_index.rs  loop_invariants.rs
 //! ```
@@ -12,6 +13,7 @@
 //! Every expression gives a whole sequence. Loops run over slices and rows; no iterator is boxed. The tuples of a FLWOR
 //! expression pass through its clauses one at a time, so that only sorting and grouping store them.
 
+mod access;
 mod builder;
 mod construct;
 mod context;
@@ -21,6 +23,7 @@ mod flwor;
 mod function;
 mod join_index;
 mod joins;
+mod key_table;
 mod loop_invariants;
 mod maps_and_arrays;
 mod merge_sort;
@@ -28,10 +31,14 @@ mod modules;
 mod operators;
 mod path;
 mod path_summary;
+mod pushdown;
+mod runner;
+mod scan;
 mod shortcuts;
-mod sorting;
+pub(crate) mod sorting;
 mod stream;
 mod text;
+mod text_sets;
 mod update;
 mod variables;
 
@@ -40,15 +47,17 @@ mod eval_test;
 #[cfg(test)]
 mod optimize_test;
 
-pub(crate) use context::{CallContext, Evaluator, Focus};
+pub(crate) use context::{CallContext, Env, Evaluator, Focus};
 pub(crate) use merge_sort::merge_sort;
 pub(crate) use modules::ModuleRequest;
+pub(crate) use runner::Binding;
+pub use runner::Runner;
 pub(crate) use stream::{produce, serialize};
 
 use crate::compile::plan::{Op, Plan, Predicate, Program};
 use crate::context::DynamicContext;
 use crate::limits;
-use context::{Env, no_context_item};
+use context::no_context_item;
 use errors::{about_focus, at_plan, with_document_in_message};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::function::Array;
@@ -290,6 +299,18 @@ impl Evaluator {
             }
             Op::Lookup(base, key) => self.lookup(base, key, env)?,
             Op::Construct(construct, context) => self.construct(construct, context, env)?,
+            Op::Convert(operand, wanted) => {
+                let value = self.eval(operand, env)?;
+                self.converted(value, wanted)?
+            }
+            Op::Scan(scan) => self.scan(scan, env)?,
+            Op::Prefetch(prefetch) => self.prefetch(prefetch, env)?,
+            Op::Deliver(delivery) if self.deliver(delivery, env)? => Sequence::Empty,
+            Op::Deliver(delivery) => return self.eval(&delivery.otherwise, env),
+            Op::Choose(choice) => {
+                let chosen = self.choose(choice, env)?;
+                return self.eval(chosen, env);
+            }
             Op::Fail(code, message) => return Err(fail(code, message.clone())),
         })
     }

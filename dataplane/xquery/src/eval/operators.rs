@@ -144,7 +144,7 @@ impl Evaluator {
     }
 
     fn general_compare(
-        &self,
+        &mut self,
         op: compare::Op,
         left: &Sequence,
         right: &Sequence,
@@ -156,6 +156,15 @@ impl Evaluator {
             (left, right, op)
         {
             return Ok(value.to_i64().is_some_and(|value| (*first..=*last).contains(&value)));
+        }
+        let (short, long) = if left.len() <= right.len() { (left, right) } else { (right, left) };
+        if short.len() < HASHED_FROM
+            && let Some(texts) = self.text_sets.of(op, long, collation)
+        {
+            let values = short.atomize()?;
+            if values.iter().all(|value| value.as_text().is_some()) {
+                return Ok(values.iter().filter_map(Atomic::as_text).any(|text| texts.contains(text)));
+            }
         }
         for side in [left, right] {
             if matches!(side, Sequence::Range(..)) {

@@ -43,7 +43,7 @@ pub(super) fn runs(sequence: &Sequence, code: &'static str) -> Result<Vec<Run>> 
 /// Puts runs into document order and removes duplicates.
 pub(super) fn in_document_order(mut runs: Vec<Run>) -> Sequence {
     let ascending = |rows: &[u32]| rows.windows(2).all(|pair| pair[0] < pair[1]);
-    runs.sort_by_key(|(tree, _)| tree.serial());
+    runs.sort_by(|(one, _), (other, _)| one.document_order(other));
     let mut merged: Vec<Run> = Vec::with_capacity(runs.len());
     for (tree, rows) in runs {
         match merged.last_mut() {

@@ -90,7 +90,12 @@ impl Evaluator {
                 return self.any_row(op, view.id, view.tree, view.range, value, &how).map(Some);
             }
             let (tree, rows, range) = (view.tree.clone(), self.routes[view.id].rows.clone(), view.range);
-            let values = self.eval(right, env)?.atomize()?;
+            let values = self.eval(right, env)?;
+            if let Some(texts) = self.text_sets.of(op, &values, collation) {
+                self.charge(range.len())?;
+                return Ok(Some(rows[range].iter().any(|pre| texts.contains(tree.string_value(*pre)))));
+            }
+            let values = values.atomize()?;
             self.charge(range.len().saturating_mul(values.len()))?;
             return any(op, &tree, &rows[range], &values, &how).map(Some);
         }

@@ -4,6 +4,7 @@
 //! by numbers with the same order. For texts that means that each different text is hashed once and compared with few
 //! others, whereas sorting the tuples would compare the same texts again and again.
 
+use super::merge_sort::merge_sort;
 use crate::compile::plan::SortKey;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::Atomic;
@@ -11,13 +12,48 @@ use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::error::Result;
 use std::cmp::Ordering;
 
+/// The indexes of tuples in sorted order; the sort is stable. There is one column for each key, in which untyped values
+/// count as strings. Errors: XPTY0004, and those of `charge`.
+pub(crate) fn sorted_order(
+    mut columns: Vec<Vec<Option<Atomic>>>,
+    keys: &[SortKey],
+    implicit_zone: i16,
+    charge: &dyn Fn(usize) -> Result<()>,
+) -> Result<Vec<usize>> {
+    let tuples = columns.first().map_or(0, Vec::len);
+    for column in &mut columns {
+        for value in column.iter_mut().flatten() {
+            if let Atomic::Untyped(text) = value {
+                *value = Atomic::string(text.clone());
+            }
+        }
+        promote(column);
+    }
+    let ranks: Option<Vec<Vec<u64>>> = columns.iter().zip(keys).map(|(column, key)| ranks(column, key)).collect();
+    if let Some(ranks) = ranks {
+        charge(tuples.saturating_mul(tuples.max(1).ilog2() as usize))?;
+        let mut order: Vec<usize> = (0..tuples).collect();
+        order.sort_by(|a, b| {
+            ranks.iter().map(|ranks| ranks[*a].cmp(&ranks[*b])).find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
+        });
+        return Ok(order);
+    }
+    let comparison = |key: &SortKey| compare::Comparison { implicit_zone, collation: key.collation.clone() };
+    let how: Vec<compare::Comparison> = keys.iter().map(comparison).collect();
+    merge_sort(tuples, |a, b| {
+        charge(1)?;
+        for ((key, column), how) in keys.iter().zip(&columns).zip(&how) {
+            let order = order(&column[a], &column[b], key.empty_greatest, how)?;
+            if order.is_ne() {
+                return Ok(if key.descending { order.reverse() } else { order });
+            }
+        }
+        Ok(Ordering::Equal)
+    })
+}
+
 /// The order of two sort keys. The empty sequence is least or greatest, with NaN next to it.
-pub(super) fn order(
-    a: &Option<Atomic>,
-    b: &Option<Atomic>,
-    empty_greatest: bool,
-    how: &compare::Comparison,
-) -> Result<Ordering> {
+fn order(a: &Option<Atomic>, b: &Option<Atomic>, empty_greatest: bool, how: &compare::Comparison) -> Result<Ordering> {
     let is_nan = |value: &Atomic| match value {
         Atomic::Double(value) => value.is_nan(),
         Atomic::Float(value) => value.is_nan(),
@@ -34,7 +70,7 @@ pub(super) fn order(
 
 /// Converts numbers of several types to the widest of them, as `order by` prescribes. Keys that become equal this way
 /// are ordered by the next key.
-pub(super) fn promote(column: &mut [Option<Atomic>]) {
+fn promote(column: &mut [Option<Atomic>]) {
     let has = |wanted: fn(&Atomic) -> bool| column.iter().flatten().any(wanted);
     let is_exact = |value: &Atomic| matches!(value, Atomic::Integer(..) | Atomic::Decimal(_));
     let is_float = |value: &Atomic| matches!(value, Atomic::Float(_));
@@ -53,7 +89,7 @@ pub(super) fn promote(column: &mut [Option<Atomic>]) {
 }
 
 /// Numbers with the same order as the keys of a column; `None` when the keys have to be compared.
-pub(super) fn ranks(column: &[Option<Atomic>], key: &SortKey) -> Option<Vec<u64>> {
+fn ranks(column: &[Option<Atomic>], key: &SortKey) -> Option<Vec<u64>> {
     // Ranks leave room for one value below and one above all others, for the empty sequence and NaN.
     let values = match column.iter().flatten().next() {
         Some(Atomic::String(..)) if key.collation.is_none() => of_texts(column)?,
@@ -119,7 +155,7 @@ mod tests {
             column.push(None);
             for (descending, empty_greatest) in [(false, false), (false, true), (true, false), (true, true)] {
                 let plan = Plan::from(Op::Const(Sequence::Empty));
-                let key = SortKey { key: plan, descending, empty_greatest, collation: None };
+                let key = SortKey { key: plan, descending, empty_greatest, collation: None, collation_uri: None };
                 let ranks = ranks(&column, &key).unwrap();
                 for (a, left) in column.iter().enumerate() {
                     for (b, right) in column.iter().enumerate() {
@@ -131,7 +167,13 @@ mod tests {
             }
         }
         let mixed = [Some(Atomic::string("a")), Some(Atomic::integer(1))];
-        let key = SortKey { key: Plan::from(Op::Position), descending: false, empty_greatest: false, collation: None };
+        let key = SortKey {
+            key: Plan::from(Op::Position),
+            descending: false,
+            empty_greatest: false,
+            collation: None,
+            collation_uri: None,
+        };
         assert!(ranks(&mixed, &key).is_none());
     }
 }

@@ -7,6 +7,7 @@
 use super::Evaluator;
 use super::builder::Builder;
 use super::context::Env;
+use crate::compile::operators::Mode;
 use crate::compile::plan::{Op, Plan, Program};
 use crate::context::DynamicContext;
 use crate::query::{Produced, Receiver};
@@ -109,6 +110,15 @@ impl Evaluator {
                 });
                 self.kept_bytes = outer;
                 done.map(|_| ())
+            }
+            Op::Scan(scan) if matches!(scan.mode, Mode::Items) => self
+                .each_batch(scan, usize::MAX, env, &mut |this, env| this.push(&scan.body, env, out).map(|()| true))
+                .map(drop),
+            Op::Deliver(delivery) if self.deliver(delivery, env)? => Ok(()),
+            Op::Deliver(delivery) => self.push(&delivery.otherwise, env, out),
+            Op::Choose(choice) => {
+                let chosen = self.choose(choice, env)?;
+                self.push(chosen, env, out)
             }
             Op::Construct(construct, context) if Builder::<XmlWriter>::can_stream(construct) => {
                 out.after_atomic = false;

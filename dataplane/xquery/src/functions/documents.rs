@@ -86,7 +86,7 @@ fn doc_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seque
     Ok(boolean(!uri.contains('#') && ctx.dynamic().resolver.document(&uri).is_ok()))
 }
 
-fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Result<Option<String>> {
+pub(crate) fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Result<Option<String>> {
     match Args::new(args).text(0)? {
         Some(name) if ctx.dynamic().resolver.is_collection_name(&name) => Ok(Some(name.to_string())),
         text => text.map(|text| absolute(ctx, &text, "FODC0004")).transpose(),

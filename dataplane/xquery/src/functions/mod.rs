@@ -11,7 +11,7 @@ pub(crate) mod collation;
 mod database;
 mod dates;
 pub mod deep_equal;
-mod documents;
+pub(crate) mod documents;
 mod errors;
 mod focus;
 pub(crate) mod format;

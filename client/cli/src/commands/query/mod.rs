@@ -54,6 +54,7 @@ impl Command for Query {
             at_timestamp: self.cluster.at,
             method: self.method(output).unwrap_or_default().to_owned(),
             indent: self.indent,
+            profile: self.profile,
         };
         let client = global.client()?;
         if self.explain {
@@ -61,12 +62,6 @@ impl Command for Query {
                 Ok(plan) => out.line(plan.trim_end()).map(|()| Exit::Ok),
                 Err(error) => refused(error, &source),
             };
-        }
-        if self.profile {
-            match client.explain(&source.text, variables.clone(), options.clone()).await {
-                Ok(plan) => report(plan.trim_end()),
-                Err(error) => return refused(error, &source),
-            }
         }
         match client.query_stream(&source.text, variables.clone(), options.clone()).await {
             Ok(stream) => self.print(&out, stream, &source).await,

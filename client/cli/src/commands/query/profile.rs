@@ -29,7 +29,7 @@ pub(super) fn timing(summary: &QuerySummary) -> String {
     whole(summary) + &summary.shards.iter().map(line).collect::<String>()
 }
 
-/// A row for each shard, the slowest first, and a line for the whole query.
+/// The operator tree, a row for each shard with the slowest first, and a line for the whole query.
 pub(super) fn profile(summary: &QuerySummary) -> String {
     let head =
         ["SHARD", "NODE", "EXPECTED", "SCANNED", "BYTES", "ITEMS", "TIME", "ACCESS PATH"].map(str::to_owned).to_vec();
@@ -48,5 +48,7 @@ pub(super) fn profile(summary: &QuerySummary) -> String {
     let mut shards: Vec<&ShardStats> = summary.shards.iter().collect();
     shards.sort_by_key(|shard| std::cmp::Reverse(shard.elapsed_us));
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(shards.into_iter().map(row)).collect();
-    if summary.shards.is_empty() { whole(summary) } else { table(&rows) + &whole(summary) }
+    let shards = if summary.shards.is_empty() { String::new() } else { table(&rows) };
+    let plan: String = summary.plan.lines().flat_map(|line| [line, "\n"]).collect();
+    plan + &shards + &whole(summary)
 }

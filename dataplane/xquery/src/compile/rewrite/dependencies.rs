@@ -1,27 +1,28 @@
 //! Analyses plans: what an expression depends on, and whether it may be moved, repeated or dropped.
 
 use super::visit::{Scope, children};
+use crate::compile::operators::Test;
 use crate::compile::plan::{Clause, FocusUse, Op, Plan, Slot, Update, Window};
 use crate::functions::signature::Depends;
 use std::collections::BTreeSet;
 
 /// What a plan depends on, and what may be done with it.
 #[derive(Debug)]
-pub(super) struct Dependencies {
+pub(crate) struct Dependencies {
     /// Slots that are set outside of the plan and read inside.
-    pub(super) free: BTreeSet<Slot>,
+    pub(crate) free: BTreeSet<Slot>,
     /// The part of the focus that the plan reads.
-    pub(super) focus: FocusUse,
+    pub(crate) focus: FocusUse,
     /// Whether evaluating the plan once or twice makes no difference: it makes no new nodes, calls no unknown functions
     /// and traces nothing.
-    pub(super) pure: bool,
+    pub(crate) pure: bool,
     /// Whether the plan has to stay where it is: it traces, raises an error on purpose, ends in a tail call, or makes
     /// nodes under unusual modes for copying namespaces.
-    pub(super) fixed: bool,
+    pub(crate) fixed: bool,
 }
 
 /// Analyses a plan with everything below it.
-pub(super) fn dependencies(plan: &Plan) -> Dependencies {
+pub(crate) fn dependencies(plan: &Plan) -> Dependencies {
     let mut found = Dependencies { free: BTreeSet::new(), focus: FocusUse::No, pure: true, fixed: false };
     let mut bound = BTreeSet::new();
     collect(plan, true, &mut found, &mut bound);
@@ -31,7 +32,7 @@ pub(super) fn dependencies(plan: &Plan) -> Dependencies {
 
 /// Counts how often a plan reads a slot. Also returns whether each read happens at most once per evaluation, under the
 /// same focus and outside of `try`.
-pub(super) fn reads(plan: &Plan, slot: Slot) -> (usize, bool) {
+pub(crate) fn reads(plan: &Plan, slot: Slot) -> (usize, bool) {
     let mut count = 0;
     let mut once = true;
     count_reads(plan, slot, true, &mut count, &mut once);
@@ -87,8 +88,7 @@ fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut B
         }
         Op::CallBuiltin(builtin, args, _) => {
             let depends_on = |on| builtin.entry.depends_on(on);
-            // With all arguments given, the focus is not looked at.
-            if depends_on(Depends::Focus) && (args.len() < builtin.params.len() || builtin.params.is_empty()) {
+            if builtin.reads_focus(args.len()) {
                 focus(FocusUse::Item);
             }
             found.pure &= !depends_on(Depends::Call) && !depends_on(Depends::Outside);
@@ -120,6 +120,20 @@ fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut B
             bound.extend(cases.iter().filter_map(|(_, slot, _)| *slot).chain(*slot));
         }
         Op::Try(_, catches) => bound.extend(catches.iter().flat_map(|clause| clause.variables)),
+        Op::Scan(scan) => bound.extend([scan.slot, scan.access.slot]),
+        Op::Prefetch(prefetch) => {
+            bound.extend(prefetch.lookups.iter().map(|lookup| lookup.access.slot).chain([prefetch.slot]));
+        }
+        Op::Deliver(delivery) => {
+            bound.insert(delivery.access.slot);
+            found.pure = false;
+            found.fixed = true;
+        }
+        Op::Choose(choice) => match &choice.test {
+            Test::Few(access) => bound.extend([access.slot]),
+            Test::Succeeds(slot, _) => bound.extend([*slot]),
+            Test::Smaller(..) => {}
+        },
         // These depend on nothing but their operands. A new operation has to be thought about, so there is no default.
         Op::Const(_) | Op::Global(_) | Op::Fail(..) | Op::Memo(..) => {}
         Op::Sequence(_) | Op::If(..) | Op::Switch(..) | Op::Or(_) | Op::And(_) | Op::Not(_) | Op::Boolean(_) => {}
@@ -127,7 +141,7 @@ fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut B
         Op::Range(..) | Op::Arithmetic(..) | Op::Sign(..) | Op::Concat(_) | Op::Join(_) | Op::TextTest(..) => {}
         Op::Set(..) | Op::SimpleMap(..) | Op::Filter(..) | Op::Path(Some(_), _) => {}
         Op::InstanceOf(..) | Op::TreatAs(..) | Op::Cast(..) | Op::Castable(..) | Op::CastList(..) => {}
-        Op::Map(_) | Op::SquareArray(_) | Op::CurlyArray(_) | Op::Lookup(..) => {}
+        Op::Map(_) | Op::SquareArray(_) | Op::CurlyArray(_) | Op::Lookup(..) | Op::Convert(..) => {}
     }
     let (red, segment) = (crate::limits::STACK_RED_ZONE_BYTES, crate::limits::STACK_SEGMENT_BYTES);
     children(&plan.op, &mut |child, scope| {

@@ -52,6 +52,10 @@ impl Rewriter {
         else {
             return None;
         };
+        // A join evaluates its whole input, but a scan yields one batch of documents at a time.
+        if matches!(&input.op, Op::Scan(scan) if !scan.access.repeats || matches!(scan.body.op, Op::Prefetch(_))) {
+            return None;
+        }
         let (first, rest) = match &condition.op {
             Op::And(parts) => {
                 let (first, rest) = parts.split_first()?;

@@ -59,6 +59,9 @@ impl Rewriter {
 
 /// The slots that the clauses of a loop set; `None` for expressions that are no loop.
 fn slots_of(op: &Op) -> Option<BTreeSet<Slot>> {
+    if let Op::Scan(scan) = op {
+        return Some(BTreeSet::from([scan.slot]));
+    }
     let (Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _)) = op else { return None };
     let mut slots = BTreeSet::new();
     super::dependencies::bound_by(clauses, &mut slots);
@@ -74,7 +77,7 @@ fn is_worthwhile(op: &Op) -> bool {
             let at_hand = |base: &Plan| matches!(base.op, Op::Root | Op::Local(_) | Op::ContextItem);
             !steps.iter().all(plain) || base.as_ref().is_some_and(|base| !at_hand(base))
         }
-        Op::Flwor(..) | Op::Quantified(..) | Op::Filter(..) | Op::SimpleMap(..) | Op::Set(..) => true,
+        Op::Flwor(..) | Op::Quantified(..) | Op::Filter(..) | Op::SimpleMap(..) | Op::Set(..) | Op::Scan(_) => true,
         Op::CallBuiltin(_, args, _) => args.iter().any(|arg| is_worthwhile(&arg.op) || matches!(arg.op, Op::Path(..))),
         Op::Count(operand) => is_worthwhile(&operand.op),
         _ => false,

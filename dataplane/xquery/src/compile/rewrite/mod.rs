@@ -1,7 +1,7 @@
 //! Rewrites compiled plans, so that they give the same results sooner.
 //!
 //! ```text
-//!  constant_folding ─► inline_variables ─► joins ─► path_summary ─► loop_invariants ─► last_use
+//!  constant_folding ─► unused_groups ─► inline_variables ─► joins ─► path_summary ─► loop_invariants ─► last_use
 //! ```
 //!
 //! `visit.rs` walks plans, `dependencies.rs` says what a plan depends on.
@@ -17,9 +17,12 @@ mod joins;
 mod last_use;
 mod loop_invariants;
 mod path_summary;
+mod unused_groups;
 mod visit;
 
-pub(crate) use visit::children;
+pub(crate) use dependencies::{dependencies, reads};
+pub(crate) use unused_groups::prune_groups;
+pub(crate) use visit::{Scope, access_children_mut, children, children_mut, clause_children, clause_children_mut};
 
 use super::plan::{FunctionPlan, Op, Optimized, Plan, Program};
 use std::sync::Arc;
@@ -56,6 +59,7 @@ impl Rewriter {
     fn frame(&mut self, plan: &mut Plan) {
         self.closures(plan);
         self.fold_constants(plan);
+        prune_groups(plan);
         self.inline_variables(plan);
         self.joins(plan);
         self.use_path_summary(plan);

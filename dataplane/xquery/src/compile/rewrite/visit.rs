@@ -1,5 +1,6 @@
 //! Visits the operands of an operation, and says how each is evaluated.
 
+use crate::compile::operators::{Access, Collection, Last, Mode, Remote, Test};
 use crate::compile::plan::{Clause, Construct, Key, Naming, Op, Plan, Predicate, Step, Update, WindowCondition};
 
 /// How often an operand is evaluated for each evaluation of the whole, and under which focus.
@@ -16,7 +17,8 @@ pub(crate) enum Scope {
 }
 
 macro_rules! walker {
-    ($(#[$doc:meta])* $name:ident, $predicate:ident, $clause:ident, $window:ident, $construct:ident, $($m:tt)?) => {
+    ($(#[$doc:meta])* $name:ident, $predicate:ident, $clause:ident, $window:ident, $construct:ident, $access:ident,
+     $remote:ident, $($m:tt)?) => {
         $(#[$doc])*
         pub(crate) fn $name(op: &$($m)? Op, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
             use Scope::{Caught, Focus, Once, Repeated};
@@ -54,6 +56,7 @@ macro_rules! walker {
                 | Op::InstanceOf(a, _)
                 | Op::TreatAs(a, _)
                 | Op::Cast(a, ..)
+                | Op::Convert(a, _)
                 | Op::CurlyArray(a)
                 | Op::Memo(_, _, _, a) => f(a, Once),
                 Op::Castable(a, ..) | Op::CastList(a, ..) => f(a, Caught),
@@ -152,6 +155,44 @@ macro_rules! walker {
                     }
                 }
                 Op::Construct(construct, _) => $construct(construct, f),
+                Op::Scan(scan) => {
+                    $access(&$($m)? scan.access, f);
+                    match &$($m)? scan.mode {
+                        Mode::Items | Mode::Partial(_, None) => {}
+                        Mode::Partial(_, Some(remote)) => $remote(remote, f),
+                        Mode::Page(page) => {
+                            if let Some(first) = &$($m)? page.first {
+                                f(first, Caught);
+                            }
+                            let (Last::Position(last) | Last::Length(last)) = &$($m)? page.last;
+                            f(last, Caught);
+                            if let Some(remote) = &$($m)? page.remote {
+                                $remote(remote, f);
+                            }
+                        }
+                    }
+                    f(&$($m)? scan.body, Repeated);
+                }
+                Op::Prefetch(prefetch) => {
+                    f(&$($m)? prefetch.input, Once);
+                    for lookup in &$($m)? prefetch.lookups {
+                        $access(&$($m)? lookup.access, f);
+                    }
+                }
+                Op::Deliver(delivery) => {
+                    $access(&$($m)? delivery.access, f);
+                    $remote(&$($m)? delivery.remote, f);
+                    f(&$($m)? delivery.otherwise, Once);
+                }
+                Op::Choose(choice) => {
+                    match &$($m)? choice.test {
+                        Test::Few(access) => $access(access, f),
+                        Test::Succeeds(_, value) => f(value, Caught),
+                        Test::Smaller(..) => {}
+                    }
+                    f(&$($m)? choice.then, Once);
+                    f(&$($m)? choice.otherwise, Once);
+                }
                 Op::Update(update, _) => match &$($m)? **update {
                     Update::Insert(a, _, b)
                     | Update::ReplaceNode(a, b)
@@ -183,6 +224,26 @@ macro_rules! walker {
             }
         }
 
+        pub(crate) fn $access(access: &$($m)? Access, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
+            if let Collection::Call(Some(plan), _) | Collection::Variable(plan) = &$($m)? access.collection {
+                f(plan, Scope::Caught);
+            }
+            let filters = [&$($m)? access.filter, &$($m)? access.invariant_filter, &$($m)? access.semi_join];
+            for filter in filters.into_iter().flatten() {
+                $remote(filter, f);
+            }
+            for key in &$($m)? access.keys {
+                f(&$($m)? key.probe, Scope::Caught);
+                f(&$($m)? key.key, Scope::Caught);
+            }
+        }
+
+        fn $remote(remote: &$($m)? Remote, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
+            for parameter in &$($m)? remote.parameters {
+                f(&$($m)? parameter.value, Scope::Caught);
+            }
+        }
+
         fn $predicate(predicate: &$($m)? Predicate, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
             match predicate {
                 Predicate::Position(_) | Predicate::Last => {}
@@ -195,7 +256,7 @@ macro_rules! walker {
             }
         }
 
-        fn $clause(clause: &$($m)? Clause, scope: Scope, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
+        pub(crate) fn $clause(clause: &$($m)? Clause, scope: Scope, f: &mut dyn FnMut(&$($m)? Plan, Scope)) {
             match clause {
                 Clause::For { input, .. } => f(input, scope),
                 Clause::Let { value, .. } => f(value, scope),
@@ -268,6 +329,8 @@ walker!(
     clause_children,
     window_children,
     construct_children,
+    access_children,
+    remote_children,
 );
 walker!(
     /// Calls `f` with every operand, which may be changed.
@@ -276,5 +339,7 @@ walker!(
     clause_children_mut,
     window_children_mut,
     construct_children_mut,
+    access_children_mut,
+    remote_children_mut,
     mut
 );

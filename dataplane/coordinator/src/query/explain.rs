@@ -1,0 +1,174 @@
+//! Prints the operator tree of a query: with the estimates of the shards before it runs, or with what has happened.
+
+use crate::coordinator::Coordinator;
+use crate::error::{CoordinatorError, engine_error};
+use crate::limits::ESTIMATE_MS_MAX;
+use crate::query::compiled::CompiledQuery;
+use crate::query::evaluate::{dynamic_context, run_engine};
+use crate::query::explain_indexes::describe_indexes;
+use crate::query::reader::{ClusterReader, Fetched, ReadScope};
+use crate::query::request::QueryRequest;
+use crate::query::requests::Target;
+use crate::query::statistics::OperatorStatistics;
+use crate::shards::transport::{FragmentSummary, Output, Read};
+use crate::time::utc;
+use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
+use phoenixmldb_xdm::{QName, QueryBudget};
+use phoenixmldb_xquery::distribute::projection::Parts;
+use phoenixmldb_xquery::shards::ShardRequest;
+use phoenixmldb_xquery::{NoResolver, PlanLine};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+async fn operators(compiled: &CompiledQuery, request: &QueryRequest) -> Fetched<Vec<PlanLine>> {
+    let deadline = Instant::now() + Duration::from_millis(ESTIMATE_MS_MAX);
+    let mut context = dynamic_context(request, Arc::new(NoResolver));
+    context.budget = Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(move || Instant::now() >= deadline))));
+    let planned = compiled.planned.clone();
+    run_engine(move || planned.operators(&context)).await?.map_err(|error| engine_error(&error, &compiled.text))
+}
+
+/// Appends a line of the tree with the details below it.
+fn print(out: &mut Vec<String>, line: &PlanLine, more_details: Vec<String>) {
+    let indent = "  ".repeat(line.depth.min(INDENTED_LEVELS_MAX));
+    out.push(format!("{indent}{}", line.text));
+    let details = line.operator.iter().flat_map(|operator| operator.details.iter().cloned()).chain(more_details);
+    out.extend(details.map(|detail| format!("{indent}  | {}", detail.replace('\n', " "))));
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn access_paths<'s>(summaries: impl Iterator<Item = &'s FragmentSummary>) -> String {
+    let paths: BTreeSet<&str> = summaries.filter_map(|summary| summary.found_by.split(';').next()).collect();
+    Vec::from_iter(paths).join(", ")
+}
+
+fn list_parts(parts: &Parts) -> String {
+    let places = parts.places.iter().map(QName::to_string);
+    let contents = parts.contents.iter().map(|name| format!("{name} with its content"));
+    let attributes = parts.attributes.iter().map(|name| format!("@{name}"));
+    let all: Vec<String> = places.chain(contents).chain(attributes).collect();
+    if all.is_empty() { "the document node".to_owned() } else { all.join(", ") }
+}
+
+/// Describes how a query would run. No document is read.
+pub(crate) async fn explain(
+    coordinator: &Coordinator,
+    compiled: &CompiledQuery,
+    request: &QueryRequest,
+) -> Fetched<String> {
+    let lines = operators(compiled, request).await?;
+    let limit = Duration::from_millis(ESTIMATE_MS_MAX);
+    let has_requests =
+        lines.iter().any(|line| line.operator.as_ref().is_some_and(|operator| operator.request.is_some()));
+    let point = if has_requests { coordinator.strong_point(None, limit).await.ok() } else { None };
+    let scope = ReadScope {
+        default_container: request.default_container.clone(),
+        current: utc(request.now_ms),
+        shard_key: request.shard_key.clone(),
+        ..ReadScope::new(point.map_or(Read::Stale, |point| point.read), Instant::now() + limit)
+    };
+    let reader = ClusterReader::new(coordinator.clone(), scope);
+    let mut out = Vec::new();
+    for line in &lines {
+        let details = match line.operator.as_ref().map(|operator| &operator.request) {
+            Some(Some(request)) => describe_request(&reader, request).await?,
+            Some(None) => vec!["estimate: depends on values that are computed while the query runs".to_owned()],
+            None => Vec::new(),
+        };
+        print(&mut out, line, details);
+    }
+    if out.is_empty() {
+        out.push("on the coordinator: the query reads no collection".to_owned());
+    }
+    out.extend(
+        compiled
+            .planned
+            .document_parts()
+            .map(|parts| format!("projection read from large documents: {}", list_parts(parts))),
+    );
+    Ok(out.join("\n"))
+}
+
+async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fetched<Vec<String>> {
+    let Ok(container) = reader.container_of(request.collection.as_deref()) else { return Ok(Vec::new()) };
+    let target = match reader.target(&container, request).await {
+        Err(error @ (CoordinatorError::ContainerNotFound { .. } | CoordinatorError::Name(_))) => {
+            return Ok(vec![error.to_string()]);
+        }
+        target => target?,
+    };
+    let mut details = Vec::new();
+    let restriction = match (&reader.scope.shard_key, target.keys.as_deref()) {
+        (Some(key), _) => Some(format!("the shard of key {key}")),
+        (None, Some([key])) => Some(format!("the shard of key {key}, derived from the query")),
+        (None, Some(keys)) => Some(format!("the shards of {} keys, derived from the query", keys.len())),
+        (None, None) => None,
+    };
+    if let Some(restriction) = restriction {
+        let total = reader.coordinator.router().shards()?.len();
+        details.push(format!("restricted to {restriction}"));
+        details.push(format!("shards_queried={} of {total}, restricted_by=shard_key", target.shards.len()));
+    }
+    if let Some(plan) =
+        request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok())
+    {
+        details.extend(
+            plan.projected
+                .iter()
+                .map(|projected| format!("projection cached on the shards: {}", list_parts(&projected.parts))),
+        );
+        details.extend(describe_indexes(
+            &target.container,
+            &plan,
+            &plan.conditions(&request.variables, reader.scope.current),
+        ));
+    }
+    details.push(estimate(reader, &target).await.unwrap_or_else(|error| format!("estimate: not available: {error}")));
+    Ok(details)
+}
+
+async fn estimate(reader: &ClusterReader, target: &Target) -> Fetched<String> {
+    let request = reader.fragment_request(target, Output::Estimate, Some(1));
+    let shards = reader.each_part(target, request, |_, _| Ok(())).await?.shards;
+    let paths = access_paths(shards.iter().map(|(_, summary)| summary));
+    let documents: Option<u64> = shards.iter().map(|(_, summary)| summary.expected_documents).sum();
+    let documents = documents
+        .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
+    Ok(format!("estimate: {documents} on {}, by {paths}", counted(shards.len() as u64, "shard")))
+}
+
+fn actual(statistics: &OperatorStatistics) -> String {
+    let documents = statistics.shards.values().map(|shard| shard.documents).sum();
+    let paths = Some(access_paths(statistics.shards.values())).filter(|paths| !paths.is_empty());
+    format!(
+        "actual: {} in {:.1} ms, {}, {} read{}",
+        counted(statistics.rows, "row"),
+        statistics.waited.as_secs_f64() * 1e3,
+        counted(statistics.requests, "request"),
+        counted(documents, "document"),
+        paths.map(|paths| format!(" by {paths}")).unwrap_or_default(),
+    )
+}
+
+/// Describes how a query has run.
+pub(crate) async fn profile(
+    compiled: &CompiledQuery,
+    request: &QueryRequest,
+    reader: &ClusterReader,
+) -> Fetched<String> {
+    let lines = operators(compiled, request).await?;
+    let statistics = reader.statistics.lock();
+    let mut out = Vec::new();
+    for line in &lines {
+        let details = line.operator.iter().map(|operator| {
+            statistics.operators.get(&operator.id).map_or_else(|| "actual: not run".to_owned(), actual)
+        });
+        print(&mut out, line, details.collect());
+    }
+    Ok(out.join("\n"))
+}

@@ -1,0 +1,170 @@
+//! The documents that a query holds on this node.
+//!
+//! A document has one tree for as long as any value of the query refers to it, however the query has asked for it, so that
+//! node identity holds and all updates of a document change the same tree. When the last reference goes, so does its
+//! share of the query's memory, which lets a scan stream a container of any size.
+
+use crate::change::DocumentKey;
+use crate::error::CoordinatorError;
+use crate::limits::{FETCHED_BYTES_MAX, PINNED_DOCUMENTS_BYTES_MAX};
+use crate::memory_pool::MemoryReservation;
+use parking_lot::Mutex;
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::{ContainerId, ContainerName};
+use phoenixmldb_xdm::{Node, Tree};
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+/// Bytes that count against the query until this is dropped.
+pub(crate) struct Charge {
+    total: Arc<AtomicU64>,
+    bytes: AtomicU64,
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.total.fetch_sub(*self.bytes.get_mut(), Ordering::Relaxed);
+    }
+}
+
+/// The stored document that a tree stands for.
+pub(crate) struct Origin {
+    pub(crate) key: DocumentKey,
+    pub(crate) container: ContainerName,
+    /// The blocks of a long document, for an update that leaves most of them as they are.
+    pub(crate) content: Option<EncodedDocument>,
+    pub(crate) charge: Charge,
+}
+
+impl Origin {
+    /// `None` for a tree that the query has constructed.
+    pub(crate) fn of(tree: &Tree) -> Option<&Self> {
+        tree.owner()?.downcast_ref()
+    }
+}
+
+#[derive(Default)]
+struct Trees {
+    by_key: HashMap<DocumentKey, Weak<Tree>>,
+    /// The number of entries at which those of dropped trees are removed.
+    sweep_at: usize,
+    ranks: HashMap<ContainerId, u64>,
+    /// Trees that stay although the query does not refer to them, the oldest first, and their size.
+    pinned: VecDeque<Arc<Tree>>,
+    pinned_bytes: u64,
+}
+
+/// How the documents of a query have to behave.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Retention {
+    /// The documents of a container are in name order. Otherwise documents are in the order in which they are read.
+    pub(crate) is_ordered_by_name: bool,
+    /// No document may be loaded a second time.
+    pub(crate) keeps_all: bool,
+}
+
+pub(crate) struct HeldDocuments {
+    retention: Retention,
+    trees: Mutex<Trees>,
+    total: Arc<AtomicU64>,
+    memory: MemoryReservation,
+}
+
+fn charged_bytes(tree: &Tree) -> u64 {
+    Origin::of(tree).map_or(0, |origin| origin.charge.bytes.load(Ordering::Relaxed))
+}
+
+impl HeldDocuments {
+    pub(crate) fn new(retention: Retention, memory: MemoryReservation) -> Self {
+        Self { retention, trees: Mutex::default(), total: Arc::default(), memory }
+    }
+
+    pub(crate) fn new_charge(&self) -> Charge {
+        Charge { total: self.total.clone(), bytes: AtomicU64::new(0) }
+    }
+
+    /// Adds to a charge. Error: the query holds too much; `source` names what it is reading.
+    pub(crate) fn charge(
+        &self,
+        charge: &Charge,
+        bytes: u64,
+        source: &dyn Fn() -> String,
+    ) -> Result<(), CoordinatorError> {
+        charge.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let total = self.total.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        if total <= FETCHED_BYTES_MAX {
+            return self.memory.resize(total);
+        }
+        let what = format!("fetching {} exceeds the limit of {FETCHED_BYTES_MAX} bytes per query", source());
+        Err(CoordinatorError::QueryLimit { what })
+    }
+
+    pub(crate) fn get(&self, key: &DocumentKey) -> Option<Node> {
+        self.trees.lock().by_key.get(key)?.upgrade().as_ref().map(Node::root_of)
+    }
+
+    /// Makes a tree, which may be shared with other queries, the one of a document. Returns its root.
+    pub(crate) fn add(&self, tree: &Arc<Tree>, origin: Origin) -> Node {
+        let mut trees = self.trees.lock();
+        let key = origin.key.clone();
+        let rank =
+            self.retention.is_ordered_by_name.then(|| *trees.ranks.entry(key.container).or_insert_with(Tree::new_rank));
+        let handle = tree.handle(rank, Some(Arc::new(origin)));
+        if trees.by_key.len() >= trees.sweep_at {
+            trees.by_key.retain(|_, tree| tree.strong_count() > 0);
+            trees.sweep_at = 2 * trees.by_key.len() + 1_024;
+        }
+        trees.by_key.insert(key, Arc::downgrade(&handle));
+        if self.retention.keeps_all {
+            trees.pinned.push_back(handle.clone());
+        }
+        Node::root_of(&handle)
+    }
+
+    /// Keeps a document for a while, because the query is likely to ask for it again.
+    pub(crate) fn pin(&self, root: &Node) {
+        if self.retention.keeps_all {
+            return;
+        }
+        let mut trees = self.trees.lock();
+        while trees.pinned_bytes > PINNED_DOCUMENTS_BYTES_MAX
+            && let Some(oldest) = trees.pinned.pop_front()
+        {
+            trees.pinned_bytes -= charged_bytes(&oldest);
+        }
+        trees.pinned_bytes += charged_bytes(&root.tree);
+        trees.pinned.push_back(root.tree.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory_pool::MemoryPool;
+    use crate::query::trees::without_content;
+    use phoenixmldb_types::DocumentName;
+
+    fn add(held: &HeldDocuments, name: &str, bytes: u64) -> Result<(DocumentKey, Node), CoordinatorError> {
+        let name = DocumentName::parse(name).unwrap();
+        let key = DocumentKey { container: ContainerId(1), name: name.clone() };
+        let charge = held.new_charge();
+        held.charge(&charge, bytes, &|| name.to_string())?;
+        let origin = Origin { key: key.clone(), container: ContainerName::parse("c").unwrap(), content: None, charge };
+        Ok((key, held.add(&without_content("c", &name), origin)))
+    }
+
+    #[test]
+    fn a_document_counts_and_keeps_its_identity_while_it_is_used() {
+        let retention = Retention { is_ordered_by_name: true, keeps_all: false };
+        let held = HeldDocuments::new(retention, MemoryPool::new("queries", u64::MAX).reservation());
+        let (key, second) = add(&held, "b.xml", FETCHED_BYTES_MAX - 1).unwrap();
+        let (_, first) = add(&held, "a.xml", 1).unwrap();
+        assert!(first.document_order(&second).is_lt());
+        assert_eq!(held.get(&key), Some(second.clone()));
+        assert!(add(&held, "c.xml", 1).is_err());
+        drop(second);
+        assert_eq!(held.get(&key), None);
+        assert!(add(&held, "c.xml", FETCHED_BYTES_MAX - 1).is_ok());
+    }
+}

@@ -1,0 +1,153 @@
+//! Collects what the shards compute for an operator: partial results, ranked tuples, or the names of documents.
+
+use crate::limits::FAN_OUT_MAX;
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::request::Summary;
+use crate::query::requests::Target;
+use crate::query::results::{Merge, PartialColumn, cut_off};
+use crate::query::statistics::Work;
+use crate::shards::transport::{DocumentContent, FragmentPart, FragmentRequest, Output, SelectedDocument};
+use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
+use phoenixmldb_xdm::size;
+use phoenixmldb_xquery::distribute::Combine;
+use phoenixmldb_xquery::shards::{Column, RankedTuple, Row, Shape};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
+
+const fn partial_column(column: Column) -> PartialColumn {
+    match column {
+        Column::Key | Column::CollatedKey => PartialColumn::Key,
+        Column::Sum => PartialColumn::Combined(Combine::Sum),
+        Column::Min => PartialColumn::Combined(Combine::Min),
+        Column::Max => PartialColumn::Combined(Combine::Max),
+        Column::Listed => PartialColumn::Listed,
+    }
+}
+
+impl ClusterReader {
+    /// Records a finished request.
+    pub(crate) fn record(&self, target: &Target, work: Work, summary: Summary, begun: Instant) {
+        let mut statistics = self.statistics.lock();
+        statistics.work = statistics.work.max(Some(work));
+        let operator = statistics.operator(target.request.operator);
+        operator.rows += summary.items;
+        operator.waited += begun.elapsed();
+        summary.shards.into_iter().for_each(|(shard, summary)| operator.add(shard, summary));
+    }
+
+    /// Runs a fragment, and passes on its parts shard by shard. Returns the summaries of the shards.
+    pub(crate) async fn each_part(
+        &self,
+        target: &Target,
+        request: FragmentRequest,
+        mut visit: impl FnMut(ShardId, FragmentPart) -> Fetched<()> + Send,
+    ) -> Fetched<Summary> {
+        let errors = self.error_mapper(&target.request);
+        let mut summary = Summary::default();
+        for (shard, mut stream) in self.start(target, request).await? {
+            loop {
+                let mut part =
+                    stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| errors(shard, error))?;
+                let last = part.summary.take();
+                visit(shard, part)?;
+                if let Some(last) = last {
+                    summary.shards.push((shard, last));
+                    break;
+                }
+            }
+        }
+        Ok(summary)
+    }
+
+    pub(crate) async fn partial_rows(&self, target: &Target, shape: &Shape) -> Fetched<Vec<Row>> {
+        let begun = Instant::now();
+        let request = self.fragment_request(target, Output::Items, None);
+        let mut summary = Summary::default();
+        let mut rows = Vec::new();
+        if let Shape::Aggregate | Shape::Exists = shape {
+            let add = |_, part: FragmentPart| {
+                rows.extend((!part.values.is_empty()).then(|| vec![part.values]));
+                Ok(())
+            };
+            summary = self.each_part(target, FragmentRequest { aggregate: true, ..request }, add).await?;
+        } else {
+            let columns = if let Shape::Columns(columns) = shape { &columns[..] } else { &[Column::Listed] };
+            let request = FragmentRequest { sort_keys: columns.len(), names_in_tuples: true, ..request };
+            let merge = Merge::new(self.start(target, request).await?, self.error_mapper(&target.request));
+            let memory = self.coordinator.queries().reservation();
+            let columns: Vec<PartialColumn> = columns.iter().copied().map(partial_column).collect();
+            rows = match shape {
+                Shape::Distinct => merge.partial_results(true, &memory, &mut summary).await?,
+                _ => merge.partial_groups(&columns, self.scope.current, &memory, &mut summary).await?,
+            };
+        }
+        self.record(target, Work::Aggregate, Summary { items: rows.len() as u64, ..summary }, begun);
+        Ok(rows)
+    }
+
+    /// The tuples of a fragment in document order, with their keys and the number of their items.
+    pub(crate) async fn ranked_tuples(&self, target: &Target, request: FragmentRequest) -> Fetched<Vec<RankedTuple>> {
+        let begun = Instant::now();
+        let charge = self.held.new_charge();
+        let mut tuples = Vec::new();
+        let add = |shard: ShardId, part: FragmentPart| {
+            let key_bytes = part
+                .tuples
+                .iter()
+                .flat_map(|tuple| &tuple.keys)
+                .flatten()
+                .map(|key| size::ITEM_BYTES + size::of_atomic(key));
+            let tuple_bytes = part.tuples.iter().map(|tuple| (size_of::<RankedTuple>() + tuple.document.len()) as u64);
+            self.held.charge(&charge, key_bytes.chain(tuple_bytes).sum(), &|| {
+                format!("the keys of {}", target.container.name)
+            })?;
+            let ranked = part.tuples.into_iter().map(|tuple| RankedTuple {
+                keys: tuple.keys,
+                items: tuple.items,
+                document: tuple.document,
+                shard: shard.0,
+            });
+            tuples.extend(ranked);
+            Ok(())
+        };
+        let summary = self.each_part(target, request, add).await?;
+        // Stable, and the tuples of one document come from one shard in their order.
+        tuples.sort_by(|one: &RankedTuple, other| one.document.cmp(&other.document));
+        self.record(target, Work::PerDocument, Summary { items: tuples.len() as u64, ..summary }, begun);
+        Ok(tuples)
+    }
+
+    /// The documents of some tuples in name order, each with its shard.
+    pub(crate) async fn named_documents(
+        &self,
+        container: &MapContainer,
+        tuples: &[&RankedTuple],
+    ) -> Fetched<Vec<(ShardId, SelectedDocument)>> {
+        let mut names: BTreeMap<ShardId, BTreeSet<DocumentName>> = BTreeMap::new();
+        for tuple in tuples {
+            names.entry(ShardId(tuple.shard)).or_default().insert(DocumentName::parse(&tuple.document)?);
+        }
+        let (read, transport, charge) = (self.scope.read, self.coordinator.transport(), &self.held.new_charge());
+        let by_shard = futures::stream::iter(names).map(|(shard, names)| async move {
+            let listed = &Vec::from_iter(names.iter().cloned());
+            let scan =
+                |node, left| async move { transport.scan(&node, shard, container.id, Some(listed), read, left).await };
+            let mut stream = self.coordinator.ask_reader(shard, self.scope.deadline, read, scan).await?;
+            let mut found = Vec::new();
+            while let Some((stored, content)) =
+                stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?
+            {
+                // A node of an early release sends all documents.
+                if names.contains(&stored.name) {
+                    self.held.charge(charge, stored.bytes, &|| format!("a page of {}", container.name))?;
+                    found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
+                }
+            }
+            Fetched::Ok(found)
+        });
+        let mut found: Vec<_> = by_shard.buffer_unordered(FAN_OUT_MAX).try_concat().await?;
+        found.sort_by(|(_, one), (_, other)| one.stored.name.cmp(&other.stored.name));
+        Ok(found)
+    }
+}

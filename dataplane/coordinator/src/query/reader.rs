@@ -1,0 +1,348 @@
+//! Reads documents for a query that runs on this node.
+//!
+//! All documents are read at the query's timestamp, and the writes of its transaction replace what is stored. This file
+//! reads single documents; `requests.rs`, `selection.rs` and `pushdown.rs` read collections.
+
+use crate::change::{DocumentKey, Writes};
+use crate::coordinator::Coordinator;
+use crate::documents::request::DocumentRef;
+use crate::error::{CoordinatorError, byte_offset};
+use crate::kept_trees::{KeptTree, KeptTrees};
+use crate::limits::{FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
+use crate::query::compiled::CompiledQuery;
+use crate::query::document_parts::LargeDocument;
+use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
+use crate::query::statistics::QueryStatistics;
+use crate::query::trees::{tree, unreadable};
+use crate::query::uris::{is_absolute, path_of};
+use crate::shards::transport::{ContentWanted, Read, Stored};
+use crate::transactions::active::ActiveTransaction;
+use crate::transactions::buffer::Reads;
+use parking_lot::Mutex;
+use phoenixmldb_shard::Change;
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
+use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::{Node, Tree};
+use phoenixmldb_xquery::fragment::error_with_code;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+/// The result of work on the cluster, beside [`Result`], which is the engine's.
+pub(crate) type Fetched<T> = std::result::Result<T, CoordinatorError>;
+
+/// What a query may read, and how.
+pub(crate) struct ReadScope {
+    /// `None`: the documents are read for a join on this node's shards.
+    pub(crate) query: Option<CompiledQuery>,
+    /// The container that `collection()` stands for; empty for none.
+    pub(crate) default_container: String,
+    /// At a timestamp, strong or stale.
+    pub(crate) read: Read,
+    pub(crate) deadline: Instant,
+    /// The value of `fn:current-dateTime()`.
+    pub(crate) current: Moment,
+    /// The key to whose shard the client has restricted the query.
+    pub(crate) shard_key: Option<String>,
+    /// Collections leave out shards that are out of reach.
+    pub(crate) allow_partial: bool,
+    pub(crate) transaction: Option<Arc<ActiveTransaction>>,
+    /// The writes of the transaction.
+    pub(crate) writes: Arc<Writes>,
+    pub(crate) is_updating: bool,
+}
+
+impl ReadScope {
+    /// All shards, outside of a transaction.
+    pub(crate) fn new(read: Read, deadline: Instant) -> Self {
+        Self {
+            query: None,
+            default_container: String::new(),
+            read,
+            deadline,
+            current: Moment::DEFAULT,
+            shard_key: None,
+            allow_partial: false,
+            transaction: None,
+            writes: Arc::default(),
+            is_updating: false,
+        }
+    }
+}
+
+/// The roots of the documents that a transaction has put into a container, in name order.
+pub(crate) type WrittenDocuments = Arc<[(DocumentName, Node)]>;
+
+pub(crate) struct ClusterReader {
+    pub(crate) coordinator: Coordinator,
+    pub(crate) scope: ReadScope,
+    pub(crate) runtime: Handle,
+    pub(crate) held: HeldDocuments,
+    pub(crate) written: Mutex<HashMap<ContainerId, WrittenDocuments>>,
+    pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
+    /// What a serializable transaction has to check when it commits.
+    pub(crate) reads: Mutex<Reads>,
+    pub(crate) statistics: Mutex<QueryStatistics>,
+    /// Whether the query has got a document or a collection that it has asked for.
+    pub(crate) has_fetched: AtomicBool,
+    failure: Mutex<Option<CoordinatorError>>,
+}
+
+impl ClusterReader {
+    /// Must be called on the runtime.
+    pub(crate) fn new(coordinator: Coordinator, scope: ReadScope) -> Self {
+        let planned = scope.query.as_ref().map(|query| &query.planned);
+        let retention = Retention {
+            is_ordered_by_name: planned.is_none_or(|planned| planned.reads_collections()),
+            keeps_all: planned.is_some_and(|planned| planned.generates_ids()),
+        };
+        Self {
+            held: HeldDocuments::new(retention, coordinator.queries().reservation()),
+            coordinator,
+            scope,
+            runtime: Handle::current(),
+            written: Mutex::default(),
+            container_bytes: Mutex::default(),
+            reads: Mutex::default(),
+            statistics: Mutex::default(),
+            has_fetched: AtomicBool::new(false),
+            failure: Mutex::default(),
+        }
+    }
+
+    /// Why a document could not be fetched. This error must reach the caller even if the query has caught it.
+    pub(crate) fn failure(&self) -> Option<CoordinatorError> {
+        self.failure.lock().clone()
+    }
+
+    /// Moves what the query has read to the reads of its transaction.
+    pub(crate) fn report_reads(&self, reads: &mut Reads) {
+        let mut own = self.reads.lock();
+        reads.documents.append(&mut own.documents);
+        reads.containers.append(&mut own.containers);
+    }
+
+    /// The query's own error for an error of the cluster, which is remembered as the query's failure unless the query
+    /// is to blame.
+    pub(crate) fn query_error(&self, error: CoordinatorError) -> Box<Error> {
+        let shown = fail("FODC0002", error.to_string());
+        // A wrong name is the query's mistake. But if the client has restricted the query by a key, the container has
+        // to exist, or the key names no shard.
+        let is_mistake = match &error {
+            CoordinatorError::ContainerNotFound { .. } => self.scope.shard_key.is_none(),
+            error => matches!(error, CoordinatorError::Name(_)),
+        };
+        if !is_mistake {
+            self.failure.lock().get_or_insert(error);
+        }
+        shown
+    }
+
+    /// An error that a shard has raised, as one that the query can catch. `place` is its line and column.
+    pub(crate) fn placed_error(&self, code: &str, message: String, place: Option<(u32, u32)>) -> Box<Error> {
+        let error = error_with_code(code, message);
+        match place.zip(self.scope.query.as_ref()).map(|(place, query)| byte_offset(&query.text, place)) {
+            Some(offset) => error.at(offset, offset + 1),
+            None => error,
+        }
+    }
+
+    pub(crate) async fn find_container(&self, name: &ContainerName) -> Fetched<MapContainer> {
+        self.coordinator.find_container_in(self.scope.transaction.as_deref(), name).await
+    }
+
+    /// The only shard that the client lets the query read of a container; `None`: all shards.
+    pub(crate) fn restricted_shard(&self, container: &MapContainer) -> Fetched<Option<ShardId>> {
+        self.scope.shard_key.as_ref().map(|key| self.coordinator.shard_of_key(container, key)).transpose()
+    }
+
+    pub(crate) fn is_written(&self, container: &MapContainer) -> bool {
+        self.scope.writes.keys().any(|key| key.container == container.id)
+    }
+
+    /// Fetches one document, and asks only its shard. `None` also if the query is restricted to another shard.
+    pub(crate) async fn fetch_document(&self, container: &str, name: &str) -> Fetched<Option<Node>> {
+        let container = self.find_container(&ContainerName::parse(container)?).await?;
+        let name = self.coordinator.meant_name(&container, name, self.scope.deadline).await?;
+        let document = DocumentRef { container: &container, name: &name };
+        let only = self.restricted_shard(&container)?;
+        let is_excluded = |shard| only.is_some_and(|only| only != shard);
+        let key = document.key();
+        if self.scope.writes.contains_key(&key) {
+            return self.written_document(document).await;
+        }
+        // The shard of the name. If a shard key places the document, this shard has only the directory entry.
+        let name_shard = self.coordinator.router().locate(&container.name, &name)?.id;
+        if is_excluded(name_shard) && !container.is_keyed() {
+            return Ok(None);
+        }
+        self.statistics.lock().document_shards.insert(name_shard);
+        self.reads.lock().documents.insert(key.clone(), container.name.clone());
+        match self.held.get(&key) {
+            Some(known) => Ok(Some(known)),
+            None => self.fetch_stored(document, is_excluded).await,
+        }
+    }
+
+    /// A document as the query's transaction has written it. `None`: it is deleted, or on a shard that is not read.
+    pub(crate) async fn written_document(&self, document: DocumentRef<'_>) -> Fetched<Option<Node>> {
+        let key = document.key();
+        let Some(Change::Put(written)) = self.scope.writes.get(&key).map(|write| &write.change) else {
+            return Ok(None);
+        };
+        let info = self.coordinator.uncommitted_info(document, written)?;
+        if self.restricted_shard(document.container)?.is_some_and(|only| only != info.shard) {
+            return Ok(None);
+        }
+        if let Some(known) = self.held.get(&key) {
+            return Ok(Some(known));
+        }
+        let mut written = written.clone();
+        // A put without metadata keeps that of the stored document.
+        if written.metadata.is_none() {
+            written.metadata = self.coordinator.stored_metadata(document, self.scope.read, self.scope.deadline).await?;
+        }
+        let written = self.coordinator.whole(&info, written, self.scope.deadline).await?;
+        self.decoded(document.container, &info.stored, written, self.held.new_charge()).map(Some)
+    }
+
+    /// The root of a stored document: of the tree that the node keeps, or of a new one. That of a large document has only the parts that
+    /// the query needs, if they are known.
+    async fn fetch_stored(
+        &self,
+        document: DocumentRef<'_>,
+        is_excluded: impl Fn(ShardId) -> bool,
+    ) -> Fetched<Option<Node>> {
+        let (DocumentRef { container, name }, key) = (document, document.key());
+        let ReadScope { read, deadline, .. } = self.scope;
+        let kept = self.kept_trees().and_then(|trees| trees.get(container.id, name));
+        let mut parts =
+            self.scope.query.as_ref().and_then(|query| query.planned.document_parts()).map(|needed| (**needed).clone());
+        let mut usable = kept.clone().filter(|kept| kept.has(parts.as_ref()));
+        let charge = self.held.new_charge();
+        let count = |bytes| self.held.charge(&charge, bytes, &|| format!("{}/{name}", container.name));
+        let (stored, root) = loop {
+            let wanted = match (&usable, &parts) {
+                (Some(_), _) => ContentWanted::Nothing,
+                (None, Some(_)) => ContentWanted::Beginning,
+                (None, None) => ContentWanted::Whole,
+            };
+            let answer = self.coordinator.read_document(document, read, wanted, deadline).await?;
+            let Some((info, content)) = answer.document else { return Ok(None) };
+            self.statistics.lock().document_shards.insert(info.shard);
+            if is_excluded(info.shard) {
+                return Ok(None);
+            }
+            let text_bytes = info.stored.bytes;
+            let Some(content) = content else {
+                let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
+                count(if kept.parts.is_some() { text_bytes.min(kept.tree.bytes() as u64) } else { text_bytes })?;
+                return Ok(Some(self.register(container, key, &kept.tree, charge)));
+            };
+            let Some(mut needed) = parts.take().filter(|_| !content.is_whole()) else {
+                count(text_bytes)?;
+                let content = self.coordinator.whole(&info, content, deadline).await?;
+                let root = self.decoded(container, &info.stored, content, charge)?;
+                break (info.stored, root);
+            };
+            // So that one tree serves all queries of an application, as long as it cannot become too large for this one.
+            if let Some(known) =
+                kept.as_ref().and_then(|kept| kept.parts.as_ref()).filter(|_| text_bytes <= FETCHED_BYTES_MAX)
+            {
+                needed = needed.with(known);
+            }
+            let large = LargeDocument { container: container.id, info: &info, beginning: &content };
+            if let Some(tree) = Box::pin(self.coordinator.fetch_parts(large, &needed, &count, deadline)).await? {
+                parts = Some(needed);
+                break (info.stored, self.register(container, key, &tree, charge));
+            }
+        };
+        if let Some(trees) = self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN) {
+            // A handle of its own does not keep this query's charge alive.
+            let tree = root.tree.handle(None, None);
+            trees.put(container.id, name, KeptTree { version: stored.version, tree, parts: parts.map(Arc::new) });
+        }
+        Ok(Some(root))
+    }
+
+    /// Trees that earlier queries have made. They are of no use to an update, which needs the blocks too.
+    fn kept_trees(&self) -> Option<&dyn KeptTrees> {
+        self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)
+    }
+
+    /// Makes the tree of a document, and returns its root.
+    pub(crate) fn decoded(
+        &self,
+        container: &MapContainer,
+        stored: &Stored,
+        content: EncodedDocument,
+        charge: Charge,
+    ) -> Fetched<Node> {
+        let key = DocumentKey { container: container.id, name: stored.name.clone() };
+        let tree = tree(container.name.as_str(), stored, &content).map_err(unreadable)?;
+        let content =
+            Some(content).filter(|content| self.scope.is_updating && content.blocks.len() >= UNCHANGED_BLOCKS_MIN);
+        // What the transaction has written has no version, and says itself which of its blocks the shard has.
+        let content = content.map(|content| match stored.version {
+            Timestamp::ZERO => content,
+            version => content.referring_to(version),
+        });
+        Ok(self.held.add(&tree, Origin { key, container: container.name.clone(), content, charge }))
+    }
+
+    /// Makes a tree that may be shared the one of a document, and returns its root.
+    pub(crate) fn register(
+        &self,
+        container: &MapContainer,
+        key: DocumentKey,
+        tree: &Arc<Tree>,
+        charge: Charge,
+    ) -> Node {
+        self.held.add(tree, Origin { key, container: container.name.clone(), content: None, charge })
+    }
+
+    /// Container and name of the document that a query means by a URI.
+    ///
+    /// What a stored module calls `orders/o1.xml` arrives resolved against the URI of the module, and so in the container
+    /// of modules. Unless there is such a document, it means the same as in a query without modules.
+    pub(crate) async fn place(&self, uri: &str) -> Fetched<Option<(String, String)>> {
+        let Some((container, name)) = self.split_uri(uri) else { return Ok(None) };
+        let may_be_relative = is_absolute(uri) && container == MODULES_CONTAINER && namespace_of(&name).is_none();
+        if may_be_relative && self.fetch_document(&container, &name).await?.is_none() {
+            return Ok(self.split_uri(&name));
+        }
+        Ok(Some((container, name)))
+    }
+
+    /// The name of the container that the URI of a collection means.
+    pub(crate) fn container_of(&self, uri: Option<&str>) -> Result<String> {
+        let path = path_of(uri.unwrap_or(&self.scope.default_container)).unwrap_or_default();
+        let name = path.trim_end_matches('/');
+        // From a stored module, as in `place`. No container has a slash in its name.
+        let name = name.strip_prefix(MODULES_CONTAINER).and_then(|name| name.strip_prefix('/')).unwrap_or(name);
+        if name.is_empty() {
+            let message =
+                "no default collection is defined; specify a container: collection('orders'), or --container orders";
+            return Err(fail("FODC0002", message));
+        }
+        Ok(name.to_owned())
+    }
+
+    /// Container and name of a document's URI. A URI without a slash is a name in the default container.
+    fn split_uri(&self, uri: &str) -> Option<(String, String)> {
+        let path = path_of(uri)?;
+        match path.split_once('/') {
+            Some((container, name)) => Some((container.to_owned(), name.to_owned())),
+            None if !self.scope.default_container.is_empty() => {
+                Some((self.scope.default_container.clone(), path.into_owned()))
+            }
+            None => None,
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Turns what an operator asks for into fragments on the right shards.
+
+use crate::error::{CoordinatorError, engine_error};
+use crate::limits::JOINED_BYTES_MAX;
+use crate::query::pruning::{key_path, required_keys};
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::results::ErrorMapper;
+use crate::shards::items::Style;
+use crate::shards::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
+use phoenixmldb_types::{ContainerName, MapContainer, ShardId};
+use phoenixmldb_xquery::distribute::documents_variable;
+use phoenixmldb_xquery::shards::ShardRequest;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A request with the container and the shards that it reads.
+pub(crate) struct Target {
+    pub(crate) request: ShardRequest,
+    pub(crate) container: MapContainer,
+    pub(crate) shards: Vec<ShardId>,
+    /// The shard keys to which the fragment's conditions restrict it.
+    pub(crate) keys: Option<Vec<String>>,
+}
+
+/// Whether a shard could not compile a fragment, as one of an earlier release may not. The query has compiled.
+pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
+    matches!(error, CoordinatorError::Query { code, .. } if code.starts_with("XPST") || code.starts_with("XQST"))
+}
+
+impl ClusterReader {
+    pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
+        let container = self.find_container(&ContainerName::parse(container)?).await?;
+        let keys = key_path(&container).zip(request.fragment.as_ref()).and_then(|(path, fragment)| {
+            let plan = self.coordinator.fragment_plan(&fragment.text(Some(1))).ok()?;
+            required_keys(&path, &plan.conditions(&request.variables, self.scope.current))
+        });
+        let shards = match (self.restricted_shard(&container)?, &keys) {
+            (Some(shard), _) => vec![shard],
+            (None, Some(keys)) => {
+                let shards = keys.iter().map(|key| self.coordinator.shard_of_key(&container, key));
+                shards.collect::<Fetched<BTreeSet<_>>>()?.into_iter().collect()
+            }
+            (None, None) => self.coordinator.router().shards()?,
+        };
+        Ok(Target { request: request.clone(), container, shards, keys })
+    }
+
+    /// The target of a fragment that computes results. `None`: the shards cannot or should not compute them.
+    pub(crate) async fn pushed_target(&self, container: &str, request: &ShardRequest) -> Fetched<Option<Target>> {
+        let target = self.target(container, request).await?;
+        // The shards cannot see what the transaction has written.
+        if self.is_written(&target.container) {
+            return Ok(None);
+        }
+        let joined = request.fragment.as_ref().map_or(&[][..], |fragment| fragment.joined());
+        Ok((joined.is_empty() || self.may_broadcast(&target, joined).await.is_some()).then_some(target))
+    }
+
+    /// Checks that the shards can join these containers, and that this moves less data than fetching the target.
+    async fn may_broadcast(&self, target: &Target, joined: &[String]) -> Option<()> {
+        if self.scope.shard_key.is_some() || self.scope.allow_partial || !matches!(self.scope.read, Read::At(_)) {
+            return None;
+        }
+        let mut bytes = 0;
+        for name in joined {
+            let container = self.find_container(&ContainerName::parse(name).ok()?).await.ok()?;
+            if container.id == target.container.id {
+                target.request.self_join_paths.contains(&key_path(&container)?).then_some(())?;
+                continue;
+            }
+            (!self.is_written(&container)).then_some(())?;
+            self.reads.lock().containers.insert(container.id);
+            bytes += self.container_bytes(name).await?;
+        }
+        (bytes == 0 || bytes <= JOINED_BYTES_MAX.min(self.container_bytes(target.container.name.as_str()).await?))
+            .then_some(())
+    }
+
+    /// The size of a container's documents, which is read once for each query.
+    pub(crate) async fn container_bytes(&self, name: &str) -> Option<u64> {
+        if let Some(known) = self.container_bytes.lock().get(name) {
+            return *known;
+        }
+        let limit = self.scope.deadline.saturating_duration_since(Instant::now());
+        // Only leaders count, and a stale read must not wait for one.
+        let counted =
+            if self.scope.read.is_stale() { None } else { self.coordinator.container(name, limit).await.ok() };
+        let bytes = counted.map(|(_, (_, bytes))| bytes);
+        self.container_bytes.lock().insert(name.to_owned(), bytes);
+        bytes
+    }
+
+    /// The message for a target, as for a fragment that yields items.
+    pub(crate) fn fragment_request(&self, target: &Target, output: Output, limit: Option<u64>) -> FragmentRequest {
+        let fragment = target.request.fragment.as_ref();
+        FragmentRequest {
+            container: target.container.id,
+            container_name: target.container.name.to_string(),
+            read: self.scope.read,
+            query: fragment
+                .map_or_else(|| format!("${}", documents_variable()), |fragment| fragment.text(limit).into_owned()),
+            aggregate: false,
+            sort_keys: 0,
+            names_in_tuples: false,
+            joined: fragment.map(|fragment| fragment.joined().to_vec()).unwrap_or_default(),
+            variables: target.request.variables.clone(),
+            // Only a shard of an earlier release writes items that nobody reads, and this method can write any.
+            style: Style { method: "adaptive".to_owned(), indent: false },
+            current: self.scope.current,
+            output,
+        }
+    }
+
+    /// Starts a fragment on the shards of its target.
+    pub(crate) async fn start(
+        &self,
+        target: &Target,
+        request: FragmentRequest,
+    ) -> Fetched<Vec<(ShardId, FragmentStream)>> {
+        self.reads.lock().containers.insert(target.container.id);
+        let started = self.coordinator.start_fragments(&target.shards, &Arc::new(request), self.scope.deadline).await;
+        let mut statistics = self.statistics.lock();
+        statistics.operator(target.request.operator).requests += 1;
+        statistics.has_read_all_shards |= target.keys.is_none();
+        let mut streams = Vec::with_capacity(started.len());
+        let mut failure = None;
+        for (shard, stream) in started {
+            match stream {
+                Ok(stream) => streams.push((shard, stream)),
+                Err(error) if self.scope.allow_partial && error.lacks_quorum() => {
+                    statistics.missing.insert(shard);
+                    failure.get_or_insert(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        statistics.collection_shards.extend(streams.iter().map(|(shard, _)| *shard));
+        failure.filter(|_| streams.is_empty()).map_or(Ok(streams), Err)
+    }
+
+    /// Gives the errors that a fragment raises their place in the query.
+    pub(crate) fn error_mapper(&self, request: &ShardRequest) -> ErrorMapper {
+        let (fragment, query) = (request.fragment.clone(), self.scope.query.clone());
+        Arc::new(move |shard, error| match (error, &fragment, &query) {
+            (TransportError::Query { code, message, offset }, Some(fragment), Some(query)) => {
+                engine_error(&query.planned.locate(fragment.error(&code, message, offset)), &query.text)
+            }
+            (error, ..) => error.for_query(shard),
+        })
+    }
+}

@@ -1,0 +1,179 @@
+//! Streams the documents that a filter selects, in name order, with the writes of the query's transaction in their place.
+
+use crate::change::DocumentKey;
+use crate::documents::request::{DocumentInfo, DocumentRef};
+use crate::error::CoordinatorError;
+use crate::limits::FAN_OUT_MAX;
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::requests::Target;
+use crate::query::results::cut_off;
+use crate::shards::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
+use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_shard::Change;
+use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
+use phoenixmldb_xdm::Node;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+struct ShardCursor {
+    shard: ShardId,
+    /// `None` after the last part.
+    stream: Option<FragmentStream>,
+    arrived: VecDeque<SelectedDocument>,
+}
+
+pub(crate) struct Selection<'r> {
+    pub(crate) reader: &'r ClusterReader,
+    operator: usize,
+    container: MapContainer,
+    cursors: Vec<ShardCursor>,
+    /// The first document of each cursor that has one.
+    next: BinaryHeap<Reverse<(DocumentName, usize)>>,
+    written: Arc<[(DocumentName, Node)]>,
+    written_sent: usize,
+    rows: u64,
+}
+
+impl Drop for Selection<'_> {
+    fn drop(&mut self) {
+        self.reader.statistics.lock().operator(self.operator).rows += self.rows;
+    }
+}
+
+impl<'r> Selection<'r> {
+    /// Waits for the first answer of every shard.
+    pub(crate) async fn start(reader: &'r ClusterReader, mut target: Target) -> Fetched<Self> {
+        let written = reader.written_documents(&target.container).await?;
+        loop {
+            let output = Output::Documents { for_update: reader.scope.is_updating };
+            let begun = Instant::now();
+            let streams = reader.start(&target, reader.fragment_request(&target, output, None)).await?;
+            reader.statistics.lock().operator(target.request.operator).waited += begun.elapsed();
+            let cursor = |(shard, stream)| ShardCursor { shard, stream: Some(stream), arrived: VecDeque::new() };
+            let mut selection = Self {
+                reader,
+                operator: target.request.operator,
+                container: target.container.clone(),
+                cursors: streams.into_iter().map(cursor).collect(),
+                next: BinaryHeap::new(),
+                written: written.clone(),
+                written_sent: 0,
+                rows: 0,
+            };
+            match selection.receive_all().await {
+                // More documents never change a result, so a filter that a shard cannot run is left out.
+                Err(CoordinatorError::Query { .. }) if target.request.fragment.take().is_some() => {
+                    target.request.variables.clear()
+                }
+                received => return received.map(|()| selection),
+            }
+        }
+    }
+
+    async fn receive_all(&mut self) -> Fetched<()> {
+        for index in 0..self.cursors.len() {
+            self.receive(index).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a cursor has a document or has ended.
+    async fn receive(&mut self, index: usize) -> Fetched<()> {
+        let begun = Instant::now();
+        let cursor = &mut self.cursors[index];
+        while let (true, Some(stream)) = (cursor.arrived.is_empty(), &mut cursor.stream) {
+            let part = stream
+                .next()
+                .await
+                .ok_or_else(|| cut_off(cursor.shard))?
+                .map_err(|error| error.for_query(cursor.shard))?;
+            cursor.arrived = part.documents.into();
+            if let Some(mut summary) = part.summary {
+                cursor.stream = None;
+                summary.found_by += "; matches sent to the coordinator";
+                self.reader.statistics.lock().operator(self.operator).add(cursor.shard, summary);
+            }
+        }
+        self.next.extend(cursor.arrived.front().map(|first| Reverse((first.stored.name.clone(), index))));
+        self.reader.statistics.lock().operator(self.operator).waited += begun.elapsed();
+        Ok(())
+    }
+
+    /// The root of the next document. Blocks the thread.
+    pub(crate) fn next_document(&mut self) -> Fetched<Option<Node>> {
+        let reader = self.reader;
+        loop {
+            if let Some((name, root)) = self.written.get(self.written_sent)
+                && self.next.peek().is_none_or(|Reverse((stored, _))| name < stored)
+            {
+                self.written_sent += 1;
+                return Ok(Some(root.clone()));
+            }
+            let Some(Reverse((name, index))) = self.next.pop() else { return Ok(None) };
+            let cursor = &mut self.cursors[index];
+            let (shard, document) =
+                (cursor.shard, cursor.arrived.pop_front().expect("the heap names arrived documents"));
+            match cursor.arrived.front() {
+                Some(next) => self.next.push(Reverse((next.stored.name.clone(), index))),
+                None => reader.runtime.block_on(self.receive(index))?,
+            }
+            self.rows += 1;
+            // A write hides the stored document, even if it has moved it to a shard that the query does not read.
+            let key = DocumentKey { container: self.container.id, name };
+            if !reader.scope.writes.contains_key(&key) {
+                return reader.root_of_selected(&self.container, shard, document).map(Some);
+            }
+        }
+    }
+}
+
+impl ClusterReader {
+    /// Blocks the thread if blocks of the document have to be fetched.
+    pub(crate) fn root_of_selected(
+        &self,
+        container: &MapContainer,
+        shard: ShardId,
+        document: SelectedDocument,
+    ) -> Fetched<Node> {
+        let SelectedDocument { stored, content } = document;
+        let key = DocumentKey { container: container.id, name: stored.name.clone() };
+        if let Some(known) = self.held.get(&key) {
+            return Ok(known);
+        }
+        let charge = self.held.new_charge();
+        self.held.charge(&charge, stored.bytes, &|| format!("collection({:?})", container.name.as_str()))?;
+        match content {
+            DocumentContent::Tree(tree) => Ok(self.register(container, key, &tree, charge)),
+            DocumentContent::Encoded(content) => {
+                let info = DocumentInfo { container: container.name.clone(), stored, shard };
+                let content = self.runtime.block_on(self.coordinator.whole(&info, content, self.scope.deadline))?;
+                self.decoded(container, &info.stored, content, charge)
+            }
+        }
+    }
+
+    /// The documents that the transaction has put into a container, in name order.
+    async fn written_documents(&self, container: &MapContainer) -> Fetched<Arc<[(DocumentName, Node)]>> {
+        if let Some(known) = self.written.lock().get(&container.id) {
+            return Ok(known.clone());
+        }
+        let puts = self
+            .scope
+            .writes
+            .iter()
+            .filter(|(key, write)| key.container == container.id && matches!(write.change, Change::Put(_)));
+        let names: Vec<DocumentName> = puts.map(|(key, _)| key.name.clone()).collect();
+        let roots = futures::stream::iter(names).map(|name| async move {
+            let root = self.written_document(DocumentRef { container, name: &name }).await?;
+            Fetched::Ok(root.map(|root| (name, root)))
+        });
+        let roots: Vec<_> = roots.buffered(FAN_OUT_MAX).try_collect().await?;
+        let mut roots: Vec<(DocumentName, Node)> = roots.into_iter().flatten().collect();
+        roots.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let roots: Arc<[_]> = roots.into();
+        self.written.lock().insert(container.id, roots.clone());
+        Ok(roots)
+    }
+}

@@ -1,0 +1,139 @@
+//! Answers the operators of a planned query from the shards.
+//!
+//! A request normally blocks the thread of the engine. Two kinds can take long and need no thread while they do, so the
+//! engine hands them to the query's task instead: the result of the whole query, and the first aggregates. For an
+//! aggregate, the evaluation is suspended and then replayed with the answer, which is cheap as long as it has done
+//! little else.
+
+use crate::error::CoordinatorError;
+use crate::limits::{REPLAYED_STEPS_MAX, REPLAYS_MAX};
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::requests::{Target, is_static_error};
+use crate::query::selection::Selection;
+use crate::query::statistics::Work;
+use crate::shards::items::value_to_wire;
+use crate::shards::transport::{FragmentRequest, Output};
+use parking_lot::Mutex;
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Limit, Node};
+use phoenixmldb_xquery::shards::{DocumentStream, RankedTuple, Row, Shape, ShardRequest, Shards};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// What the engine has left to the query's task.
+pub(crate) enum Handover {
+    /// The evaluation has ended, and the items of this fragment are the result.
+    Result { target: Target, sort_keys: usize },
+    /// The evaluation has been suspended, and needs these partial results.
+    Aggregate { target: Target, shape: Shape },
+}
+
+pub(crate) struct ClusterShards {
+    pub(crate) reader: ClusterReader,
+    pub(crate) handover: Mutex<Option<Handover>>,
+    /// The answers for suspended evaluations.
+    answers: Mutex<Vec<(ShardRequest, Fetched<Vec<Row>>)>>,
+    pub(crate) may_deliver: AtomicBool,
+}
+
+fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
+    let values = |request: &ShardRequest| -> Vec<Vec<_>> {
+        request.variables.iter().map(|(_, values)| values.iter().map(value_to_wire).collect()).collect()
+    };
+    one.operator == other.operator && one.collection == other.collection && values(one) == values(other)
+}
+
+impl DocumentStream for Selection<'_> {
+    fn next(&mut self) -> Result<Option<Node>> {
+        self.next_document().map_err(|error| self.reader.query_error(error))
+    }
+}
+
+impl ClusterShards {
+    pub(crate) fn new(reader: ClusterReader) -> Self {
+        Self { reader, handover: Mutex::default(), answers: Mutex::default(), may_deliver: AtomicBool::new(true) }
+    }
+
+    /// Gets the answer for the next replay.
+    pub(crate) async fn answer(&self, target: Target, shape: &Shape) {
+        let rows = self.reader.partial_rows(&target, shape).await;
+        self.answers.lock().push((target.request, rows));
+    }
+
+    fn wait<T>(&self, work: impl Future<Output = Fetched<T>>) -> Result<T> {
+        self.reader.runtime.block_on(work).map_err(|error| self.reader.query_error(error))
+    }
+
+    fn pushed_target(&self, request: &ShardRequest) -> Result<Option<Target>> {
+        let container = self.reader.container_of(request.collection.as_deref())?;
+        self.wait(self.reader.pushed_target(&container, request))
+    }
+
+    /// `None` if the coordinator should evaluate the operator itself, and find out whether the error is the query's.
+    fn pushed<T>(&self, request: &ShardRequest, result: Fetched<T>) -> Result<Option<T>> {
+        let is_join = request.fragment.as_ref().is_some_and(|fragment| !fragment.joined().is_empty());
+        match result {
+            Err(error @ CoordinatorError::Query { .. }) if is_join || is_static_error(&error) => Ok(None),
+            Err(CoordinatorError::Query { code, message, place }) => {
+                Err(self.reader.placed_error(&code, message, place))
+            }
+            result => result.map(Some).map_err(|error| self.reader.query_error(error)),
+        }
+    }
+}
+
+impl Shards for ClusterShards {
+    fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
+        let reader = &self.reader;
+        let container = reader.container_of(request.collection.as_deref())?;
+        let selection =
+            self.wait(async { Selection::start(reader, reader.target(&container, request).await?).await })?;
+        reader.statistics.lock().work = Some(Work::Coordinator);
+        reader.has_fetched.store(true, Ordering::Relaxed);
+        Ok(Box::new(selection))
+    }
+
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<Vec<Row>>> {
+        let (answer, replays) = {
+            let answers = self.answers.lock();
+            (answers.iter().find(|(known, _)| is_same(known, request)).map(|(_, rows)| rows.clone()), answers.len())
+        };
+        if let Some(rows) = answer {
+            return self.pushed(request, rows);
+        }
+        let Some(target) = self.pushed_target(request)? else { return Ok(None) };
+        if replays < REPLAYS_MAX && steps <= REPLAYED_STEPS_MAX && !self.reader.has_fetched.load(Ordering::Relaxed) {
+            *self.handover.lock() = Some(Handover::Aggregate { target, shape: shape.clone() });
+            return Err(Limit::Cancelled.exceeded("the evaluation waits for the shards"));
+        }
+        self.pushed(request, self.reader.runtime.block_on(self.reader.partial_rows(&target, shape)))
+    }
+
+    fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {
+        let Some(target) = self.pushed_target(request)? else { return Ok(None) };
+        // Neighbouring pages then share a compiled fragment.
+        let granularity = (limit.checked_next_power_of_two().unwrap_or(u64::MAX) / 16).max(1);
+        let limit = limit.checked_next_multiple_of(granularity).unwrap_or(limit);
+        let ranking = FragmentRequest { sort_keys, ..self.reader.fragment_request(&target, Output::Keys, Some(limit)) };
+        self.pushed(request, self.reader.runtime.block_on(self.reader.ranked_tuples(&target, ranking)))
+    }
+
+    fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
+        let reader = &self.reader;
+        let name = reader.container_of(request.collection.as_deref())?;
+        let container =
+            self.wait(async { reader.find_container(&phoenixmldb_types::ContainerName::parse(&name)?).await })?;
+        let documents = self.wait(reader.named_documents(&container, tuples))?;
+        reader.has_fetched.store(true, Ordering::Relaxed);
+        let roots = documents.into_iter().map(|(shard, document)| reader.root_of_selected(&container, shard, document));
+        roots.collect::<Fetched<_>>().map_err(|error| reader.query_error(error))
+    }
+
+    fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
+        let target = if self.may_deliver.load(Ordering::Relaxed) { self.pushed_target(request)? } else { None };
+        Ok(target.map(|target| *self.handover.lock() = Some(Handover::Result { target, sort_keys })).is_some())
+    }
+
+    fn size_bytes(&self, collection: &str) -> Option<u64> {
+        self.reader.runtime.block_on(self.reader.container_bytes(collection))
+    }
+}

@@ -1,0 +1,199 @@
+//! Lets the shards compute for an operator: partial aggregates, the documents of a page, or the whole result.
+
+use super::Evaluator;
+use super::context::Env;
+use super::sorting::sorted_order;
+use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
+use crate::compile::plan::Plan;
+use crate::shards::{Column, RankedTuple, Row, Shape, ShardRequest};
+use hashbrown::{HashMap, HashSet};
+use phoenixmldb_xdm::atomic::parse_double;
+use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::function::Array;
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, size};
+
+/// The positions that a page may use, counted from 0.
+type Positions = std::ops::Range<u64>;
+
+/// Concatenates partial groups with the same keys, which leaves less for `group by` to do. Keys other than texts can be
+/// equal without looking alike, so such groups stay as they are.
+fn merge_groups(rows: Vec<Row>, columns: &[Column]) -> Vec<Row> {
+    let keys = columns.iter().take_while(|column| **column == Column::Key).count();
+    let is_text = |key: &Vec<Atomic>| matches!(key[..], [] | [Atomic::String(..)]);
+    if keys == 0 || columns.contains(&Column::CollatedKey) || !rows.iter().all(|row| row.iter().take(keys).all(is_text))
+    {
+        return rows;
+    }
+    let mut places = HashMap::new();
+    let mut groups: Vec<Row> = Vec::new();
+    for row in rows {
+        let texts: Vec<_> = row.iter().take(keys).map(|key| key.first().map(Atomic::to_str)).collect();
+        let place = *places.entry(texts).or_insert(groups.len());
+        match groups.get_mut(place) {
+            Some(group) => group.iter_mut().zip(row).skip(keys).for_each(|(all, more)| all.extend(more)),
+            None => groups.push(row),
+        }
+    }
+    groups
+}
+
+/// Whether the keys of each column are of one kind. Otherwise their order depends on tuples that shards have left out.
+fn are_uniform(columns: &[Vec<Option<Atomic>>]) -> bool {
+    let kind =
+        |value: &Atomic| if value.as_text().is_some() { AtomicType::String } else { value.type_of().primitive() };
+    columns.iter().all(|column| column.iter().flatten().map(kind).collect::<HashSet<_>>().len() <= 1)
+}
+
+impl Evaluator {
+    /// The request for an operator's fragment. `None`: the operator is better or only evaluated here.
+    fn pushed_request(&mut self, access: &Access, remote: &Remote, env: &mut Env) -> Result<Option<ShardRequest>> {
+        if self.dynamic.resolver.shards().is_none() {
+            return Ok(None);
+        }
+        // For a few documents, looking up their keys is cheaper than broadcasting the other inputs of the join.
+        let is_local = match remote.fragment.joined().is_empty() {
+            true => self.held_documents(access, env)?.is_some(),
+            false => self.is_few(access, env)?,
+        };
+        if is_local { Ok(None) } else { self.request(access, remote, env) }
+    }
+
+    /// Whether the host has taken over the result of the query.
+    pub(super) fn deliver(&mut self, delivery: &Delivery, env: &mut Env) -> Result<bool> {
+        let request = self.pushed_request(&delivery.access, &delivery.remote, env)?;
+        match (request, self.dynamic.resolver.shards()) {
+            (Some(request), Some(shards)) => shards.deliver(&request, delivery.sort_keys),
+            _ => Ok(false),
+        }
+    }
+
+    /// The partial results of the shards, in the form that the body of the scan would give them.
+    pub(super) fn partial_results(
+        &mut self,
+        access: &Access,
+        remote: &Remote,
+        shape: &Shape,
+        env: &mut Env,
+    ) -> Result<Option<Sequence>> {
+        let request = self.pushed_request(access, remote, env)?;
+        let (Some(request), Some(shards)) = (request, self.dynamic.resolver.shards()) else { return Ok(None) };
+        let Some(rows) = shards.partial_results(&request, shape, self.dynamic.budget.spent())? else { return Ok(None) };
+        self.charge(rows.len())?;
+        self.hold(rows.iter().flatten().flatten().map(|value| size::ITEM_BYTES + size::of_atomic(value)).sum())?;
+        let sequence = |values: Vec<Atomic>| values.into_iter().map(Item::Atomic).collect::<Sequence>();
+        Ok(Some(match shape {
+            Shape::Columns(columns) => {
+                let array = |row: Row| Item::Function(Array::new(row.into_iter().map(sequence).collect()).into());
+                merge_groups(rows, columns).into_iter().map(array).collect()
+            }
+            Shape::Aggregate | Shape::Exists | Shape::Distinct => {
+                sequence(rows.into_iter().flatten().flatten().collect())
+            }
+        }))
+    }
+
+    /// A bound of a page. `None`: it is not a number, and the query will find out what that means.
+    fn page_bound(&mut self, bound: &Plan, env: &mut Env) -> Result<Option<f64>> {
+        let number = match self.speculate(bound, env)?.and_then(|value| value.single()) {
+            Some(Item::Atomic(Atomic::Untyped(text))) => parse_double(&text),
+            Some(Item::Atomic(value)) if value.type_of().is_numeric() => value.to_double(),
+            _ => None,
+        };
+        Ok(number.filter(|number| number.is_finite()))
+    }
+
+    /// Bounds are rounded outwards, because `fn:subsequence` rounds and comparisons with `position()` do not.
+    pub(crate) fn page_positions(&mut self, page: &Page, env: &mut Env) -> Result<Option<Positions>> {
+        let first = match &page.first {
+            Some(first) => self.page_bound(first, env)?,
+            None => Some(1.0),
+        };
+        let (Last::Position(bound) | Last::Length(bound)) = &page.last;
+        let (Some(first), Some(bound)) = (first, self.page_bound(bound, env)?) else { return Ok(None) };
+        let last = match page.last {
+            Last::Position(_) => bound.ceil(),
+            Last::Length(_) => first.ceil() + bound.ceil() - 1.0,
+        };
+        // These casts saturate.
+        Ok(Some((first.floor() - 1.0) as u64..last as u64))
+    }
+
+    /// A sequence that has the right items at the positions of the page.
+    pub(super) fn page(&mut self, scan: &Scan, page: &Page, env: &mut Env) -> Result<Sequence> {
+        let positions = self.page_positions(page, env)?;
+        if let (Some(positions), Some(remote)) = (&positions, &page.remote) {
+            // The first matches of a condition arrive with one request instead of two.
+            let is_lookup = page.order.is_empty() && positions.start == 0 && scan.access.has_condition;
+            if !is_lookup && let Some(items) = self.ranked_page(scan, page, remote, positions, env)? {
+                return Ok(items);
+            }
+        }
+        if page.order.is_empty() {
+            let mut missing =
+                positions.map_or(usize::MAX, |positions| usize::try_from(positions.end).unwrap_or(usize::MAX));
+            return self.scan_until(scan, missing, env, &mut |items| {
+                missing = missing.saturating_sub(items.len());
+                missing == 0
+            });
+        }
+        let mut batches = Vec::new();
+        self.each_batch(scan, usize::MAX, env, &mut |_, env| {
+            batches.push(env.slots[scan.slot].clone());
+            Ok(true)
+        })?;
+        let documents = self.concat(batches)?;
+        self.over_documents(scan, documents, env)
+    }
+
+    /// Ranks the tuples on the shards, and evaluates the body over the documents of the page alone.
+    fn ranked_page(
+        &mut self,
+        scan: &Scan,
+        page: &Page,
+        remote: &Remote,
+        positions: &Positions,
+        env: &mut Env,
+    ) -> Result<Option<Sequence>> {
+        let request = self.pushed_request(&scan.access, remote, env)?;
+        let resolver = self.dynamic.resolver.clone();
+        let (Some(request), Some(shards)) = (request, resolver.shards()) else { return Ok(None) };
+        let Some(tuples) = shards.first_tuples(&request, page.order.len(), positions.end.max(1))? else {
+            return Ok(None);
+        };
+        let mut columns = vec![Vec::with_capacity(tuples.len()); page.order.len()];
+        for tuple in &tuples {
+            for (column, key) in columns.iter_mut().zip(&tuple.keys) {
+                if key.len() > 1 {
+                    return Err(fail("XPTY0004", format!("expected at most one value, found {}", key.len())));
+                }
+                column.push(key.first().cloned());
+            }
+        }
+        if !are_uniform(&columns) {
+            return Ok(None);
+        }
+        let order = match page.order.is_empty() {
+            true => (0..tuples.len()).collect(),
+            false => sorted_order(columns, &page.order, self.dynamic.implicit_zone(), &|steps| self.charge(steps))?,
+        };
+        let mut before: Vec<&RankedTuple> = Vec::new();
+        let mut inside: Vec<&RankedTuple> = Vec::new();
+        let mut position = 0;
+        for tuple in order.into_iter().map(|index| &tuples[index]).filter(|tuple| tuple.items > 0) {
+            if position >= positions.end {
+                break;
+            }
+            position += tuple.items;
+            if position > positions.start { inside.push(tuple) } else { before.push(tuple) }
+        }
+        // The fetched documents yield their earlier tuples too. Placeholders stand for those of all other documents.
+        let fetched: HashSet<&str> = inside.iter().map(|tuple| tuple.document.as_str()).collect();
+        let skipped = before.iter().filter(|tuple| !fetched.contains(tuple.document.as_str()));
+        let skipped = usize::try_from(skipped.map(|tuple| tuple.items).sum::<u64>()).unwrap_or(usize::MAX);
+        self.hold(size::places(skipped))?;
+        let placeholders: Sequence = std::iter::repeat_n(Item::integer(0), skipped).collect();
+        let documents = shards.documents_of(&request, &inside)?.into_iter().map(Item::Node).collect();
+        let items = self.over_documents(scan, documents, env)?;
+        self.concat(vec![placeholders, items]).map(Some)
+    }
+}

@@ -1,0 +1,82 @@
+//! Fragments: the parts of a query that shards evaluate.
+//!
+//! A fragment is XQuery text, printed from the plan, so that nodes of different releases can run each other's fragments.
+
+use crate::syntax::ast::Span;
+use phoenixmldb_xdm::error::{ERROR_NAMESPACE, Error};
+use phoenixmldb_xdm::{QName, Str};
+use std::borrow::Cow;
+
+/// Namespace of the variables that a fragment is given, and of its pragmas.
+pub const FRAGMENT_NAMESPACE: &str = "urn:phoenixmldb:fragment";
+
+/// Stands for the number in a `first` pragma. It has room for any limit, so that filling it in moves no offset.
+pub(crate) const LIMIT_PLACEHOLDER: &str = "00000000000000000000";
+
+/// A path of child steps from the root of a document, which may end in an attribute.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct KeyPath {
+    /// Names of the elements, starting with the root element.
+    pub elements: Vec<QName>,
+    /// The attribute of the last element.
+    pub attribute: Option<QName>,
+}
+
+/// An error whose code is written as `FORG0001` or `Q{uri}local`.
+#[must_use]
+pub fn error_with_code(code: &str, message: String) -> Box<Error> {
+    let code = match code.strip_prefix("Q{").and_then(|rest| rest.rsplit_once('}')) {
+        Some((uri, local)) => QName::new("", uri, local),
+        None => QName::new("err", ERROR_NAMESPACE, code),
+    };
+    Box::new(Error::named(code, message))
+}
+
+/// The text of a fragment, and the way back from positions in it to the query.
+#[derive(Debug)]
+pub struct Fragment {
+    pub(crate) text: String,
+    /// Offset of the body, behind the prolog.
+    pub(crate) body_offset: usize,
+    /// Offset of the [`LIMIT_PLACEHOLDER`], if there is one.
+    pub(crate) limit_offset: Option<usize>,
+    /// Names of the external variables.
+    pub(crate) parameters: Vec<Str>,
+    pub(crate) joined: Vec<String>,
+    /// The offset of each expression in ascending order, with its place in the query.
+    pub(crate) origins: Vec<(usize, Span)>,
+}
+
+impl Fragment {
+    /// The text to send. `limit` is the number of items that a page needs from each shard.
+    #[must_use]
+    pub fn text(&self, limit: Option<u64>) -> Cow<'_, str> {
+        let (Some(limit), Some(offset)) = (limit, self.limit_offset) else { return Cow::Borrowed(&self.text) };
+        let width = LIMIT_PLACEHOLDER.len();
+        Cow::Owned(format!("{}{limit:<width$}{}", &self.text[..offset], &self.text[offset + width..]))
+    }
+
+    /// The other containers that the fragment reads, in the order of their variables. Its own container stands for the
+    /// documents of the same shard.
+    #[must_use]
+    pub fn joined(&self) -> &[String] {
+        &self.joined
+    }
+
+    /// The error of the query for one that a shard reports at an offset in the fragment.
+    #[must_use]
+    pub fn error(&self, code: &str, message: String, offset: Option<u32>) -> Box<Error> {
+        let error = error_with_code(code, message);
+        let origin = offset.and_then(|offset| self.origins.iter().find(|(start, _)| *start >= offset as usize));
+        match origin {
+            Some((_, span)) => error.at(span.start, span.end),
+            None => error,
+        }
+    }
+
+    /// The body without the prolog and with short names, for people.
+    pub(crate) fn summary(&self) -> String {
+        let body = self.text[self.body_offset..].replacen(LIMIT_PLACEHOLDER, "N", 1);
+        body.replace(&format!("Q{{{FRAGMENT_NAMESPACE}}}"), "")
+    }
+}

@@ -1,0 +1,151 @@
+//! Splits `group by` into partial groups, which hold aggregates instead of tuples, and their combination.
+//!
+//! ```text
+//!  for $o in collection('c')/o group by $k := $o/@k return count($o)
+//!  ─►  for $t in scan(for $o in … group by $k := $o/@k return [$k, count($o)]) group by $k := $t?1 return sum($t?2)
+//! ```
+//!
+//! Soundness: the tuples distribute over the collection, and after the grouping their variables are used only as the
+//! input of an aggregate's distributive operand, which reads no other variable of the expression. Partial groups are in
+//! document order, so groups keep the order in which they first appear. A partial aggregate may fail for a group that the
+//! query would have skipped, so after an error the original expression is evaluated.
+
+use super::aggregates::Aggregate;
+use super::distributive::{Yields, input_of};
+use super::expressions::{bound_slots, call, flwor, for_clause, local, member, take, uses_focus};
+use super::extract::Shipment;
+use super::state::Planner;
+use crate::compile::operators::{Choice, Mode, Test};
+use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot};
+use crate::compile::{children_mut, dependencies, reads};
+use crate::context::CODEPOINT_COLLATION;
+use crate::shards::{Column, Shape};
+use crate::stack::deeper;
+use std::collections::HashSet;
+
+/// Collects the aggregates that follow a grouping.
+struct Aggregates {
+    /// The variables that hold the values of all tuples of a group.
+    grouped: Vec<Slot>,
+    /// The variables that hold nodes of the documents.
+    own: Vec<Slot>,
+    /// All variables of the FLWOR expression.
+    bound: HashSet<Slot>,
+    /// Holds the partial groups of a group.
+    parts: Slot,
+    columns: Vec<(Column, Plan)>,
+}
+
+impl Planner {
+    pub(super) fn plan_groups(&mut self, plan: &mut Plan) -> bool {
+        let Op::Flwor(clauses, _) = &plan.op else { return false };
+        let is_grouped = self.blocking_clause(clauses).is_some_and(|at| matches!(clauses[at], Clause::GroupBy { .. }));
+        let Some((test, then)) = is_grouped.then(|| self.split_groups(plan)).flatten() else { return false };
+        let Op::Flwor(clauses, result) = &mut plan.op else { unreachable!("matched above") };
+        self.plan_clauses(clauses, result);
+        plan.op = Op::Choose(Box::new(Choice { test, then, otherwise: take(plan) }));
+        true
+    }
+
+    /// The computation of the partial groups, and the rest of the expression.
+    fn split_groups(&mut self, original: &Plan) -> Option<(Test, Plan)> {
+        let mut plan = self.copy(original).filter(|plan| !self.declarations.traits(plan).updates)?;
+        let bound = bound_slots(&mut plan).into_iter().collect();
+        let Op::Flwor(mut before, result) = plan.op else { return None };
+        let at = self.blocking_clause(&before)?;
+        let own = self.own_variables(&before[..at], &self.collection_input())?;
+        let behind = before.split_off(at + 1);
+        let Clause::GroupBy { keys, others: grouped } = before.pop()? else { return None };
+        let Clause::For { slot: first, .. } = before[0] else { return None };
+        if keys.iter().any(|key| key.shadowed) || !own.contains(&first) {
+            return None;
+        }
+        let column =
+            |key: &GroupKey| (if key.collation.is_some() { Column::CollatedKey } else { Column::Key }, local(key.slot));
+        let columns = keys.iter().map(column).collect();
+        let mut aggregates = Aggregates { grouped, own, bound, parts: self.new_slot(), columns };
+        let mut rest = Plan::from(Op::Flwor(behind, result));
+        self.replace_aggregates(&mut rest, &mut aggregates);
+        let Aggregates { mut grouped, parts, columns, .. } = aggregates;
+        if grouped.iter().any(|slot| reads(&rest, *slot).0 > 0) {
+            return None;
+        }
+
+        let regrouped = |(index, key): (usize, &GroupKey)| GroupKey {
+            value: member(local(parts), index),
+            declared_type: None,
+            ..key.clone()
+        };
+        let regrouped = Clause::GroupBy { keys: keys.iter().enumerate().map(regrouped).collect(), others: vec![parts] };
+        let (shape, members): (Vec<Column>, Vec<Plan>) = columns.into_iter().unzip();
+        grouped.retain(|slot| *slot != first);
+        before.push(Clause::GroupBy { keys, others: [vec![first], grouped].concat() });
+        // The keys are bound again by the second grouping.
+        let partial = self.renamed(flwor(before, Plan::from(Op::SquareArray(members))));
+        let detached = self.detach(partial, None);
+        let mut shipped = detached.body.clone();
+        if let Op::Flwor(clauses, result) = &mut shipped.op
+            && let (Clause::For { slot, .. }, Op::SquareArray(members)) = (&clauses[0], &mut result.op)
+        {
+            // Tells the shard in which document the group first appears.
+            members.push(call("head", vec![local(*slot)], &self.declarations.context));
+        }
+        let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("merge")));
+        let scan = self.scan(detached, Mode::Partial(Shape::Columns(shape), remote));
+
+        let Op::Flwor(mut behind, mut result) = rest.op else { unreachable!("built above") };
+        for clause in &mut behind {
+            if let Clause::OrderBy { bound, .. } = clause {
+                bound.push(parts);
+            }
+        }
+        let all = self.new_slot();
+        behind.splice(..0, [for_clause(parts, local(all)), regrouped]);
+        self.plan_clauses(&mut behind, &mut result);
+        Some((Test::Succeeds(all, scan), Plan { op: Op::Flwor(behind, result), span: original.span }))
+    }
+
+    fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates) {
+        let context = self.context_of(plan);
+        let span = plan.span;
+        // A later grouping would have to carry the partial groups along.
+        if matches!(&plan.op, Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { .. })))
+        {
+            return;
+        }
+        if let Some((aggregate, operand)) = Aggregate::of(&mut plan.op)
+            && self.is_per_tuple(operand, found)
+        {
+            let column = match aggregate {
+                Aggregate::Count | Aggregate::Sum => Column::Sum,
+                Aggregate::Min if context.default_collation == CODEPOINT_COLLATION => Column::Min,
+                Aggregate::Max if context.default_collation == CODEPOINT_COLLATION => Column::Max,
+                _ => Column::Listed,
+            };
+            // The order of distinct values depends on how the documents of the shards interleave.
+            if aggregate != Aggregate::Distinct {
+                let partial = Plan { span, ..self.partial(aggregate, take(operand), &context) };
+                self.combine(plan, member(local(found.parts), found.columns.len()));
+                found.columns.push((column, partial));
+                return;
+            }
+        }
+        children_mut(&mut plan.op, &mut |child, _| deeper(|| self.replace_aggregates(child, found)));
+    }
+
+    /// Whether an operand distributes over one grouped variable, and means the same before the grouping.
+    fn is_per_tuple(&self, operand: &mut Plan, found: &Aggregates) -> bool {
+        let input = |plan: &Plan| match plan.op {
+            Op::Local(slot) if found.grouped.contains(&slot) => {
+                Some(if found.own.contains(&slot) { Yields::OwnNodes } else { Yields::Anything })
+            }
+            _ => None,
+        };
+        if self.distributes(operand, &input).is_none() || uses_focus(operand) {
+            return false;
+        }
+        let Op::Local(slot) = input_of(operand).op else { return false };
+        reads(operand, slot).0 == 1
+            && dependencies(operand).free.iter().all(|free| *free == slot || !found.bound.contains(free))
+    }
+}

@@ -1,0 +1,222 @@
+//! Brings expressions over collections into one form, in which the collection is the innermost first operand.
+//!
+//! ```text
+//!  let $all := collection('c')/o return $all[@id = 1]    ─►  collection('c')/o[@id = 1]
+//!  (let $k := … return collection('c')/o[@id = $k])/a    ─►  let $k := … return collection('c')/o[@id = $k]/a
+//!  some $o in collection('c')/o satisfies …              ─►  exists(for $o in collection('c')/o where … return 1)
+//! ```
+//!
+//! Soundness: a variable is replaced only by an expression that has no effects and does not use the focus, and only
+//! outside of `try`. An expression that constructs nodes is moved only to a place that is evaluated at most once. A
+//! binding moves outwards only from an operand that is always evaluated, under the same focus.
+
+use super::expressions::{are_conditions, flwor, integer, is_pinned, take, uses_focus, uses_position};
+use super::state::Planner;
+use super::static_types::is_nodes;
+use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
+use crate::compile::{Scope, children, children_mut, dependencies, reads};
+use crate::context::FN_NAMESPACE;
+use crate::stack::deeper;
+use phoenixmldb_xdm::AtomicType;
+use phoenixmldb_xdm::types::{ItemType, SequenceType};
+
+/// The functions for whose first argument there is an operator.
+const PLANNED_FUNCTIONS: [&str; 8] = ["avg", "data", "distinct-values", "head", "max", "min", "subsequence", "sum"];
+
+/// The operand that an operation evaluates first, if the planner looks for a collection there.
+fn first_operand(op: &mut Op) -> Option<&mut Plan> {
+    match op {
+        Op::Path(Some(first), _)
+        | Op::Filter(first, _)
+        | Op::SimpleMap(first, _)
+        | Op::Convert(first, _)
+        | Op::Count(first)
+        | Op::Exists(first, _) => Some(first),
+        Op::CallBuiltin(builtin, arguments, _)
+            if builtin.entry.namespace == FN_NAMESPACE && PLANNED_FUNCTIONS.contains(&builtin.entry.local) =>
+        {
+            arguments.first_mut()
+        }
+        Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _) => match clauses.first_mut()? {
+            Clause::For { input, .. } => Some(input),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+pub(super) fn is_read_under_try(plan: &Plan, slot: Slot) -> bool {
+    let mut found = false;
+    children(&plan.op, &mut |child, scope| {
+        found = found
+            || if scope == Scope::Caught {
+                reads(child, slot).0 > 0
+            } else {
+                deeper(|| is_read_under_try(child, slot))
+            };
+    });
+    found
+}
+
+/// Turns the first clause of a FLWOR expression into a binding around it, if it is a `let` that is not grouped.
+fn lift_leading_let(plan: &mut Plan) {
+    let Op::Flwor(clauses, result) = &mut plan.op else { return };
+    let Some(Clause::Let { slot, .. }) = clauses.first() else { return };
+    if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { others, .. } if others.contains(slot))) {
+        return;
+    }
+    let Clause::Let { slot, declared_type, value } = clauses.remove(0) else { unreachable!("matched above") };
+    for clause in clauses.iter_mut() {
+        if let Clause::OrderBy { bound, .. } = clause {
+            bound.retain(|bound| *bound != slot);
+        }
+    }
+    let rest = Plan { span: plan.span, ..flwor(std::mem::take(clauses), take(result)) };
+    plan.op = Op::Let(slot, declared_type, Box::new(value), Box::new(rest));
+}
+
+impl Planner {
+    pub(super) fn normalize(&mut self, plan: &mut Plan) {
+        lift_leading_let(plan);
+        match &mut plan.op {
+            Op::Let(slot, declared, value, body) => {
+                deeper(|| self.normalize(value));
+                *plan = self.bind(*slot, declared.take(), take(value), take(body));
+                return;
+            }
+            Op::Flwor(clauses, result) => self.substitute_clauses(clauses, result),
+            _ => {}
+        }
+        children_mut(&mut plan.op, &mut |child, _| deeper(|| self.normalize(child)));
+        self.normalize_operation(plan);
+    }
+
+    /// `let $slot := value return body`, in which only the value has been normalized.
+    fn bind(&mut self, slot: Slot, declared: Option<SequenceType>, mut value: Plan, mut body: Plan) -> Plan {
+        if let Op::Let(_, _, _, inner) = &mut value.op {
+            **inner = deeper(|| self.bind(slot, declared, take(inner), body));
+            return value;
+        }
+        let declared = declared.filter(|declared| !self.type_of(&value).is_subtype_of(declared));
+        let is_substituted = declared.is_none() && self.substitute_collection(slot, &value, &mut body);
+        deeper(|| self.normalize(&mut body));
+        if is_substituted { body } else { Plan::from(Op::Let(slot, declared, Box::new(value), Box::new(body))) }
+    }
+
+    /// Whether the value of a variable could be evaluated wherever the variable is read.
+    pub(super) fn is_movable(&self, slot: Slot, value: &Plan, body: &Plan) -> bool {
+        let traits = self.declarations.traits(value);
+        traits.reads_collections
+            && self.is_planned_sequence(value)
+            && !(traits.has_effects || traits.updates || uses_focus(value))
+            && !(is_pinned(body, slot) || is_read_under_try(body, slot))
+    }
+
+    /// Replaces a variable that only names a collection, or that is read in one place.
+    fn substitute_collection(&mut self, slot: Slot, value: &Plan, body: &mut Plan) -> bool {
+        if !self.is_movable(slot, value, body) {
+            return false;
+        }
+        let (count, is_once) = reads(body, slot);
+        let is_wanted =
+            count > 0 && self.is_whole_collection(value) || count == 1 && (is_once || dependencies(value).pure);
+        is_wanted && self.substitute(body, slot, value)
+    }
+
+    /// The same for the `let` clauses within a FLWOR expression.
+    fn substitute_clauses(&mut self, clauses: &mut Vec<Clause>, result: &mut Plan) {
+        let mut at = 0;
+        while at < clauses.len() {
+            at += 1;
+            let Clause::Let { slot, declared_type: None, value } = &clauses[at - 1] else { continue };
+            // Grouping changes the values of the variables that the expression reads.
+            let is_regrouped = || clauses[at..].iter().any(|clause| matches!(clause, Clause::GroupBy { .. }));
+            if !self.is_whole_collection(value) || !dependencies(value).free.is_empty() && is_regrouped() {
+                continue;
+            }
+            let (slot, value) = (*slot, value.clone());
+            let mut rest = Plan::from(Op::Flwor(clauses.split_off(at), Box::new(take(result))));
+            if self.substitute_collection(slot, &value, &mut rest) {
+                clauses.pop();
+                at -= 1;
+            }
+            let Op::Flwor(behind, last) = rest.op else { unreachable!("built above") };
+            clauses.extend(behind);
+            *result = *last;
+        }
+    }
+
+    /// Normalizes an operation whose operands have been normalized.
+    fn normalize_operation(&mut self, plan: &mut Plan) {
+        if let Some(first) = first_operand(&mut plan.op)
+            && matches!(first.op, Op::Let(..))
+            && self.declarations.traits(first).reads_collections
+        {
+            let mut binding = take(first);
+            let Op::Let(_, _, _, body) = &mut binding.op else { unreachable!("matched above") };
+            *first = take(body);
+            deeper(|| self.normalize_operation(plan));
+            **body = take(plan);
+            *plan = binding;
+            return;
+        }
+        match &mut plan.op {
+            Op::Path(base, steps) => {
+                for step in steps.iter_mut() {
+                    if let Step::Axis { predicates, .. } = step {
+                        self.classify(predicates);
+                    }
+                }
+                if let Some(Plan { op: Op::Path(inner_base, inner_steps), .. }) = base.as_deref_mut()
+                    && matches!(inner_steps.last(), Some(Step::Axis { .. }))
+                {
+                    steps.splice(..0, std::mem::take(inner_steps));
+                    *base = inner_base.take();
+                }
+            }
+            Op::Filter(base, predicates) => {
+                self.classify(predicates);
+                // Conditions can be checked document by document, but positions count over all documents.
+                let conditions =
+                    predicates.iter().take_while(|first| are_conditions(std::slice::from_ref(first))).count();
+                if conditions > 0 && conditions < predicates.len() {
+                    let conditions = predicates.drain(..conditions).collect();
+                    **base = Plan { span: base.span, op: Op::Filter(Box::new(take(base)), conditions) };
+                }
+            }
+            Op::Quantified(every, clauses, condition) => {
+                if matches!(clauses.first(), Some(Clause::For { input, .. }) if self.is_driven(input)) {
+                    let condition =
+                        if *every { Plan::from(Op::Not(Box::new(take(condition)))) } else { take(condition) };
+                    clauses.push(Clause::Where(condition));
+                    plan.op = Op::Exists(Box::new(flwor(std::mem::take(clauses), integer(1))), !*every);
+                }
+            }
+            Op::Not(condition) | Op::Boolean(condition) | Op::If(condition, ..) => self.test_existence(condition),
+            Op::And(conditions) | Op::Or(conditions) => {
+                conditions.iter_mut().for_each(|each| self.test_existence(each))
+            }
+            _ => {}
+        }
+    }
+
+    /// Marks the predicates that are known to be conditions now that functions are inlined.
+    fn classify(&self, predicates: &mut [Predicate]) {
+        for predicate in predicates {
+            if let Predicate::General(plan) = predicate {
+                let known = self.type_of(plan);
+                let is_no_number = is_nodes(&known) || known.item == ItemType::Atomic(AtomicType::Boolean);
+                if is_no_number && !uses_position(plan) {
+                    *predicate = Predicate::Condition(take(plan));
+                }
+            }
+        }
+    }
+
+    /// Nodes in place of a condition only have to exist.
+    fn test_existence(&self, condition: &mut Plan) {
+        if self.is_driven(condition) && is_nodes(&self.type_of(condition)) {
+            *condition = Plan { span: condition.span, op: Op::Exists(Box::new(take(condition)), true) };
+        }
+    }
+}

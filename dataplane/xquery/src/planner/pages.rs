@@ -1,0 +1,185 @@
+//! Finds expressions that use only a range of positions of a sequence over a collection.
+//!
+//! ```text
+//!  subsequence(for $o in collection('c')/o order by $o/@at return …, $start, 20)
+//! ```
+//!
+//! The shards rank their tuples, and only the documents of the page are fetched. The expression that takes the range
+//! stays in place, so its bounds only have to be conservative.
+//!
+//! Soundness: sorting is stable and the tuples distribute over the collection, so the first items of the result are among
+//! the first items of each shard. The consumer must not look at items outside of the range, nor at their number.
+
+use super::delivery::with_sort_keys;
+use super::expressions::{integer, is_call_of, simple_map, take, uses_focus};
+use super::extract::Shipment;
+use super::state::Planner;
+use crate::compile::dependencies;
+use crate::compile::operators::{Last, Mode, Page};
+use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot};
+use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::types::Occurrence;
+
+#[derive(Default)]
+struct Bounds {
+    first: Option<Plan>,
+    last: Option<Last>,
+}
+
+impl Bounds {
+    fn at(position: &Plan) -> Self {
+        Self { first: Some(position.clone()), last: Some(Last::Position(position.clone())) }
+    }
+
+    /// The bounds that a condition puts on a position. `None`: it does anything else.
+    fn of_condition(condition: &Plan, is_position: &dyn Fn(&Plan) -> bool) -> Option<Self> {
+        use compare::Op::{Eq, Ge, Gt, Le, Lt, Ne};
+        match &condition.op {
+            Op::And(parts) => parts.iter().try_fold(Self::default(), |all, part| {
+                let more = Self::of_condition(part, is_position)?;
+                Some(Self { first: all.first.or(more.first), last: all.last.or(more.last) })
+            }),
+            Op::GeneralCompare(op, left, right, _) | Op::ValueCompare(op, left, right, _) => {
+                let is_left = is_position(left);
+                let bound = if is_left { right } else { is_position(right).then_some(left)? };
+                Some(match (op, is_left, &bound.op) {
+                    (Eq, _, Op::Range(first, last)) => {
+                        Self { first: Some(Plan::clone(first)), last: Some(Last::Position(Plan::clone(last))) }
+                    }
+                    (Eq, ..) => Self::at(bound),
+                    (Lt | Le, true, _) | (Gt | Ge, false, _) => {
+                        Self { first: None, last: Some(Last::Position(Plan::clone(bound))) }
+                    }
+                    (Gt | Ge, true, _) | (Lt | Le, false, _) => Self { first: Some(Plan::clone(bound)), last: None },
+                    (Ne, ..) => return None,
+                })
+            }
+            _ => None,
+        }
+    }
+
+    /// The bounds of a `where` clause on a counter. Only the last one is of use, because earlier tuples are counted.
+    fn of_counter(clause: Option<&Clause>, counter: Slot, bound_here: &[Slot]) -> Option<Self> {
+        let Clause::Where(condition) = clause? else { return None };
+        let bounds = Self::of_condition(condition, &|plan| matches!(plan.op, Op::Local(slot) if slot == counter))?;
+        let Last::Position(last) = bounds.last? else { return None };
+        let is_known_before = dependencies(&last).free.iter().all(|slot| !bound_here.contains(slot));
+        is_known_before.then_some(Self { first: None, last: Some(Last::Position(last)) })
+    }
+}
+
+/// The sequence of which an expression takes a range.
+fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
+    let (is_head, is_subsequence) = (is_call_of(plan, "head"), is_call_of(plan, "subsequence"));
+    match &mut plan.op {
+        Op::CallBuiltin(_, arguments, _) => match &mut arguments[..] {
+            [sequence, range @ ..] => match range {
+                [] if is_head => Some((sequence, Bounds::at(&integer(1)))),
+                [first, length] if is_subsequence => {
+                    Some((sequence, Bounds { first: Some(first.clone()), last: Some(Last::Length(length.clone())) }))
+                }
+                _ => None,
+            },
+            _ => None,
+        },
+        Op::Filter(sequence, predicates) => {
+            let bounds = match predicates.first()? {
+                Predicate::Position(position) => Bounds::at(&integer(*position)),
+                Predicate::General(position) if !uses_focus(position) => Bounds::at(position),
+                Predicate::General(condition) => {
+                    let reads_focus =
+                        super::expressions::count_where(condition, &|plan| super::expressions::reads_focus(&plan.op));
+                    let compares = super::expressions::count_where(condition, &|plan| matches!(plan.op, Op::Position));
+                    Bounds::of_condition(condition, &|plan| matches!(plan.op, Op::Position))
+                        .filter(|_| reads_focus == compares)?
+                }
+                _ => return None,
+            };
+            Some((sequence, bounds))
+        }
+        Op::Flwor(clauses, _) => {
+            let (Clause::For { slot, allowing_empty: false, position: Some(position), input, .. }, rest) =
+                clauses.split_first_mut()?
+            else {
+                return None;
+            };
+            Some((input, Bounds::of_counter(rest.first(), *position, &[*slot, *position])?))
+        }
+        _ => None,
+    }
+}
+
+impl Planner {
+    pub(super) fn plan_page(&mut self, plan: &mut Plan) -> bool {
+        if self.plan_counted_page(plan) {
+            return true;
+        }
+        let Some((sequence, bounds)) = sliced(plan) else { return false };
+        let sorted_at = if let Op::Flwor(clauses, _) = &sequence.op { self.blocking_clause(clauses) } else { None };
+        let is_sorted = |at: usize| {
+            matches!(&sequence.op, Op::Flwor(clauses, _) if matches!(clauses[at], Clause::OrderBy { .. })
+                && clauses[at + 1..].iter().all(|clause| matches!(clause, Clause::Let { .. })))
+        };
+        if !sorted_at.map_or_else(|| self.is_driven(sequence), is_sorted) {
+            return false;
+        }
+        self.page_of(sequence, bounds, sorted_at, false);
+        // The scan has been planned, and the other operands are next.
+        false
+    }
+
+    /// `for … order by … count $n where $n le 10 return …` is a page of its own tuples.
+    fn plan_counted_page(&mut self, plan: &mut Plan) -> bool {
+        let bound_here = match &plan.op {
+            Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::Count(_))) => {
+                super::expressions::bound_slots(plan)
+            }
+            _ => return false,
+        };
+        let Op::Flwor(clauses, _) = &plan.op else { return false };
+        let Some(at) = self.blocking_clause(clauses) else { return false };
+        let [Clause::OrderBy { .. }, Clause::Count(counter), rest @ ..] = &clauses[at..] else { return false };
+        Bounds::of_counter(rest.first(), *counter, &bound_here)
+            .is_some_and(|bounds| self.page_of(plan, bounds, Some(at), true))
+    }
+
+    /// Replaces a sequence with the scan of a page. `counts_tuples` says that the positions are those of its tuples.
+    fn page_of(&mut self, sequence: &mut Plan, bounds: Bounds, sorted_at: Option<usize>, counts_tuples: bool) -> bool {
+        let Bounds { mut first, last: Some(mut last) } = bounds else { return false };
+        let (Last::Position(last_bound) | Last::Length(last_bound)) = &mut last;
+        let mut plans: Vec<&mut Plan> = first.iter_mut().chain([last_bound]).collect();
+        let updates = |plan: &Plan| self.declarations.traits(plan).updates;
+        if plans.iter().any(|bound| uses_focus(bound) || updates(bound)) || updates(sequence) && !counts_tuples {
+            return false;
+        }
+        for bound in &mut plans {
+            **bound = self.renamed(take(bound));
+            self.scans(bound, false);
+        }
+        let detached = self.detach(take(sequence), None);
+        let mut shipped = detached.body.clone();
+        let ones = |items: Plan| match counts_tuples || self.type_of(&items).occurrence == Occurrence::One {
+            true => integer(1),
+            false => simple_map(items, integer(1)),
+        };
+        let order = match (sorted_at, &mut shipped.op) {
+            (Some(at), Op::Flwor(clauses, result)) => {
+                if counts_tuples || self.type_of(result).occurrence == Occurrence::One {
+                    clauses.truncate(at + 1);
+                }
+                with_sort_keys(&mut shipped, at, ones).expect("only let clauses follow the sorting")
+            }
+            (None, Op::Flwor(_, result)) => {
+                **result = ones(take(result));
+                Vec::new()
+            }
+            _ => {
+                shipped = simple_map(shipped, integer(1));
+                Vec::new()
+            }
+        };
+        let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("first")));
+        *sequence = self.scan(detached, Mode::Page(Box::new(Page { first, last, order, remote })));
+        true
+    }
+}

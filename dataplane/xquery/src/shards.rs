@@ -1,0 +1,97 @@
+//! What the operators of a planned query ask of a database.
+//!
+//! Only [`Shards::select`] is required. A host may decline any other request, and the operator then computes the same
+//! result from selected documents.
+
+use crate::fragment::{Fragment, KeyPath};
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Atomic, Node, QName};
+use std::sync::Arc;
+
+/// A fragment to run over a collection.
+#[derive(Clone, Debug)]
+pub struct ShardRequest {
+    /// Identifies the operator within its query.
+    pub operator: usize,
+    /// The argument of [`crate::Resolver::collection`].
+    pub collection: Option<String>,
+    /// `None` selects all documents.
+    pub fragment: Option<Arc<Fragment>>,
+    /// Values of the fragment's external variables.
+    pub variables: Vec<(QName, Vec<Atomic>)>,
+    /// If the fragment joins its own collection, one of these paths has to be the shard key.
+    pub self_join_paths: Vec<KeyPath>,
+}
+
+/// How the partial results in a column can be reduced to fewer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Column {
+    /// A grouping key that is compared by codepoints.
+    Key,
+    /// A grouping key with a collation.
+    CollatedKey,
+    /// Counts or sums.
+    Sum,
+    /// Minimums by codepoints.
+    Min,
+    /// Maximums by codepoints.
+    Max,
+    /// Values that can only be concatenated.
+    Listed,
+}
+
+/// The form of the partial results of a fragment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Shape {
+    /// Atomic values of `count`, `sum`, `min` or `max`.
+    Aggregate,
+    /// Truth values, of which any true one decides.
+    Exists,
+    /// Atomic values in document order, of which duplicates may be left out.
+    Distinct,
+    /// Arrays of atomic values, in document order.
+    Columns(Vec<Column>),
+}
+
+/// A partial result. All shapes but [`Shape::Columns`] have one column.
+pub type Row = Vec<Vec<Atomic>>;
+
+/// A tuple that may belong to a page.
+#[derive(Clone, Debug)]
+pub struct RankedTuple {
+    /// Its sort keys.
+    pub keys: Row,
+    /// The number of items that it yields.
+    pub items: u64,
+    /// The name of its document.
+    pub document: String,
+    /// The shard of that document.
+    pub shard: u32,
+}
+
+/// Documents in the order of their collection. Dropping the stream stops the work on the shards.
+pub trait DocumentStream {
+    /// The next document, or `None` after the last one.
+    fn next(&mut self) -> Result<Option<Node>>;
+}
+
+/// The shards of a database. A document has to be the same node in every answer, for as long as the query holds it.
+pub trait Shards {
+    /// At least the documents in which the fragment finds something or raises an error.
+    fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>>;
+
+    /// The partial results of all shards. `steps` is the work that the evaluation has done so far.
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<Vec<Row>>>;
+
+    /// At least the tuples with the first `limit` items of each shard, in document order.
+    fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>>;
+
+    /// The documents of these tuples, in document order and without duplicates.
+    fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>>;
+
+    /// Whether the host takes the fragment's results as those of the query. The evaluation then ends without items.
+    fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool>;
+
+    /// The size of a collection in bytes, if it is known.
+    fn size_bytes(&self, collection: &str) -> Option<u64>;
+}

@@ -1,0 +1,224 @@
+//! Shards in memory, which run the fragments of a planned query on the documents of the model.
+//!
+//! They have no indexes and leave nothing out, so a difference from plain evaluation is a fault of the planner.
+
+use crate::model::Trees;
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str};
+use phoenixmldb_xquery::distribute::{FragmentPlan, Runner, joined_variable};
+use phoenixmldb_xquery::shards::{DocumentStream, RankedTuple, Row, Shape, ShardRequest, Shards};
+use phoenixmldb_xquery::{DynamicContext, NoResolver, PlannedQuery, Resolver};
+use std::sync::{Arc, Mutex};
+
+const SHARDS: usize = 3;
+
+/// What a planned query has asked of the shards.
+#[derive(Clone, Default, Debug)]
+pub struct Cost {
+    /// Documents that were sent to the coordinator.
+    pub documents: usize,
+    pub requests: usize,
+    /// Requests that no index could have answered.
+    pub scans: usize,
+    /// The fragments, for the message of a failed test.
+    pub fragments: Vec<String>,
+}
+
+pub(crate) struct Sharded {
+    trees: Arc<Trees>,
+    cost: Mutex<Cost>,
+    delivered: Mutex<Option<(ShardRequest, usize)>>,
+}
+
+/// The result of a fragment for one document.
+struct Found {
+    name: String,
+    root: Node,
+    items: Result<Sequence>,
+}
+
+fn members(tuple: &Item) -> Vec<Sequence> {
+    let Item::Function(Function::Array(tuple)) = tuple else {
+        panic!("a fragment has yielded an item that is no tuple")
+    };
+    tuple.iter().cloned().collect()
+}
+
+fn atomized(members: &[Sequence]) -> Result<Row> {
+    members.iter().map(Sequence::atomize).collect()
+}
+
+impl Sharded {
+    pub(crate) fn new(trees: Arc<Trees>) -> Self {
+        Self { trees, cost: Mutex::default(), delivered: Mutex::default() }
+    }
+
+    pub(crate) fn cost(&self) -> Cost {
+        self.cost.lock().expect("no panic is caught").clone()
+    }
+
+    fn spend(&self, add: impl FnOnce(&mut Cost)) {
+        add(&mut self.cost.lock().expect("no panic is caught"));
+    }
+
+    /// Panics if the fragment does not compile, which is a fault of the printer.
+    fn runner(&self, request: &ShardRequest) -> Result<Option<Runner>> {
+        self.spend(|cost| cost.requests += 1);
+        let Some(fragment) = &request.fragment else {
+            self.spend(|cost| cost.scans += 1);
+            return Ok(None);
+        };
+        let text = fragment.text(Some(1));
+        let plan = FragmentPlan::analyze(&text).unwrap_or_else(|error| panic!("{text}\n{error}"));
+        self.spend(|cost| {
+            cost.scans += usize::from(plan.conditions(&request.variables, Moment::DEFAULT).is_empty());
+            cost.fragments.push(text.into_owned());
+        });
+        let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));
+        for (name, values) in &request.variables {
+            context.variables.insert(name.clone(), values.iter().cloned().map(Item::Atomic).collect());
+        }
+        for (index, container) in fragment.joined().iter().enumerate() {
+            context.variables.insert(joined_variable(index), self.trees.collection(Some(container))?);
+        }
+        Ok(Some(plan.query.runner(&context)))
+    }
+
+    fn each_document(&self, request: &ShardRequest) -> Result<Vec<Found>> {
+        let mut runner = self.runner(request)?;
+        let run = |(name, root): (&str, &Node)| {
+            let document = Sequence::One(Item::Node(root.clone()));
+            let items = runner.as_mut().map_or(Ok(document.clone()), |runner| runner.run(document));
+            Found { name: name.to_owned(), root: root.clone(), items }
+        };
+        Ok(self.trees.documents(request.collection.as_deref())?.map(run).collect())
+    }
+
+    /// No container has a shard key here, so a container cannot be joined with itself in place.
+    fn accepts(request: &ShardRequest) -> bool {
+        let joined = request.fragment.iter().flat_map(|fragment| fragment.joined());
+        joined.into_iter().all(|container| Some(container) != request.collection.as_ref())
+    }
+
+    /// The result that the query has left to the shards, if it has.
+    pub(crate) fn delivered(&self, planned: &PlannedQuery) -> Result<Option<Sequence>> {
+        let Some((request, sort_keys)) = self.delivered.lock().expect("no panic is caught").take() else {
+            return Ok(None);
+        };
+        let results = self.each_document(&request)?.into_iter().map(|found| found.items).collect::<Result<Vec<_>>>()?;
+        let items = results.iter().flat_map(Sequence::iter);
+        let Some(sorting) = planned.sorting(request.operator) else { return Ok(Some(items.collect())) };
+        let tuples: Vec<Vec<Sequence>> = items.map(|tuple| members(&tuple)).collect();
+        let keys = tuples.iter().map(|tuple| atomized(&tuple[..sort_keys])).collect::<Result<_>>()?;
+        let order = sorting.order(keys, Moment::DEFAULT)?;
+        Ok(Some(order.into_iter().flat_map(|index| tuples[index][sort_keys].iter()).collect()))
+    }
+}
+
+struct Selected<'a> {
+    shards: &'a Sharded,
+    roots: std::vec::IntoIter<Node>,
+}
+
+impl DocumentStream for Selected<'_> {
+    fn next(&mut self) -> Result<Option<Node>> {
+        Ok(self.roots.next().inspect(|_| self.shards.spend(|cost| cost.documents += 1)))
+    }
+}
+
+impl Shards for Sharded {
+    fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
+        let found = self.each_document(request)?.into_iter();
+        let selected = found.filter(|found| !found.items.as_ref().is_ok_and(Sequence::is_empty));
+        let roots: Vec<Node> = selected.map(|found| found.root).collect();
+        Ok(Box::new(Selected { shards: self, roots: roots.into_iter() }))
+    }
+
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, _: u64) -> Result<Option<Vec<Row>>> {
+        if !Self::accepts(request) {
+            return Ok(None);
+        }
+        let mut runner = self.runner(request)?.expect("partial results come from a fragment");
+        let roots: Vec<Item> = self.trees.collection(request.collection.as_deref())?.iter().collect();
+        let mut rows = Vec::new();
+        // The batches are consecutive, which keeps the rows in document order.
+        for batch in roots.chunks(roots.len().div_ceil(SHARDS).max(1)) {
+            let results = runner.run(batch.iter().cloned().collect())?;
+            let columns = match shape {
+                Shape::Aggregate | Shape::Exists => {
+                    rows.extend((!results.is_empty()).then(|| atomized(&[results])).transpose()?);
+                    continue;
+                }
+                Shape::Distinct => 1,
+                Shape::Columns(columns) => columns.len(),
+            };
+            for tuple in results.iter() {
+                rows.push(atomized(&members(&tuple)[..columns])?);
+            }
+        }
+        Ok(Some(rows))
+    }
+
+    fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, _: u64) -> Result<Option<Vec<RankedTuple>>> {
+        if !Self::accepts(request) {
+            return Ok(None);
+        }
+        let mut tuples = Vec::new();
+        for Found { name, items, .. } in self.each_document(request)? {
+            let items = items?;
+            let ranked =
+                |keys: Row, items: usize| RankedTuple { keys, items: items as u64, document: name.clone(), shard: 0 };
+            if sort_keys == 0 {
+                tuples.push(ranked(Row::new(), items.len()));
+                continue;
+            }
+            for tuple in items.iter().map(|tuple| members(&tuple)) {
+                tuples.push(ranked(atomized(&tuple[..sort_keys])?, tuple[sort_keys].len()));
+            }
+        }
+        Ok(Some(tuples))
+    }
+
+    fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
+        let documents = self.trees.documents(request.collection.as_deref())?;
+        let named = documents.filter(|(name, _)| tuples.iter().any(|tuple| tuple.document == *name));
+        let roots: Vec<Node> = named.map(|(_, root)| root.clone()).collect();
+        self.spend(|cost| cost.documents += roots.len());
+        Ok(roots)
+    }
+
+    fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
+        let delivered = Self::accepts(request).then(|| (request.clone(), sort_keys));
+        *self.delivered.lock().expect("no panic is caught") = delivered;
+        Ok(Self::accepts(request))
+    }
+
+    fn size_bytes(&self, collection: &str) -> Option<u64> {
+        self.trees.documents(Some(collection)).ok().map(|documents| documents.count() as u64)
+    }
+}
+
+impl Resolver for Sharded {
+    fn is_collection_name(&self, text: &str) -> bool {
+        self.trees.is_collection_name(text)
+    }
+
+    fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
+        let documents = self.trees.collection(uri)?;
+        self.spend(|cost| {
+            cost.requests += 1;
+            cost.scans += 1;
+            cost.documents += documents.len();
+        });
+        Ok(documents)
+    }
+
+    fn shards(&self) -> Option<&dyn Shards> {
+        Some(self)
+    }
+
+    fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
+        self.trees.module(namespace, hints)
+    }
+}

@@ -1,0 +1,24 @@
+//! Generated queries give the same result with and without the planner.
+
+use phoenixmldb_differential::{Generator, Model, Tally};
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| value.parse().unwrap())
+}
+
+#[test]
+fn planned_queries_give_the_same_result_as_plain_evaluation() {
+    let mut generator = Generator::new(setting("PHOENIXMLDB_SEED", 1));
+    let queries = setting("PHOENIXMLDB_QUERIES", 2_000).try_into().unwrap();
+    let mut model = Model::default();
+    let mut tally = Tally::default();
+    generator.documents().iter().for_each(|write| model.apply(write));
+    while tally.wants_more(queries) {
+        for _ in 0..20 {
+            let case = generator.query();
+            tally.compare(&case, &model.answer(&case), &model.planned_answer(&case).0);
+        }
+        model.apply(&generator.write());
+    }
+    tally.assert_agreement();
+}

@@ -1,0 +1,163 @@
+//! What a query costs does not depend on how it is written.
+//!
+//! `O` stands for 400 orders, `C` for 100 customers and `P` for 50 products. `$v` is the key of one order.
+
+use phoenixmldb_differential::{Case, Cost, MODULE_NAMESPACE, Model, Variable, Write};
+
+fn shop() -> Model {
+    let mut model = Model::default();
+    let mut put = |container, number: usize, text| {
+        model.apply(&Write { container, name: format!("{number:03}.xml"), text: Some(text) })
+    };
+    for n in 0..400 {
+        let attributes =
+            format!("id='o{n}' xml:id='x{n}' customer='c{}' date='{}-03-01' status='s{}'", n % 100, 2000 + n, n % 5);
+        put(
+            "orders",
+            n,
+            format!(
+                "<order {attributes}><total>{}</total><line sku='p{}'/><note>word{n}</note></order>",
+                n * 7 % 400,
+                n % 50
+            ),
+        );
+    }
+    for n in 0..100 {
+        put(
+            "customers",
+            n,
+            format!(
+                "<customer xmlns='urn:test:customers' id='c{n}'><login>u{n}</login><city>t{}</city></customer>",
+                n % 4
+            ),
+        );
+    }
+    for n in 0..50 {
+        put("products", n, format!("<product sku='p{n}'><price>{n}</price></product>"));
+    }
+    model
+}
+
+/// Runs each query with and without the planner, and fails with those whose result differs or whose cost is too high.
+fn assert_costs(queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
+    let mut model = shop();
+    let mut failures = Vec::new();
+    for query in queries {
+        let body = query.replace('O', "collection('orders')/order").replace('C', "collection('customers')/c:customer");
+        let body = body.replace('P', "collection('products')/product");
+        let import = format!("import module namespace shop = '{MODULE_NAMESPACE}';");
+        let text = format!("{import} declare namespace c = 'urn:test:customers'; declare variable $v external; {body}");
+        let case = Case {
+            text,
+            variables: vec![Variable { name: "v".into(), type_name: "string", values: vec!["o7".into()] }],
+        };
+        let expected = model.answer(&case);
+        assert!(expected.as_ref().is_ok_and(|items| !items.is_empty()), "{query}: {expected:?}");
+        let (found, cost) = model.planned_answer(&case);
+        if found != expected {
+            failures.push(format!("{query}\n  expected {expected:?}\n  found {found:?}"));
+        } else if !is_cheap(&cost) {
+            failures.push(format!("{query}\n  {cost:#?}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn a_lookup_uses_an_index_in_every_spelling() {
+    let queries = [
+        "O[@id = $v]",
+        "declare function local:get($k) { O[@id = $k] }; local:get($v)",
+        "declare function local:get($k as xs:string) as element()? { O[@id eq $k] }; <r>{ local:get($v)/total }</r>",
+        "declare function local:chain($k, $n) { if ($n = 0) then O[@id = $k] else local:chain($k, $n - 1) }; local:chain($v, 3)",
+        "declare variable $all := O; $all[@id = $v]",
+        "declare variable $name := 'orders'; collection($name)/order[@id = $v]",
+        "let $get := function($k) { O[@id = $k] } return $get($v)",
+        "let $k := map { 'id': $v }?id return O[@id = $k]",
+        "let $all := O let $one := $all[@id = $v] return ($one/total, $one/note)",
+        "shop:order($v)",
+        "shop:customer('c3')",
+        "shop:product('p3')",
+        "O[@id = $v] ! <r xmlns='urn:r'>{ @id }</r>",
+        "<r xmlns:x='urn:r'>{ O[@id = $v] }</r>",
+        "O[@id = normalize-space($v)]",
+        "O[string(@id) = $v]",
+        "for $o in O where some $i in $o/@id satisfies $i = $v return $o",
+        "for $o in O return if ($o/@id = $v) then $o else ()",
+        "for $o in O let $id := $o/@id where $id = $v return $o",
+        "(O)[@id = $v][1]",
+        "O/@id[. = $v]/..",
+        "collection('orders')[order/@id = $v]",
+        "C[c:login eq 'u3']",
+        "C[c:login/text() = 'u3']",
+        "C[*:login = 'u3']",
+        "C[starts-with(c:login, 'u33')]",
+        "O[@date = xs:date(concat(2007, '-03-01'))]",
+        "O[xs:date(@date) = xs:date('2007-03-01')]",
+        "collection('orders')//*[@xml:id = 'x7']",
+    ];
+    assert_costs(&queries, |cost| cost.scans == 0 && cost.documents <= 1 && cost.requests == 1);
+}
+
+#[test]
+fn a_page_fetches_only_its_own_documents() {
+    let queries = [
+        "subsequence(for $o in O order by xs:integer($o/total) return $o, 1, 20)",
+        "let $size := string-length($v) * 10 return subsequence(for $o in O order by xs:integer($o/total) return $o, 41, $size)",
+        "(for $o in O order by xs:integer($o/total) descending return $o)[position() = 101 to 120]",
+        "(for $o in O order by $o/@status, $o/@id return $o/note)[position() le 20]",
+        "let $sorted := for $o in O order by $o/@date return $o return <page>{ subsequence($sorted, 201, 20) }</page>",
+        "for $o in O order by $o/@date descending count $n where $n le 20 return <r n='{ $n }'>{ $o/note }</r>",
+        "shop:page(for $o in shop:orders() order by $o/@id return $o, 21, 20)",
+        "head(for $o in O order by number($o/total) return $o)",
+        "subsequence(O, 301, 20)",
+        "(O)[1]",
+    ];
+    assert_costs(&queries, |cost| cost.documents <= 20);
+}
+
+#[test]
+fn aggregates_and_groups_fetch_no_documents() {
+    let queries = [
+        "count(O)",
+        "<r n='{ count(O[total > 5]) }' sum='{ sum(O/total) }' top='{ max(O/total) }'>{ avg(O/total) }</r>",
+        "let $all := O return (count($all), sum($all/total))",
+        "exists(O[total = 399])",
+        "every $o in O satisfies $o/total < 400",
+        "distinct-values(O/@status)",
+        "for $o in O group by $k := $o/@status return avg($o/total)",
+        "for $p in O group by $n := $p/@status order by $n descending return <g n='{ $n }'>{ count($p), avg($p/total) }</g>",
+        "let $all := O for $o in $all group by $k := $o/@status return sum($o/total)",
+        "for $o in shop:orders() let $t := xs:integer($o/total) group by $k := $o/@status where sum($t) > 1 return max($t)",
+        "declare variable $rates := map:merge((1 to 200) ! map { 's' || .: . }); count(for $o in O where map:contains($rates, $o/@status) return $o)",
+        "for $o in O order by $o/@status return string($o/@id)",
+    ];
+    assert_costs(&queries, |cost| cost.documents == 0);
+}
+
+#[test]
+fn a_selective_join_looks_up_keys_whatever_its_order() {
+    let queries = [
+        "for $o in O, $c in C where $o/@id = $v and $o/@customer = $c/@id return $c/c:login",
+        "for $c in C, $o in O where $o/@customer = $c/@id and $o/@id = $v return $c/c:login",
+        "for $c in C[c:login = 'u3'] return <c>{ O[@customer = $c/@id]/total }</c>",
+        "for $c in C where $c/c:login = 'u3' let $own := O[@customer = $c/@id] return count($own)",
+        "for $p in P, $o in O, $c in C where $p/@sku = $o/line/@sku and $c/@id = $o/@customer and $c/c:login = 'u3' return $p/price",
+        "for $c in C, $o in O, $p in P where $c/c:login = 'u3' and $c/@id = $o/@customer and $p/@sku = $o/line/@sku return $p/price",
+        "C[@id = O[@id = $v]/@customer]",
+        "shop:order($v) ! shop:customer(@customer)",
+        "for $k in ('o1', 'o2', 'o3') return shop:order($k)/total",
+    ];
+    assert_costs(&queries, |cost| cost.documents <= 20 && cost.requests <= 8);
+}
+
+#[test]
+fn a_join_of_whole_containers_takes_few_requests() {
+    let queries = [
+        "for $c in C return count(O[@customer = $c/@id])",
+        "for $o in O, $c in C where $o/@customer = $c/@id group by $city := $c/c:city return sum($o/total)",
+        "for $o in O return shop:customer($o/@customer)/c:city/string()",
+        "count(C[not(@id = O[total < 10]/@customer)])",
+    ];
+    assert_costs(&queries, |cost| cost.requests <= 10);
+}
