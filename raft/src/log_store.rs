@@ -358,8 +358,12 @@ impl RaftLogReader<C> for LogStore {
         self.read(from, to, usize::MAX)
     }
 
+    /// Returns nothing if `start` has been purged, which a replication stream that is about to be replaced can ask for.
+    /// openraft would send the remaining entries as if they followed `start - 1`; it treats none as a heartbeat.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.read(start, end, APPEND_BYTES_MAX)
+        let entries = self.read(start, end, APPEND_BYTES_MAX)?;
+        let has_start = entries.first().is_some_and(|first| first.log_id.index == start);
+        Ok(if has_start { entries } else { Vec::new() })
     }
 
     /// Reads in pieces, because after a start a whole log may wait to be applied.
@@ -483,5 +487,24 @@ impl RaftLogStorage<C> for LogStore {
         }
         self.engine.submit(self.group, LogOp::Purge(upto.index, encode(&upto)), Box::new(|_| ()));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory_log::MemoryLog;
+    use crate::type_config::CommittedLeader;
+    use openraft::storage::RaftLogStorageExt;
+
+    #[tokio::test]
+    async fn entries_to_replicate_never_begin_after_the_requested_index() {
+        let mut log = LogStore::open(Arc::new(MemoryLog::default()), GroupId::CONTROL, Arc::default()).unwrap();
+        let log_id = |index| LogId::new(CommittedLeader::default(), index);
+        let entries = (0..10).map(|index| Entry { log_id: log_id(index), payload: openraft::EntryPayload::Blank });
+        log.blocking_append(entries.collect::<Vec<_>>()).await.unwrap();
+        log.purge(log_id(4)).await.unwrap();
+        assert_eq!(log.limited_get_log_entries(3, 8).await.unwrap().len(), 0);
+        assert_eq!(log.limited_get_log_entries(5, 8).await.unwrap().len(), 3);
     }
 }
