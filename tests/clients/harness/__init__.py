@@ -1,0 +1,10 @@
+"""Real clusters, proxies and drivers for the tests of the clients and the console."""
+
+from .cluster import Cluster, Node
+from .driver import Driver, DriverError
+from .haproxy import HAProxy
+from .lossy_proxy import LossyProxy
+from .ports import free_ports
+from .waiting import wait_until
+
+__all__ = ["Cluster", "Driver", "DriverError", "HAProxy", "LossyProxy", "Node", "free_ports", "wait_until"]
