@@ -67,6 +67,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             // On every container that the query names, also by a name that it computes.
             ("Execute", container(&[Query])),
             ("Explain", container(&[Query])),
+            // On the container of stored modules, if the text imports any.
+            ("Compile", container(&[Query])),
             ("ListQueries", cluster(Monitor)),
             ("KillQuery", cluster(Operate)),
         ],

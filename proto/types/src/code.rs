@@ -176,6 +176,8 @@ codes! {
     Unauthenticated = "UNAUTHENTICATED", Retry::Never;
     /// The caller lacks a permission; the message names it.
     PermissionDenied = "PERMISSION_DENIED", Retry::Never;
+    /// The write id or idempotency key was already used for a different write.
+    WriteIdReused = "WRITE_ID_REUSED", Retry::Never;
 }
 
 #[cfg(test)]
