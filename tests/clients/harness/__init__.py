@@ -5,6 +5,17 @@ from .driver import Driver, DriverError
 from .haproxy import HAProxy
 from .lossy_proxy import LossyProxy
 from .ports import free_ports
+from .scripted import ScriptedNodes
 from .waiting import wait_until
 
-__all__ = ["Cluster", "Driver", "DriverError", "HAProxy", "LossyProxy", "Node", "free_ports", "wait_until"]
+__all__ = [
+    "Cluster",
+    "Driver",
+    "DriverError",
+    "HAProxy",
+    "LossyProxy",
+    "Node",
+    "ScriptedNodes",
+    "free_ports",
+    "wait_until",
+]

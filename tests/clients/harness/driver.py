@@ -6,7 +6,7 @@ import subprocess
 import threading
 from collections.abc import Sequence
 from concurrent.futures import Future
-from typing import Any, Self
+from typing import Any
 
 # Longer than any call with all of its retries.
 REPLY_TIMEOUT_S = 180
@@ -32,10 +32,7 @@ class Driver:
         self._reader = threading.Thread(target=self._read_replies, daemon=True)
         self._reader.start()
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
+    def close(self) -> None:
         self._process.kill()
         self._reader.join()
         self._process.communicate()

@@ -22,7 +22,7 @@ class Loss:
 
 class LossyProxy:
     def __init__(self, node_address: str) -> None:
-        self._node_address = node_address
+        self.node_address = node_address
         self._losses: list[Loss] = []
         self._server = Server(self._answer)
         self.address = self._server.address
@@ -58,7 +58,7 @@ class LossyProxy:
     def _forward(self, request: Request) -> Response:
         headers = {name: value for name, value in request.headers.items() if name not in HOP_BY_HOP_HEADERS}
         try:
-            with closing(http.client.HTTPConnection(self._node_address, timeout=60)) as connection:
+            with closing(http.client.HTTPConnection(self.node_address, timeout=60)) as connection:
                 connection.request(request.method, request.target, request.body or None, headers)
                 response = connection.getresponse()
                 kept = {name: value for name, value in response.getheaders() if name.lower() not in HOP_BY_HOP_HEADERS}

@@ -1,0 +1,263 @@
+"""The blocking API. Each class wraps its asyncio counterpart, which here runs on the blocking transport."""
+
+import functools
+import inspect
+import io
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
+
+from . import _limits as limits
+from ._blocking_transport import BlockingTransport, run_blocking
+from ._client import AsyncClient
+from ._container import AsyncContainer
+from ._documents import AsyncDocumentReader, ReadOptions
+from ._options import ClientOptions
+from ._queries import AsyncResultStream, QueryOptions, Variables
+from ._transaction import AsyncTransaction, TransactionOptions
+from .models import Consistency, DocumentInfo, Summary
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+Inner = TypeVar("Inner")
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class _Wrapper(Generic[Inner]):
+    def __init__(self, inner: Inner) -> None:
+        self._inner = inner
+
+
+def _blocking(
+    method: Callable[Concatenate[Inner, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[_Wrapper[Inner], P], T]:
+    """Returns a blocking method with the signature and the documentation of a coroutine method."""
+
+    @functools.wraps(method, assigned=("__name__", "__doc__"))
+    def call(self: _Wrapper[Inner], /, *arguments: P.args, **options: P.kwargs) -> T:
+        return run_blocking(method(self._inner, *arguments, **options))
+
+    return call
+
+
+class ResultStream(_Wrapper[AsyncResultStream]):
+    """A context manager that iterates over a result as it arrives. Leaving it cancels the query."""
+
+    def __enter__(self) -> Self:
+        run_blocking(self._inner.__aenter__())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        run_blocking(self._inner.__aexit__())
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:
+        try:
+            return run_blocking(self._inner.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    @property
+    def summary(self) -> Summary | None:
+        """How the query was executed; None until the last item has been read."""
+        return self._inner.summary
+
+
+class _RawDocument(io.RawIOBase):
+    def __init__(self, reader: AsyncDocumentReader) -> None:
+        self._reader = reader
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+        view = memoryview(buffer)
+        chunk = run_blocking(self._reader.read_some(len(view)))
+        view[: len(chunk)] = chunk
+        return len(chunk)
+
+    def close(self) -> None:
+        super().close()
+        run_blocking(self._reader.__aexit__())
+
+
+class DocumentReader(io.BufferedReader):
+    """A binary file that reads a document as it arrives.
+
+    Attributes:
+        info: The version that is being read.
+    """
+
+    def __init__(self, reader: AsyncDocumentReader) -> None:
+        super().__init__(_RawDocument(reader))
+        self.info = reader.info
+
+
+class Container(_Wrapper[AsyncContainer]):
+    """A handle on a container, from `Client.container` or `Client.create_container`."""
+
+    describe = _blocking(AsyncContainer.describe)
+    put = _blocking(AsyncContainer.put)
+    put_many = _blocking(AsyncContainer.put_many)
+    get = _blocking(AsyncContainer.get)
+    info = _blocking(AsyncContainer.info)
+    exists = _blocking(AsyncContainer.exists)
+    delete = _blocking(AsyncContainer.delete)
+    get_metadata = _blocking(AsyncContainer.get_metadata)
+    set_metadata = _blocking(AsyncContainer.set_metadata)
+    indexes = _blocking(AsyncContainer.indexes)
+    create_index = _blocking(AsyncContainer.create_index)
+    delete_index = _blocking(AsyncContainer.delete_index)
+
+    def __repr__(self) -> str:
+        return f"<Container {self.name!r}>"
+
+    @property
+    def name(self) -> str:
+        return self._inner.name
+
+    def open(self, name: str, **options: Unpack[ReadOptions]) -> DocumentReader:
+        """Returns a binary file that reads a document in constant memory."""
+        return DocumentReader(run_blocking(self._inner.open(name, **options).__aenter__()))
+
+    def list(
+        self, prefix: str = "", *, consistency: Consistency | None = None, at: int | None = None
+    ) -> Iterator[DocumentInfo]:
+        """Yields the documents whose names start with the prefix, in name order and from one snapshot."""
+        listing = self._inner.list(prefix, consistency=consistency, at=at)
+        try:
+            while True:
+                yield run_blocking(listing.__anext__())
+        except StopAsyncIteration:
+            return
+        finally:
+            run_blocking(listing.aclose())
+
+
+class Transaction(_Wrapper[AsyncTransaction]):
+    """A context manager that begins a transaction, and commits it unless the block raises.
+
+    A transaction reads one snapshot and sees its own writes.
+    """
+
+    commit = _blocking(AsyncTransaction.commit)
+    rollback = _blocking(AsyncTransaction.rollback)
+    get = _blocking(AsyncTransaction.get)
+    put = _blocking(AsyncTransaction.put)
+    delete = _blocking(AsyncTransaction.delete)
+    get_metadata = _blocking(AsyncTransaction.get_metadata)
+    set_metadata = _blocking(AsyncTransaction.set_metadata)
+    query = _blocking(AsyncTransaction.query)
+    update = _blocking(AsyncTransaction.update)
+
+    def __enter__(self) -> Self:
+        run_blocking(self._inner.__aenter__())
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        run_blocking(self._inner.__aexit__(error_type))
+
+    @property
+    def id(self) -> str:
+        """The ID that ``phoenixmldb-cluster txn show`` accepts."""
+        return self._inner.id
+
+    @property
+    def commit_timestamp(self) -> int | None:
+        """The version of the documents that the transaction wrote; None until it has committed."""
+        return self._inner.commit_timestamp
+
+
+class _BlockingCore(AsyncClient):
+    _transport = BlockingTransport
+
+
+class Client(_Wrapper[AsyncClient]):
+    """A blocking client for a cluster. It connects on the first call. Threads can share it, and it survives ``fork``.
+
+    Args:
+        nodes: Comma-separated ``host:port`` addresses or a list of them, the URL of a load balancer, or a connection
+            string. By default, the client uses the environment variables and the current context of the CLI.
+        options: See `ClientOptions`.
+
+    Raises:
+        ValueError: An address or option is invalid.
+    """
+
+    close = _blocking(AsyncClient.close)
+    containers = _blocking(AsyncClient.containers)
+    delete_container = _blocking(AsyncClient.delete_container)
+    query = _blocking(AsyncClient.query)
+    explain = _blocking(AsyncClient.explain)
+    update = _blocking(AsyncClient.update)
+
+    def __init__(self, nodes: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        super().__init__(_BlockingCore(nodes, **options))
+
+    def __repr__(self) -> str:
+        return f"<Client {','.join(self.nodes)}>"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def nodes(self) -> list[str]:
+        """The addresses of the configured nodes, followed by the discovered ones."""
+        return self._inner.nodes
+
+    def container(self, name: str) -> Container:
+        """Returns a handle on a container, without checking that it exists."""
+        return Container(self._inner.container(name))
+
+    def create_container(
+        self,
+        name: str,
+        *,
+        shard_key_path: str | None = None,
+        preserve_whitespace: bool = True,
+        indexes: Sequence[str] = (),
+        if_not_exists: bool = False,
+    ) -> Container:
+        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal."""
+        creation = self._inner.create_container(
+            name,
+            shard_key_path=shard_key_path,
+            preserve_whitespace=preserve_whitespace,
+            indexes=indexes,
+            if_not_exists=if_not_exists,
+        )
+        return Container(run_blocking(creation))
+
+    def stream(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> ResultStream:
+        """Returns a context manager that iterates over the result of a read-only query as it arrives."""
+        return ResultStream(self._inner.stream(query, variables, **options))
+
+    def transaction(self, **options: Unpack[TransactionOptions]) -> Transaction:
+        """Returns a context manager that commits at the end of its block, or rolls back if the block raises."""
+        return Transaction(self._inner.transaction(**options))
+
+    def run_transaction(
+        self,
+        work: Callable[[Transaction], T],
+        *,
+        max_retries: int = limits.CONFLICT_RETRIES_DEFAULT,
+        **options: Unpack[TransactionOptions],
+    ) -> T:
+        """Calls ``work`` in a transaction, commits, and returns its result.
+
+        After a conflict (up to ``max_retries`` times) or the loss of a node, ``work`` runs again in a new transaction,
+        so it must have no other side effects.
+        """
+        if inspect.iscoroutinefunction(work):
+            raise TypeError("Client cannot run a coroutine function; use AsyncClient")
+
+        async def call(transaction: AsyncTransaction) -> T:
+            return work(Transaction(transaction))
+
+        return run_blocking(self._inner.run_transaction(call, max_retries=max_retries, **options))

@@ -1,0 +1,105 @@
+"""Loads many documents with a few concurrent requests."""
+
+import base64
+import json
+from collections import deque
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import TypeAlias
+
+from . import _documents as documents
+from . import _limits as limits
+from ._connection import Connection
+from ._content import Body, Content
+from ._http import Job, Request
+from ._retry import Effect
+from .errors import InvalidArgument, InvalidDocument, PhoenixmlError, TooLarge, from_problem
+from .models import RejectedDocument
+
+Entry: TypeAlias = tuple[str, Content] | tuple[str, Content, Mapping[str, str] | None]
+
+_encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+
+@dataclass
+class _Batch:
+    names: set[str] = field(default_factory=set)
+    lines: list[bytes] = field(default_factory=list)
+    size: int = 0
+
+
+class BulkLoad:
+    def __init__(self, connection: Connection, container: str) -> None:
+        self._connection = connection
+        self._container = container
+        self._batch = _Batch()
+        self._in_flight: deque[tuple[set[str], Job[list[RejectedDocument]]]] = deque()
+        self._unconfirmed_names: set[str] = set()
+        self._rejected: list[RejectedDocument] = []
+
+    async def run(self, entries: Iterable[Entry]) -> list[RejectedDocument]:
+        transport = self._connection.transport
+        try:
+            for entry in entries:
+                if isinstance(entry, str) or len(entry) not in (2, 3):
+                    raise TypeError("put_many takes a mapping, or tuples of name, content and optional metadata")
+                # Concurrent requests have no order, but the last content given for a name must win.
+                if entry[0] in self._unconfirmed_names:
+                    await self._drain()
+                body = await documents.load_body(transport, entry[1])
+                await self._add(entry[0], body, entry[2] if len(entry) == 3 else None)
+            await self._drain()
+        except PhoenixmlError as error:
+            error.add_note("put_many is not atomic: some documents may have been stored. It is safe to run it again.")
+            raise
+        finally:
+            for _, job in self._in_flight:
+                await job.discard()
+        return self._rejected
+
+    async def _add(self, name: str, body: Body, metadata: Mapping[str, str] | None) -> None:
+        if body.is_large:
+            try:
+                await documents.put(self._connection, self._container, name, body, metadata, None)
+            except (InvalidArgument, InvalidDocument, TooLarge) as error:
+                self._rejected.append(RejectedDocument(name, error))
+            return
+        members: dict[str, object] = {"name": name}
+        if isinstance(body.data, bytes):
+            members["contentBase64"] = base64.b64encode(body.data).decode()
+        else:
+            members["content"] = body.data
+        if metadata is not None:
+            members["metadata"] = dict(metadata)
+        line = f"{_encode(members)}\n".encode()
+        self._batch.names.add(name)
+        self._batch.lines.append(line)
+        self._batch.size += len(line)
+        self._unconfirmed_names.add(name)
+        if len(self._batch.lines) >= limits.BATCH_DOCUMENTS_MAX or self._batch.size >= limits.BATCH_BYTES_MAX:
+            await self._send_batch()
+
+    async def _send_batch(self) -> None:
+        if len(self._in_flight) >= limits.BATCHES_IN_FLIGHT_MAX:
+            await self._collect_oldest()
+        job = self._connection.transport.start(self._store(b"".join(self._batch.lines)))
+        self._in_flight.append((self._batch.names, job))
+        self._batch = _Batch()
+
+    async def _collect_oldest(self) -> None:
+        names, job = self._in_flight[0]
+        self._rejected += await job.result()
+        self._in_flight.popleft()
+        self._unconfirmed_names -= names
+
+    async def _drain(self) -> None:
+        if self._batch.lines:
+            await self._send_batch()
+        while self._in_flight:
+            await self._collect_oldest()
+
+    async def _store(self, lines: bytes) -> list[RejectedDocument]:
+        path = f"{documents.container_path(self._container)}/documents"
+        request = Request("POST", path, Effect.WRITE, headers={"Content-Type": "application/x-ndjson"}, body=lines)
+        outcome = await self._connection.json(request)
+        return [RejectedDocument(error["name"], from_problem(error)) for error in outcome["errors"]]

@@ -1,0 +1,165 @@
+"""The asyncio client. The blocking client wraps it with another transport."""
+
+import json
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Self, TypeVar, Unpack
+
+from . import _limits as limits
+from ._asyncio_transport import AsyncioTransport
+from ._connection import Connection
+from ._container import AsyncContainer
+from ._documents import container_path
+from ._http import Request, Transport
+from ._options import ClientOptions, Settings
+from ._queries import (
+    AsyncResultStream,
+    QueryOptions,
+    ResultLines,
+    UpdateOptions,
+    Variables,
+    query_request,
+    receive_result,
+)
+from ._result import Result
+from ._retry import Effect, TransactionRetries
+from ._transaction import AsyncTransaction, TransactionOptions
+from .errors import PhoenixmlError
+from .models import ContainerInfo, Isolation, parse_container_info
+
+T = TypeVar("T")
+
+# A streamed result takes no memory, so it needs no limit. This is the largest integer that JSON holds exactly.
+_UNLIMITED_ITEMS = 2**53 - 1
+
+
+class AsyncClient:
+    """An asyncio client for a cluster. It connects on the first call, and any number of tasks can share it.
+
+    Args:
+        nodes: Comma-separated ``host:port`` addresses or a list of them, the URL of a load balancer, or a connection
+            string. By default, the client uses the environment variables and the current context of the CLI.
+        options: See `ClientOptions`.
+
+    Raises:
+        ValueError: An address or option is invalid.
+    """
+
+    _transport: Callable[..., Transport] = AsyncioTransport
+
+    def __init__(self, nodes: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        self._connection = Connection(Settings(nodes, options), type(self)._transport)
+
+    def __repr__(self) -> str:
+        return f"<AsyncClient {','.join(self.nodes)}>"
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Closes the client's connections."""
+        await self._connection.transport.close()
+
+    @property
+    def nodes(self) -> list[str]:
+        """The addresses of the configured nodes, followed by the discovered ones."""
+        return [str(address) for address in self._connection.addresses()]
+
+    def container(self, name: str) -> AsyncContainer:
+        """Returns a handle on a container, without checking that it exists."""
+        return AsyncContainer(self._connection, name)
+
+    async def containers(self) -> list[ContainerInfo]:
+        """Returns the containers that the user may see."""
+        listing = await self._connection.json(Request("GET", "/v1/containers"))
+        return [parse_container_info(members) for members in listing["containers"]]
+
+    async def create_container(
+        self,
+        name: str,
+        *,
+        shard_key_path: str | None = None,
+        preserve_whitespace: bool = True,
+        indexes: Sequence[str] = (),
+        if_not_exists: bool = False,
+    ) -> AsyncContainer:
+        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal."""
+        members: dict[str, object] = {"preserveWhitespace": preserve_whitespace}
+        if indexes:
+            members["indexes"] = [indexes] if isinstance(indexes, str) else list(indexes)
+        if shard_key_path is not None:
+            members["shardKeyPath"] = shard_key_path
+        headers = {"Content-Type": "application/json"} | ({} if if_not_exists else {"If-None-Match": "*"})
+        body = json.dumps(members).encode()
+        await self._connection.json(Request("PUT", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body))
+        return self.container(name)
+
+    async def delete_container(self, name: str, *, if_exists: bool = False) -> bool:
+        """Deletes a container with all its documents, and returns whether it existed."""
+        request = Request("DELETE", container_path(name), Effect.CONTAINER_WRITE, {"ifExists": if_exists})
+        return bool((await self._connection.json(request))["deleted"])
+
+    async def query(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> Result:
+        """Runs a read-only query and returns its complete result. ``variables`` binds its external variables."""
+        return await self._connection.call(query_request("query", query, variables, options), receive_result)
+
+    def stream(
+        self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]
+    ) -> AsyncResultStream:
+        """Returns a context manager that iterates over the result of a read-only query as it arrives."""
+        if "limit" not in options:
+            options.setdefault("max_results", _UNLIMITED_ITEMS)
+        request = query_request("query", query, variables, options, accept="application/x-ndjson")
+        return AsyncResultStream(lambda: self._connection.call(request, ResultLines.receive, keeps_response=True))
+
+    async def explain(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> str:
+        """Returns the plan of a query without running it."""
+        return str((await self._connection.json(query_request("explain", query, variables, options)))["plan"])
+
+    async def update(
+        self,
+        query: str,
+        variables: Variables | None = None,
+        *,
+        isolation: Isolation = "snapshot",
+        **options: Unpack[UpdateOptions],
+    ) -> Result:
+        """Runs an updating query in its own transaction, with the retries of `run_transaction`."""
+        # The transaction must outlive its query.
+        timeout_s = min(2 * (options.get("timeout") or self._connection.settings.timeout_s), limits.TIMEOUT_MAX_S)
+        return await self.run_transaction(
+            lambda transaction: transaction.update(query, variables, **options), isolation=isolation, timeout=timeout_s
+        )
+
+    def transaction(self, **options: Unpack[TransactionOptions]) -> AsyncTransaction:
+        """Returns a context manager that commits at the end of its block, or rolls back if the block raises."""
+        return AsyncTransaction(self._connection, options)
+
+    async def run_transaction(
+        self,
+        work: Callable[[AsyncTransaction], Awaitable[T]],
+        *,
+        max_retries: int = limits.CONFLICT_RETRIES_DEFAULT,
+        **options: Unpack[TransactionOptions],
+    ) -> T:
+        """Calls ``work`` in a transaction, commits, and returns its result.
+
+        After a conflict (up to ``max_retries`` times) or the loss of a node, ``work`` runs again in a new transaction,
+        so it must have no other side effects.
+        """
+        retries = TransactionRetries(max_retries, self._connection.settings.max_retries)
+        while True:
+            # Beginning has retries of its own, so its failure is final.
+            has_begun = False
+            transaction = self.transaction(**options)
+            try:
+                async with transaction:
+                    has_begun = True
+                    return await work(transaction)
+            except PhoenixmlError as error:
+                may_run_again = has_begun and transaction.commit_timestamp is None
+                if not may_run_again or (delay_s := retries.delay_after(error)) is None:
+                    raise
+            await self._connection.transport.sleep(delay_s)

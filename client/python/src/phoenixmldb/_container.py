@@ -1,0 +1,149 @@
+"""The documents and indexes of one container."""
+
+import builtins
+import dataclasses
+import json
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from typing import Unpack
+
+from . import _documents as documents
+from . import _limits as limits
+from ._bulk import BulkLoad, Entry
+from ._connection import Connection
+from ._content import Content
+from ._documents import AsyncDocumentReader, ReadOptions
+from ._http import Request, Response
+from ._retry import Effect
+from .errors import DocumentNotFound
+from .models import (
+    Consistency,
+    ContainerInfo,
+    Document,
+    DocumentInfo,
+    Index,
+    RejectedDocument,
+    parse_container_info,
+    parse_document_info,
+    parse_index,
+)
+
+
+class AsyncContainer:
+    """A handle on a container, from `AsyncClient.container` or `AsyncClient.create_container`."""
+
+    def __init__(self, connection: Connection, name: str) -> None:
+        self._connection = connection
+        self._path = documents.container_path(name)
+        self.name = name
+
+    def __repr__(self) -> str:
+        return f"<AsyncContainer {self.name!r}>"
+
+    async def describe(self) -> ContainerInfo:
+        """Returns the container's options, and the number and size of its documents."""
+        return parse_container_info(await self._connection.json(Request("GET", self._path)))
+
+    async def put(
+        self,
+        name: str,
+        content: Content,
+        *,
+        metadata: Mapping[str, str] | None = None,
+        if_version: int | None = None,
+    ) -> DocumentInfo:
+        """Creates or replaces a document.
+
+        A ``str`` is always content; to store a file, pass a ``Path`` or a binary file, which is streamed. A ``dict`` or
+        ``list`` is stored as JSON. Existing metadata is kept unless ``metadata`` is given.
+
+        Raises:
+            VersionConflict: The document's version is not ``if_version``.
+            AlreadyExists: ``if_version`` is 0, which only creates, and the document exists.
+            InvalidDocument: The content is not well-formed, or lacks the container's shard key.
+        """
+        body = await documents.load_body(self._connection.transport, content)
+        return await documents.put(self._connection, self.name, name, body, metadata, if_version)
+
+    async def put_many(self, entries: Mapping[str, Content] | Iterable[Entry]) -> builtins.list[RejectedDocument]:
+        """Stores documents in concurrent batches, and returns those that were rejected. The load is not atomic.
+
+        Takes a mapping from names to content, or an iterable of ``(name, content)`` or ``(name, content, metadata)``,
+        which is consumed lazily.
+        """
+        pairs: Iterable[Entry] = entries.items() if isinstance(entries, Mapping) else entries
+        return await BulkLoad(self._connection, self.name).run(pairs)
+
+    async def get(self, name: str, **options: Unpack[ReadOptions]) -> Document:
+        """Reads a document into memory, or raises DocumentNotFound."""
+        return await documents.get(self._connection, self.name, name, options)
+
+    def open(self, name: str, **options: Unpack[ReadOptions]) -> AsyncDocumentReader:
+        """Returns a context manager that reads a document in constant memory."""
+        request = documents.read_request(self.name, "documents", name, options)
+        # The client's timeout limits each pause, but the whole transfer may take longer.
+        parameters = {**request.parameters, "timeout": f"{limits.TIMEOUT_MAX_S:g}s"}
+        request = dataclasses.replace(request, parameters=parameters)
+
+        async def receive(response: Response) -> tuple[Response, DocumentInfo]:
+            return response, documents.info_of(self.name, name, response)
+
+        return AsyncDocumentReader(lambda: self._connection.call(request, receive, keeps_response=True))
+
+    async def info(self, name: str, **options: Unpack[ReadOptions]) -> DocumentInfo:
+        """Returns a document's version, size and times without its content, or raises DocumentNotFound."""
+        return await documents.get_info(self._connection, self.name, name, options)
+
+    async def exists(self, name: str, **options: Unpack[ReadOptions]) -> bool:
+        """Returns whether the document exists. A missing container raises ContainerNotFound."""
+        try:
+            await self.info(name, **options)
+        except DocumentNotFound:
+            return False
+        return True
+
+    async def delete(self, name: str, *, if_exists: bool = False, if_version: int | None = None) -> bool:
+        """Deletes a document, and returns whether it existed. Raises DocumentNotFound unless ``if_exists`` is set."""
+        return await documents.delete(self._connection, self.name, name, if_exists, if_version)
+
+    async def list(
+        self, prefix: str = "", *, consistency: Consistency | None = None, at: int | None = None
+    ) -> AsyncGenerator[DocumentInfo, None]:
+        """Yields the documents whose names start with the prefix, in name order and from one snapshot."""
+        parameters: dict[str, object] = {"prefix": prefix or None, "consistency": consistency, "at": at}
+        while True:
+            page = await self._connection.json(Request("GET", f"{self._path}/documents", parameters=parameters))
+            for members in page["documents"]:
+                yield parse_document_info(members)
+            if not page.get("nextPageToken"):
+                return
+            parameters["pageToken"] = page["nextPageToken"]
+
+    async def get_metadata(self, name: str, **options: Unpack[ReadOptions]) -> dict[str, str]:
+        """Returns a document's metadata."""
+        return await documents.get_metadata(self._connection, self.name, name, options)
+
+    async def set_metadata(
+        self, name: str, values: Mapping[str, str | None], *, replace: bool = False
+    ) -> dict[str, str]:
+        """Sets keys, removes those whose value is None, and returns all metadata. ``replace`` removes other keys."""
+        return await documents.set_metadata(self._connection, self.name, name, values, replace)
+
+    async def indexes(self) -> builtins.list[Index]:
+        """Returns the container's indexes and their states."""
+        listing = await self._connection.json(Request("GET", f"{self._path}/indexes"))
+        return [parse_index(members) for members in listing["indexes"]]
+
+    async def create_index(self, name: str, definition: str | None = None) -> Index:
+        """Starts to build an index, unless an equal one exists. The definition defaults to the name."""
+        body = json.dumps({} if definition is None else {"definition": definition}).encode()
+        headers = {"Content-Type": "application/json"}
+        request = Request("PUT", self._index_path(name), Effect.CONTAINER_WRITE, headers=headers, body=body)
+        return parse_index(await self._connection.json(request))
+
+    async def delete_index(self, name: str, *, if_exists: bool = False) -> bool:
+        """Deletes an index, and returns whether it existed. Raises NotFound unless ``if_exists`` is set."""
+        request = Request("DELETE", self._index_path(name), Effect.CONTAINER_WRITE, {"ifExists": if_exists})
+        return bool((await self._connection.json(request))["deleted"])
+
+    def _index_path(self, name: str) -> str:
+        return f"{self._path}/indexes/{documents.segment('index', name)}"

@@ -1,0 +1,198 @@
+"""Requests for documents and their metadata, shared by containers and transactions."""
+
+import json
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Protocol, Self, TypedDict, TypeVar
+from urllib.parse import quote
+
+from ._content import Body, Content, from_file, from_memory
+from ._http import Request, Response, Transport, json_object
+from ._retry import ConnectionFailure, Effect, unreachable
+from .errors import InvalidArgument
+from .models import Consistency, Document, DocumentInfo, parse_document_info
+
+T = TypeVar("T")
+
+
+class ReadOptions(TypedDict, total=False):
+    """The keyword arguments of a read outside a transaction."""
+
+    consistency: Consistency
+    at: int | None
+    """Read the snapshot with this timestamp."""
+    shard_key: str
+    """Look only on the shard of this key."""
+
+
+class Scope(Protocol):
+    """Where requests run: on their own, or in a transaction."""
+
+    @property
+    def transport(self) -> Transport: ...
+
+    async def call(self, request: Request, receive: Callable[[Response], Awaitable[T]]) -> T: ...
+
+
+def segment(kind: str, name: str, safe: str = "") -> str:
+    # A proxy or router would resolve these to the path of something else.
+    if {"", ".", ".."} & set(name.split("/")):
+        message = f"invalid {kind} name {name!r}: a name cannot have empty, '.' or '..' segments"
+        raise InvalidArgument("INVALID_ARGUMENT", message, "choose another name")
+    return quote(name, safe=safe)
+
+
+def container_path(container: str) -> str:
+    return f"/v1/containers/{segment('container', container)}"
+
+
+def _path(container: str, resource: str, name: str) -> str:
+    return f"{container_path(container)}/{resource}/{segment('document', name, safe='/')}"
+
+
+def read_request(container: str, resource: str, name: str, options: Mapping[str, object]) -> Request:
+    if unknown := sorted(options.keys() - ReadOptions.__optional_keys__):
+        raise TypeError(f"unknown option {unknown[0]!r}; valid options: {', '.join(ReadOptions.__annotations__)}")
+    parameters = {"shardKey" if option == "shard_key" else option: value for option, value in options.items()}
+    return Request("GET", _path(container, resource, name), parameters=parameters)
+
+
+def _condition(if_version: int | None) -> dict[str, str]:
+    if if_version is None:
+        return {}
+    return {"If-Match": f'"{version}"'} if (version := int(if_version)) else {"If-None-Match": "*"}
+
+
+def info_of(container: str, name: str, response: Response) -> DocumentInfo:
+    members = json_object(response.headers.get("phoenixml-document", "").encode())
+    return parse_document_info({"container": container, "name": name, **members})
+
+
+async def get(scope: Scope, container: str, name: str, options: Mapping[str, object] | None) -> Document:
+    """Reads a document. In a transaction, which has its own snapshot, the options are None."""
+
+    async def receive(response: Response) -> tuple[Response, DocumentInfo, bytes]:
+        return response, info_of(container, name, response), await response.read()
+
+    response, info, content = await scope.call(read_request(container, "documents", name, options or {}), receive)
+    metadata = json.loads(response.headers.get("phoenixml-metadata", "{}"))
+    if "phoenixml-metadata-omitted" in response.headers:
+        same_snapshot = {} if options is None else {**options, "at": response.headers.get("phoenixml-read-timestamp")}
+        metadata = await get_metadata(scope, container, name, same_snapshot)
+    stale_ms = response.headers.get("phoenixml-stale-ms")
+    return Document(
+        **vars(info),
+        format="json" if response.media_type == "application/json" else "xml",
+        metadata=metadata,
+        stale_ms=None if stale_ms is None else int(stale_ms),
+        content=content,
+    )
+
+
+async def get_info(scope: Scope, container: str, name: str, options: Mapping[str, object]) -> DocumentInfo:
+    async def receive(response: Response) -> DocumentInfo:
+        await response.read()
+        return info_of(container, name, response)
+
+    # The response to HEAD would lack the problem document that explains a failure.
+    return await scope.call(read_request(container, "metadata", name, options), receive)
+
+
+async def get_metadata(scope: Scope, container: str, name: str, options: Mapping[str, object]) -> dict[str, str]:
+    return await scope.call(read_request(container, "metadata", name, options), Response.json)
+
+
+async def load_body(transport: Transport, content: Content) -> Body:
+    return from_memory(content) or await transport.offload(lambda: from_file(content))
+
+
+async def put(
+    scope: Scope, container: str, name: str, body: Body, metadata: Mapping[str, str] | None, if_version: int | None
+) -> DocumentInfo:
+    """Stores the body and closes it."""
+    try:
+        charset = "; charset=utf-8" if isinstance(body.data, str) else ""
+        headers = {"Content-Type": f"application/octet-stream{charset}", **_condition(if_version)}
+        if metadata is not None:
+            headers["Phoenixml-Metadata"] = json.dumps(dict(metadata)).replace("\x7f", "\\u007f")
+        data = body.data.encode() if isinstance(body.data, str) else body.data
+        path = _path(container, "documents", name)
+        request = Request("PUT", path, Effect.WRITE, headers=headers, body=data, is_upload=body.is_large)
+        return parse_document_info(await scope.call(request, Response.json))
+    finally:
+        body.close()
+
+
+async def delete(scope: Scope, container: str, name: str, if_exists: bool, if_version: int | None) -> bool:
+    headers = {} if if_version is None else {"If-Match": f'"{int(if_version)}"'}
+    request = Request("DELETE", _path(container, "documents", name), Effect.WRITE, {"ifExists": if_exists}, headers)
+    return bool((await scope.call(request, Response.json))["deleted"])
+
+
+async def set_metadata(
+    scope: Scope, container: str, name: str, values: Mapping[str, str | None], replace: bool
+) -> dict[str, str]:
+    members: dict[str, Any] = {key: value for key, value in values.items() if value is not None or not replace}
+    request = Request(
+        "PUT" if replace else "PATCH",
+        _path(container, "metadata", name),
+        Effect.WRITE,
+        headers={"Content-Type": "application/json" if replace else "application/merge-patch+json"},
+        body=json.dumps(members).encode(),
+    )
+    return await scope.call(request, Response.json)
+
+
+class AsyncDocumentReader:
+    """An asynchronous context manager that reads a document as it arrives. Iterating over it yields chunks of bytes."""
+
+    info: DocumentInfo
+    """Available inside the with block."""
+
+    def __init__(self, start: Callable[[], Awaitable[tuple[Response, DocumentInfo]]]) -> None:
+        self._start = start
+        self._response: Response | None = None
+        self._failure: ConnectionFailure | None = None
+        self._buffer = memoryview(b"")
+
+    async def __aenter__(self) -> Self:
+        self._response, self.info = await self._start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if (response := self._response) is not None:
+            self._response = None
+            await response.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> bytes:
+        if chunk := await self.read_some(-1):
+            return chunk
+        raise StopAsyncIteration
+
+    async def read(self, size: int = -1) -> bytes:
+        """Returns `size` bytes, fewer only at the end of the document. By default, returns all that remain."""
+        chunks = []
+        while size != 0 and (chunk := await self.read_some(size)):
+            chunks.append(chunk)
+            size -= len(chunk)
+        return b"".join(chunks)
+
+    async def read_some(self, size: int) -> bytes:
+        """Returns the bytes that are available, at most `size` unless it is negative, and none only at the end."""
+        if self._response is None:
+            raise RuntimeError("a document reader must be read inside its with block")
+        if not self._buffer and self._failure is None:
+            # If this read is interrupted, later ones must not look like the end of the document.
+            self._failure = ConnectionFailure("an earlier read was interrupted")
+            try:
+                self._buffer = memoryview(await self._response.read_chunk())
+                self._failure = None
+            except ConnectionFailure as failure:
+                self._failure = failure
+        if self._failure is not None:
+            raise unreachable(f"the document from {self._response.node} is incomplete: {self._failure}")
+        chunk = self._buffer if size < 0 else self._buffer[:size]
+        self._buffer = self._buffer[len(chunk) :]
+        return bytes(chunk)

@@ -1,0 +1,172 @@
+"""Requests, responses, and the interface of the two transports.
+
+The client's logic is written once, as coroutines. With the asyncio transport they run on the event loop. The blocking
+transport never suspends, so `run_blocking` completes the same coroutines without a loop.
+"""
+
+import json
+import ssl
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+from urllib.parse import quote, urlencode
+
+import httpcore2
+
+from . import _limits as limits
+from ._content import Upload
+from ._options import Address
+from ._retry import ConnectionFailure, Effect
+
+T = TypeVar("T")
+
+NETWORK_ERRORS = (httpcore2.NetworkError, httpcore2.TimeoutException, httpcore2.RemoteProtocolError, ssl.SSLError)
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    effect: Effect = Effect.READ
+    parameters: Mapping[str, object] = field(default_factory=dict)
+    """URL parameters; None and False are omitted."""
+    headers: Mapping[str, str] = field(default_factory=dict)
+    body: bytes | Upload | None = None
+    timeout_s: float | None = None
+    """Overrides the client's timeout."""
+    is_upload: bool = False
+    """The body is a large document."""
+
+    def target(self) -> str:
+        given = {
+            name: "true" if value is True else value
+            for name, value in self.parameters.items()
+            if value is not None and value is not False
+        }
+        return f"{self.path}?{urlencode(given, quote_via=quote)}" if given else self.path
+
+
+@dataclass(frozen=True, repr=False)
+class Exchange:
+    """One attempt, as a transport sends it."""
+
+    node: Address
+    request: Request
+    headers: Mapping[str, str]
+    remaining_s: float
+    """The time allowed until the response begins."""
+    idle_timeout_s: float
+    """The longest pause within the response body."""
+    connect_timeout_s: float
+
+    @property
+    def health_timeout_s(self) -> float:
+        return limits.UPLOAD_HEALTH_TIMEOUT_S if self.request.is_upload else limits.HEALTH_TIMEOUT_S
+
+    def build(
+        self, content: bytes | Iterable[bytes] | AsyncIterable[bytes] | None, timeouts: Mapping[str, float]
+    ) -> httpcore2.Request:
+        headers = {"Host": str(self.node), **self.headers, **self.request.headers}
+        body = self.request.body
+        if body is not None or self.request.method != "GET":
+            size = body.size if isinstance(body, Upload) else len(body or b"")
+            headers |= {"Transfer-Encoding": "chunked"} if size is None else {"Content-Length": str(size)}
+        url = _url(self.node, self.request.target())
+        extensions = {"timeout": timeouts}
+        return httpcore2.Request(
+            self.request.method, url, headers=[*headers.items()], content=content, extensions=extensions
+        )
+
+
+def _url(node: Address, target: str) -> httpcore2.URL:
+    return httpcore2.URL(scheme=node.scheme, host=node.host, port=node.port, target=node.path + target)
+
+
+def health_request(node: Address, timeout_s: float) -> httpcore2.Request:
+    timeouts = dict.fromkeys(("connect", "read", "write"), timeout_s)
+    headers = [("Host", str(node))]
+    return httpcore2.Request("GET", _url(node, "/health"), headers=headers, extensions={"timeout": timeouts})
+
+
+def connection_failure(error: Exception) -> ConnectionFailure:
+    if isinstance(error, httpcore2.ConnectTimeout):
+        return ConnectionFailure("the connection attempt timed out", may_have_arrived=False)
+    if isinstance(error, httpcore2.TimeoutException):
+        return ConnectionFailure("timed out")
+    reason = str(error) or "the connection was closed"
+    return ConnectionFailure(reason, may_have_arrived=not isinstance(error, httpcore2.ConnectError))
+
+
+def silence(may_have_arrived: bool = True) -> ConnectionFailure:
+    reason = "the node is silent and fails its health check"
+    return ConnectionFailure(reason, may_have_arrived=may_have_arrived, is_silence=True)
+
+
+class Response(ABC):
+    """A response whose body has not been read yet. Reading raises ConnectionFailure if the body is cut off."""
+
+    def __init__(self, node: Address, response: httpcore2.Response) -> None:
+        self.node = node
+        self.status = response.status
+        self.headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in response.headers}
+        self.media_type = self.headers.get("content-type", "").partition(";")[0].strip()
+
+    @abstractmethod
+    async def read_chunk(self) -> bytes:
+        """Returns the next part of the body, or nothing at its end."""
+
+    @abstractmethod
+    async def close(self) -> None: ...
+
+    async def read(self, limit_bytes: float = float("inf")) -> bytes:
+        chunks = []
+        while limit_bytes > 0 and (chunk := await self.read_chunk()):
+            chunks.append(chunk)
+            limit_bytes -= len(chunk)
+        return b"".join(chunks)
+
+    async def json(self) -> dict[str, Any]:
+        return json_object(await self.read())
+
+
+def json_object(body: bytes) -> dict[str, Any]:
+    try:
+        value = json.loads(body)
+    except (ValueError, RecursionError):
+        value = None
+    if not isinstance(value, dict):
+        raise ConnectionFailure("the response is not from the PhoenixmlDb HTTP API")
+    return value
+
+
+class Job(ABC, Generic[T]):
+    """A coroutine that runs concurrently with its caller."""
+
+    @abstractmethod
+    async def result(self) -> T: ...
+
+    @abstractmethod
+    async def discard(self) -> None:
+        """Returns once the job has stopped, and ignores its outcome."""
+
+
+class Transport(ABC):
+    """The I/O of one client in one process."""
+
+    @abstractmethod
+    async def send(self, exchange: Exchange) -> Response:
+        """Returns when the response begins, or raises ConnectionFailure."""
+
+    @abstractmethod
+    async def sleep(self, seconds: float) -> None: ...
+
+    @abstractmethod
+    async def offload(self, function: Callable[[], T]) -> T:
+        """Calls a function that accesses files."""
+
+    @abstractmethod
+    def start(self, coroutine: Coroutine[Any, Any, T]) -> Job[T]: ...
+
+    @abstractmethod
+    async def close(self) -> None: ...

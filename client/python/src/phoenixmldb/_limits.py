@@ -1,0 +1,54 @@
+"""Timeouts and sizes. The retry delays equal those of the Rust client."""
+
+# The server's default deadline, and its maximum, which large uploads get.
+TIMEOUT_DEFAULT_S = 30.0
+TIMEOUT_MAX_S = 600.0
+
+# Covers the TCP handshake, and separately the TLS handshake, to another continent.
+CONNECT_TIMEOUT_DEFAULT_S = 1.0
+
+# A frozen process still accepts connections. After this much silence, the client checks the node's health.
+SILENCE_S = 1.0
+HEALTH_TIMEOUT_S = 0.5
+
+# An upload keeps its node busy and is expensive to repeat, so its node gets longer to answer the health check.
+UPLOAD_HEALTH_TIMEOUT_S = 10.0
+
+# Discovery and implicit rollbacks delay the caller, and nothing depends on their success.
+BEST_EFFORT_TIMEOUT_S = 1.0
+
+# Shorter than the idle timeout of common proxies, so that a connection is rarely closed just as it is reused.
+IDLE_CONNECTION_S = 5.0
+
+# Requests in flight per node and event loop. More would exhaust file descriptors without adding throughput.
+REQUESTS_PER_NODE_MAX = 64
+
+# An unreachable node is skipped for this long. For a discovered node that has never answered, it doubles up to 48 s.
+REST_S = 1.5
+REST_DOUBLINGS_MAX = 5
+
+RETRIES_DEFAULT = 3
+RETRY_DELAY_S = 0.1
+
+# Long delays would skip most of the deadline.
+RETRY_DELAY_MAX_S = 2.0
+ELECTION_DELAY_MAX_S = 1.0
+
+# Keeps clients that fail together from retrying together.
+JITTER_PERCENT = 20
+
+# Together, the delays after conflicts outlast the 6 s after which the locks of a dead node are released.
+CONFLICT_RETRIES_DEFAULT = 20
+CONFLICT_DELAY_S = 0.01
+CONFLICT_DELAY_MAX_S = 0.5
+
+# Files are read in chunks of this size, and larger documents count as uploads. The server streams them too.
+CHUNK_BYTES = 1 << 20
+
+# A few bulk requests in flight keep the cluster busy while the next one is encoded, in bounded memory.
+BATCH_DOCUMENTS_MAX = 1000
+BATCH_BYTES_MAX = 4 << 20
+BATCHES_IN_FLIGHT_MAX = 4
+
+# An error page of a proxy is read only this far.
+ERROR_BODY_BYTES_MAX = 1 << 20

@@ -1,0 +1,156 @@
+"""Query requests, and their complete or streamed results."""
+
+import json
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Self, TypeAlias, TypedDict
+
+from ._http import Request, Response, json_object
+from ._options import checked_timeout
+from ._result import Result
+from ._retry import ConnectionFailure, Effect, unreachable
+from ._values import encode_variables
+from .errors import from_problem
+from .models import Consistency, Summary, parse_item, parse_summary
+
+Variables: TypeAlias = Mapping[str, object]
+
+JSON = "application/json"
+
+
+class UpdateOptions(TypedDict, total=False):
+    """The keyword arguments of every query."""
+
+    container: str
+    """The default container of ``collection()`` and ``doc()``."""
+    shard_key: str
+    """Run only on the shard of this key."""
+    limit: int
+    """Return at most this many items."""
+    offset: int
+    max_results: int
+    """Without ``limit``, fail if the result has more items."""
+    timeout: float
+    """Overrides the client's timeout, in seconds."""
+
+
+class QueryOptions(UpdateOptions, total=False):
+    """The keyword arguments of a read-only query outside a transaction."""
+
+    consistency: Consistency
+    at: int | None
+    """Read the snapshot with this timestamp."""
+    allow_partial: bool
+    """Skip unreachable shards, and list them in the summary."""
+
+
+_MEMBERS = {"shard_key": "shardKey", "max_results": "maxResults", "allow_partial": "allowPartial"}
+
+
+def query_request(
+    route: str, query: str, variables: Variables | None, options: Mapping[str, Any], accept: str = JSON
+) -> Request:
+    if unknown := sorted(options.keys() - QueryOptions.__optional_keys__):
+        raise TypeError(f"unknown option {unknown[0]!r}; pass the values of external variables as a dict")
+    members = {_MEMBERS.get(name, name): value for name, value in options.items() if value is not None}
+    timeout_s = members.pop("timeout", None)
+    if "at" in members:
+        members["at"] = str(members["at"])
+    if variables:
+        members["variables"] = encode_variables(variables)
+    return Request(
+        "POST",
+        f"/v1/{route}",
+        Effect.UNREPEATABLE if route == "update" else Effect.READ,
+        headers={"Content-Type": JSON, "Accept": accept},
+        body=json.dumps({"query": query, **members}).encode(),
+        timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
+    )
+
+
+async def receive_result(response: Response) -> Result:
+    members = await response.json()
+    if "error" in members:
+        raise from_problem(members["error"])
+    if "summary" not in members:
+        raise ConnectionFailure("the result ended without its summary")
+    return Result([parse_item(item) for item in members["items"]], parse_summary(members["summary"]))
+
+
+class ResultLines:
+    """The lines of an NDJSON result."""
+
+    def __init__(self, response: Response) -> None:
+        self.response = response
+        self._lines: deque[bytes] = deque()
+        self._partial: list[bytes] = []
+
+    @classmethod
+    async def receive(cls, response: Response) -> Self:
+        """Looks at the first line, so that a query that fails before its first item can be retried."""
+        lines = cls(response)
+        await lines.peek()
+        return lines
+
+    async def peek(self) -> dict[str, Any]:
+        while not self._lines:
+            chunk = await self.response.read_chunk()
+            if not chunk:
+                raise ConnectionFailure("the result ended without its summary")
+            *complete, rest = chunk.split(b"\n")
+            if complete:
+                complete[0] = b"".join([*self._partial, complete[0]])
+                self._partial.clear()
+                self._lines.extend(complete)
+            self._partial.append(rest)
+        line = json_object(self._lines[0])
+        if "error" in line:
+            raise from_problem(line["error"])
+        return line
+
+    async def take(self) -> dict[str, Any]:
+        line = await self.peek()
+        self._lines.popleft()
+        return line
+
+
+class AsyncResultStream:
+    """An asynchronous context manager that iterates over a result as it arrives. Leaving it cancels the query.
+
+    Attributes:
+        summary: How the query was executed; None until the last item has been read.
+    """
+
+    def __init__(self, start: Callable[[], Awaitable[ResultLines]]) -> None:
+        self._start = start
+        self._lines: ResultLines | None = None
+        self.summary: Summary | None = None
+
+    async def __aenter__(self) -> Self:
+        self.summary = None
+        self._lines = await self._start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if (lines := self._lines) is not None:
+            self._lines = None
+            await lines.response.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Any:
+        if self.summary is not None:
+            raise StopAsyncIteration
+        if self._lines is None:
+            raise RuntimeError("a result stream must be read inside its with block")
+        try:
+            line = await self._lines.take()
+            if "summary" not in line:
+                return parse_item(line).value
+            # Reaching the end of the body lets the connection be reused.
+            await self._lines.response.read()
+        except ConnectionFailure as failure:
+            raise unreachable(f"the result from {self._lines.response.node} is incomplete: {failure}") from failure
+        self.summary = parse_summary(line["summary"])
+        raise StopAsyncIteration

@@ -1,0 +1,214 @@
+"""Decides whether, when and where a failed attempt is retried. This module performs no I/O.
+
+A write that may have been applied ends in OutcomeUnknown. Every other error therefore means that it was not applied.
+"""
+
+import enum
+import random
+from dataclasses import dataclass
+
+from . import _limits as limits
+from .errors import DeadlineExceeded, OutcomeUnknown, PhoenixmlError, TransactionConflict, Unavailable
+
+
+class Effect(enum.Enum):
+    READ = enum.auto()
+    WRITE = enum.auto()
+    """Carries a write ID, by which the cluster recognizes a repetition."""
+    CONTAINER_WRITE = enum.auto()
+    """A write for which CONTAINER_NOT_FOUND comes from the controllers, not from a node with an outdated view."""
+    COMMIT = enum.auto()
+    """The transaction's ID identifies a repetition."""
+    UNREPEATABLE = enum.auto()
+    """Sent again only if it certainly had no effect."""
+
+
+class ConnectionFailure(Exception):
+    """An attempt ended without a complete response from a node."""
+
+    def __init__(self, reason: str, *, may_have_arrived: bool = True, is_silence: bool = False) -> None:
+        super().__init__(reason)
+        self.may_have_arrived = may_have_arrived
+        self.is_silence = is_silence
+
+
+# A node that reports one of these may have applied the request, or may still do so.
+_LEAVES_OPEN = {
+    "CANCELLED",
+    "CONTROL_UNAVAILABLE",
+    "DEADLINE_EXCEEDED",
+    "INTERNAL",
+    "OUTCOME_UNKNOWN",
+    "SHARD_UNAVAILABLE",
+}
+
+# These hold for all attempts: the shard has recorded them as the write's outcome, or no node accepts such a write.
+_SETTLES_WRITE = {
+    "CONTAINER_EXISTS",
+    "DOCUMENT_EXISTS",
+    "DOCUMENT_NOT_FOUND",
+    "INDEX_EXISTS",
+    "INVALID_ARGUMENT",
+    "MALFORMED_DOCUMENT",
+    "SHARD_KEY_AMBIGUOUS",
+    "SHARD_KEY_MISSING",
+    "TOO_LARGE",
+    "VERSION_CONFLICT",
+}
+_SETTLES = {
+    Effect.WRITE: _SETTLES_WRITE,
+    Effect.CONTAINER_WRITE: _SETTLES_WRITE | {"CONTAINER_NOT_FOUND"},
+    Effect.COMMIT: {"TXN_ABORTED", "TXN_CONFLICT", "TXN_TIMEOUT"},
+    Effect.UNREPEATABLE: set[str](),
+}
+
+_TRANSIENT = {"CLOCK_UNAVAILABLE", "OVERLOADED", "SHARD_UNAVAILABLE", "SHUTTING_DOWN"}
+
+# These describe the cluster, which says more than a later node that is merely unreachable.
+_OUTAGES = {"CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "NO_QUORUM", "READ_ONLY", "SHARD_UNAVAILABLE"}
+
+# The node of a transaction is gone, or has restarted.
+TRANSACTION_LOST = {"NOT_LEADER", "TXN_NOT_FOUND"}
+
+# Independent of the application's seed, and different in each forked process.
+_random = random.SystemRandom()
+
+
+def is_retryable(error: PhoenixmlError) -> bool:
+    return error.retry in ("after", "elsewhere")
+
+
+def _is_transient(error: PhoenixmlError) -> bool:
+    """Whether the cause is an election or a busy cluster. With a lost quorum, most nodes are silent."""
+
+    def count(key: str) -> int:
+        return sum(map(bool, error.metadata.get(key, "").split(",")))
+
+    return error.code in _TRANSIENT or (error.code == "NO_QUORUM" and count("answering") > count("silent"))
+
+
+class Backoff:
+    """Doubling delays with jitter."""
+
+    def __init__(self, retries: int, first_s: float, longest_s: float) -> None:
+        self._retries_left = retries
+        self._next_s = first_s
+        self._longest_s = longest_s
+
+    def counted(self) -> float | None:
+        """Returns the next delay, or None if the retries are used up."""
+        if self._retries_left <= 0:
+            return None
+        self._retries_left -= 1
+        return self.uncounted(self._longest_s)
+
+    def uncounted(self, longest_s: float) -> float:
+        delay_s = min(self._next_s, longest_s)
+        self._next_s = min(self._next_s * 2, self._longest_s)
+        return delay_s * (1 + _random.uniform(-limits.JITTER_PERCENT, limits.JITTER_PERCENT) / 100)
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A failed attempt."""
+
+    node: str
+    cause: PhoenixmlError | ConnectionFailure
+    remaining_s: float
+    """The time until the call's deadline."""
+    has_leader: bool = False
+    """The error names a leader that the client can call."""
+    can_resend: bool = True
+    """False once a stream that cannot be rewound has been read."""
+
+
+class CallRetries:
+    """The retry state of one call."""
+
+    def __init__(self, effect: Effect, max_retries: int, timeout_s: float, *, in_transaction: bool = False) -> None:
+        self._effect = effect
+        self._allows_retries = max_retries > 0
+        self._timeout_s = timeout_s
+        self._in_transaction = in_transaction
+        self._backoff = Backoff(max_retries, limits.RETRY_DELAY_S, limits.RETRY_DELAY_MAX_S)
+        self._reasons: dict[str, str] = {}
+        self._may_be_applied = False
+        self._outage: PhoenixmlError | None = None
+
+    def delay_after(self, attempt: Attempt) -> float:
+        """Returns the seconds to wait before the next attempt, or raises the error that ends the call."""
+        cause = attempt.cause
+        is_new_node = attempt.node not in self._reasons
+        if isinstance(cause, ConnectionFailure):
+            self._reasons[attempt.node] = str(cause)
+            self._may_be_applied |= cause.may_have_arrived
+        else:
+            self._reasons[attempt.node] = f"{cause.code}: {cause.message}"
+            self._may_be_applied |= cause.code in _LEAVES_OPEN
+            if cause.code in _OUTAGES:
+                self._outage = cause
+
+        delay_s = self._delay(attempt, is_new_node)
+        if delay_s is None or delay_s >= attempt.remaining_s:
+            error = self._final_error(cause, is_late=delay_s is not None or attempt.remaining_s <= 0)
+            raise error from (cause.__cause__ if error is cause or isinstance(cause, ConnectionFailure) else cause)
+        return delay_s
+
+    def _delay(self, attempt: Attempt, is_new_node: bool) -> float | None:
+        cause = attempt.cause
+        if not attempt.can_resend or (self._effect is Effect.UNREPEATABLE and self._may_be_applied):
+            return None
+        if isinstance(cause, ConnectionFailure):
+            # Detecting the silence has already taken longer than any delay.
+            return 0 if cause.is_silence and self._allows_retries else self._backoff.counted()
+        # Each node may redirect once, or two nodes that name each other would be called without a pause.
+        if cause.code == "NOT_LEADER" and attempt.has_leader and is_new_node:
+            return 0
+        if not is_retryable(cause) or not self._allows_retries:
+            return None
+        if self._in_transaction and cause.code in TRANSACTION_LOST:
+            return None
+        if cause.code == "SHUTTING_DOWN" and is_new_node:
+            return 0
+        transient = _is_transient(cause)
+        delay_s = self._backoff.uncounted(limits.ELECTION_DELAY_MAX_S) if transient else self._backoff.counted()
+        # A full disk needs an operator, so waiting longer would only delay the error.
+        if delay_s is None or cause.code == "READ_ONLY":
+            return delay_s
+        return max(delay_s, min(cause.retry_after, delay_s * 4))
+
+    def _final_error(self, cause: PhoenixmlError | ConnectionFailure, is_late: bool) -> PhoenixmlError:
+        reasons = "; ".join(f"{node}: {reason}" for node, reason in self._reasons.items())
+        if self._effect is not Effect.READ and self._may_be_applied:
+            if isinstance(cause, PhoenixmlError) and cause.code in {"OUTCOME_UNKNOWN", *_SETTLES[self._effect]}:
+                return cause
+            message = f"the write may or may not have been applied ({reasons})"
+            return OutcomeUnknown("OUTCOME_UNKNOWN", message, "read the data before you repeat the write", retry="ask")
+        if isinstance(cause, PhoenixmlError):
+            return cause
+        if self._outage is not None:
+            return self._outage
+        if is_late:
+            message = f"no response within {self._timeout_s:g} s ({reasons})"
+            return DeadlineExceeded("DEADLINE_EXCEEDED", message, "check the cluster's status, or raise the timeout")
+        return unreachable(f"no node is reachable ({reasons})")
+
+
+def unreachable(message: str) -> Unavailable:
+    advice = "check the addresses and TLS options, and run: phoenixmldb-cluster status"
+    return Unavailable("UNREACHABLE", message, advice, retry="elsewhere")
+
+
+class TransactionRetries:
+    """Decides whether a failed transaction runs again from the start."""
+
+    def __init__(self, conflict_retries: int, failure_retries: int) -> None:
+        self._conflicts = Backoff(conflict_retries, limits.CONFLICT_DELAY_S, limits.CONFLICT_DELAY_MAX_S)
+        self._failures = Backoff(failure_retries, limits.RETRY_DELAY_S, limits.RETRY_DELAY_MAX_S)
+
+    def delay_after(self, error: PhoenixmlError) -> float | None:
+        if isinstance(error, TransactionConflict):
+            return self._conflicts.counted()
+        if error.retry == "transaction" or is_retryable(error):
+            return self._failures.counted()
+        return None

@@ -1,0 +1,195 @@
+"""Imitations of nodes that answer from a script, as described in tests/clients/shared/retries.toml."""
+
+import json
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
+from urllib.parse import unquote, urlsplit
+
+from .http_server import Request, Response, Server
+
+JSON = {"Content-Type": "application/json"}
+
+# Longer than a client waits before it checks a node's health.
+SLOW_RESPONSE_S = 2.0
+
+# The HTTP status and the retry advice of the codes that scripts use.
+PROBLEMS = {
+    "CLOCK_UNAVAILABLE": (503, "after"),
+    "CONTAINER_NOT_FOUND": (404, "never"),
+    "DEADLINE_EXCEEDED": (504, "never"),
+    "DOCUMENT_NOT_FOUND": (404, "never"),
+    "FORMING": (503, "after"),
+    "FROM_A_LATER_RELEASE": (409, "never"),
+    "NOT_LEADER": (503, "elsewhere"),
+    "NO_QUORUM": (503, "elsewhere"),
+    "OUTCOME_UNKNOWN": (504, "ask"),
+    "OVERLOADED": (429, "after"),
+    "PERMISSION_DENIED": (403, "never"),
+    "QUERY_DYNAMIC": (422, "never"),
+    "SHARD_UNAVAILABLE": (503, "after"),
+    "SHUTTING_DOWN": (503, "elsewhere"),
+    "TXN_ABORTED": (409, "transaction"),
+    "TXN_CONFLICT": (409, "transaction"),
+    "TXN_NOT_FOUND": (404, "never"),
+    "VERSION_CONFLICT": (412, "never"),
+}
+
+DOCUMENT = {
+    "version": "7",
+    "createdMs": 1,
+    "modifiedMs": 1,
+    "bytes": 4,
+    "nodes": 1,
+    "contentHash": "0" * 16,
+    "shard": 0,
+}
+SUMMARY = {
+    "items": 1, "truncated": False, "elapsedUs": 1, "documentsChanged": 0,
+    "shardsQueried": 1, "shardsTotal": 1, "missingShards": [], "shards": [],
+}
+TRANSACTION = {
+    "id": "t1@node1", "node": "node1", "isolation": "snapshot", "readOnly": False, "startTimestamp": "5",
+    "timeoutMs": 60000, "ageMs": 1, "writes": 0, "locks": 0, "shards": [], "stuck": False,
+}
+
+
+@dataclass(frozen=True)
+class Received:
+    node: int
+    route: str
+    request: Request
+
+
+def _route(request: Request) -> str:
+    path = unquote(urlsplit(request.target).path)
+    if path.startswith("/v1/transactions/"):
+        return {"POST": "commit", "DELETE": "rollback", "GET": "settle"}[request.method]
+    if "/documents/" in path:
+        return request.method.lower()
+    return {"/v1/transactions": "begin"}.get(path, path.rpartition("/")[2])
+
+
+def _json(status: int, value: object) -> Response:
+    return Response(status, JSON, json.dumps(value).encode())
+
+
+def _result(request: Request, ending: Mapping[str, object] | None) -> Response:
+    item = {"kind": "xs:integer", "text": "1"}
+    if "ndjson" not in request.headers.get("accept", ""):
+        return _json(200, {"items": [item], **(ending or {})})
+    lines = "".join(f"{json.dumps(line)}\n" for line in (item, ending) if line)
+    return Response(200, {"Content-Type": "application/x-ndjson"}, lines.encode())
+
+
+def _success(route: str, request: Request, state: str) -> Response:
+    match route:
+        case "get":
+            headers = {"Content-Type": "application/xml", "ETag": '"7"', "Phoenixml-Document": json.dumps(DOCUMENT)}
+            return Response(200, headers, b"<a/>")
+        case "put":
+            return _json(200, {"container": "c", "name": "a.xml", **DOCUMENT})
+        case "delete":
+            return _json(200, {"deleted": True})
+        case "query" | "update":
+            return _result(request, {"summary": SUMMARY})
+        case "begin":
+            return _json(201, {**TRANSACTION, "state": "open"})
+        case "commit":
+            return _json(200, {"commitTimestamp": "7", "documents": 1, "shards": 1})
+        case "rollback":
+            return _json(200, {"rolledBack": True})
+        case "settle":
+            timestamp = {"commitTimestamp": "7"} if state == "committed" else {}
+            return _json(200, {**TRANSACTION, "state": state, **timestamp})
+    raise ValueError(f"no scripted success for {request}")
+
+
+class ScriptedNodes:
+    """Three nodes that share one script. A route's last answer is repeated, and a route without answers succeeds."""
+
+    def __init__(self, script: Mapping[str, Sequence[str]]) -> None:
+        self._script = {route: list(answers) for route, answers in script.items()}
+        self._frozen: set[int] = set()
+        self._closing = threading.Event()
+        self._lock = threading.Lock()
+        self._servers = [Server(partial(self._answer, node)) for node in range(3)]
+        self.addresses = [server.address for server in self._servers]
+        self.received: list[Received] = []
+        """Every request except health checks and discovery."""
+        self.advertised = list(self.addresses)
+        """The data nodes in the topology."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._closing.set()
+        closers = [threading.Thread(target=server.close) for server in self._servers]
+        for closer in closers:
+            closer.start()
+        for closer in closers:
+            closer.join()
+
+    def _answer(self, node: int, request: Request) -> Response | None:
+        route = _route(request)
+        answer = "ok"
+        if route not in ("health", "topology"):
+            with self._lock:
+                self.received.append(Received(node, route, request))
+                answers = self._script.get(route, ["ok"])
+                answer = answers.pop(0) if len(answers) > 1 else answers[0]
+        if answer == "freeze":
+            self._frozen.add(node)
+        if node in self._frozen or answer == "hang":
+            self._closing.wait()
+            return None
+        if route == "health":
+            return Response(200, body=b"ok")
+        if route == "topology":
+            nodes = [{"name": address, "clientAddress": address, "data": True} for address in self.advertised]
+            cluster = {"clusterId": "c", "incarnation": "1", "epoch": 1, "formed": True}
+            return _json(200, {**cluster, "nodes": nodes, "shards": []})
+        return self._perform(answer, node, route, request)
+
+    def _perform(self, answer: str, node: int, route: str, request: Request) -> Response | None:
+        match answer.split():
+            case ["ok"]:
+                return _success(route, request, "committed")
+            case ["state", state]:
+                return _success(route, request, state)
+            case ["slow"]:
+                self._closing.wait(SLOW_RESPONSE_S)
+                return _success(route, request, "committed")
+            case ["drop"]:
+                return None
+            case ["cut"]:
+                whole = _success(route, request, "committed")
+                return Response(whole.status, whole.headers, whole.body[:2], missing_bytes=len(whole.body) - 2)
+            case ["no-summary"]:
+                return _result(request, None)
+            case ["empty-grpc"]:
+                return Response(200, {"Content-Type": "application/grpc", "grpc-status": "12"})
+            case ["status", status]:
+                return Response(int(status), {"Content-Type": "text/html"}, b"<h1>From a proxy</h1>")
+            case ["late", code]:
+                return _result(request, {"error": self._problem(node, code, [])})
+            case [code, *details]:
+                problem = self._problem(node, code, details)
+                headers = {"Content-Type": "application/problem+json"}
+                return Response(problem["status"], headers, json.dumps(problem).encode())
+        raise ValueError(answer)
+
+    def _problem(self, node: int, code: str, details: Sequence[str]) -> dict[str, Any]:
+        status, retry = PROBLEMS[code]
+        metadata = dict(detail.split("=") for detail in details)
+        if "leader_address" in metadata:
+            metadata["leader_address"] = self.addresses[(node + int(metadata["leader_address"])) % 3]
+        problem = {"type": f"urn:phoenixmldb:error:{code}", "title": code, "status": status, "detail": "scripted"}
+        return (
+            problem
+            | {"code": code, "retry": retry, "metadata": metadata}
+            | ({"retryAfterMs": 20} if retry == "after" else {})
+        )

@@ -1,0 +1,134 @@
+"""The driver of the Python clients, for the protocol in tests/clients/README.md: driver.py [--asyncio]"""
+
+import asyncio
+import json
+import sys
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import phoenixmldb
+
+Message = dict[str, Any]
+
+
+def connection_arguments(request: Message) -> tuple[str, phoenixmldb.ClientOptions]:
+    options: phoenixmldb.ClientOptions = {}
+    if "discovery" in request:
+        options["discovery"] = request["discovery"]
+    if "timeoutMs" in request:
+        options["timeout"] = request["timeoutMs"] / 1000
+    if "maxRetries" in request:
+        options["max_retries"] = request["maxRetries"]
+    return request.get("url") or request["connection"], options
+
+
+def if_version(request: Message) -> int | None:
+    return 0 if request.get("createOnly") else int(request["ifVersion"]) if "ifVersion" in request else None
+
+
+def added(document: phoenixmldb.Document, amount: int) -> str:
+    return f"<n>{int(document.xml().text) + amount}</n>"
+
+
+class BlockingDriver:
+    client: phoenixmldb.Client
+
+    async def run(self, request: Message) -> Message:
+        return await asyncio.to_thread(self.run_in_thread, request)
+
+    def run_in_thread(self, request: Message) -> Message:
+        match request:
+            case {"op": "connect"}:
+                nodes, options = connection_arguments(request)
+                self.client = phoenixmldb.Client(nodes, **options)
+            case {"op": "createContainer", "container": container}:
+                self.client.create_container(container, if_not_exists=True)
+            case {"op": "put", "container": container, "name": name, "content": content}:
+                stored = self.client.container(container).put(name, content, if_version=if_version(request))
+                return {"version": str(stored.version)}
+            case {"op": "get", "container": container, "name": name}:
+                document = self.client.container(container).get(name)
+                return {"content": document.text, "version": str(document.version)}
+            case {"op": "delete", "container": container, "name": name}:
+                self.client.container(container).delete(name)
+            case {"op": "query", "query": query}:
+                return {"items": self.client.query(query).texts()}
+            case {"op": "update", "query": query}:
+                self.client.update(query)
+            case {"op": "transaction", "steps": steps}:
+                self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+            case _:
+                raise ValueError(request)
+        return {}
+
+    def run_steps(self, transaction: phoenixmldb.Transaction, steps: list[Message]) -> None:
+        for step in steps:
+            match step:
+                case {"op": "add", "container": container, "name": name, "amount": amount}:
+                    transaction.put(container, name, added(transaction.get(container, name), amount))
+                case {"op": "put", "container": container, "name": name, "content": content}:
+                    transaction.put(container, name, content)
+                case _:
+                    transaction.update(step["query"])
+
+
+class AsyncioDriver:
+    client: phoenixmldb.AsyncClient
+
+    async def run(self, request: Message) -> Message:
+        match request:
+            case {"op": "connect"}:
+                nodes, options = connection_arguments(request)
+                self.client = phoenixmldb.AsyncClient(nodes, **options)
+            case {"op": "createContainer", "container": container}:
+                await self.client.create_container(container, if_not_exists=True)
+            case {"op": "put", "container": container, "name": name, "content": content}:
+                stored = await self.client.container(container).put(name, content, if_version=if_version(request))
+                return {"version": str(stored.version)}
+            case {"op": "get", "container": container, "name": name}:
+                document = await self.client.container(container).get(name)
+                return {"content": document.text, "version": str(document.version)}
+            case {"op": "delete", "container": container, "name": name}:
+                await self.client.container(container).delete(name)
+            case {"op": "query", "query": query}:
+                return {"items": (await self.client.query(query)).texts()}
+            case {"op": "update", "query": query}:
+                await self.client.update(query)
+            case {"op": "transaction", "steps": steps}:
+                await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+            case _:
+                raise ValueError(request)
+        return {}
+
+    async def run_steps(self, transaction: phoenixmldb.AsyncTransaction, steps: list[Message]) -> None:
+        for step in steps:
+            match step:
+                case {"op": "add", "container": container, "name": name, "amount": amount}:
+                    await transaction.put(container, name, added(await transaction.get(container, name), amount))
+                case {"op": "put", "container": container, "name": name, "content": content}:
+                    await transaction.put(container, name, content)
+                case _:
+                    await transaction.update(step["query"])
+
+
+async def reply(driver: BlockingDriver | AsyncioDriver, request: Message) -> None:
+    try:
+        outcome = await driver.run(request)
+    except phoenixmldb.PhoenixmlError as error:
+        outcome = {"error": {"code": error.code, "message": str(error)}}
+    except Exception:
+        outcome = {"error": {"code": "UNEXPECTED_EXCEPTION", "message": traceback.format_exc()}}
+    print(json.dumps({"id": request["id"], **outcome}), flush=True)
+
+
+async def main() -> None:
+    # The default size depends on the number of cores, and could serialize the harness's concurrent calls.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(32))
+    driver = AsyncioDriver() if "--asyncio" in sys.argv else BlockingDriver()
+    async with asyncio.TaskGroup() as tasks:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            tasks.create_task(reply(driver, json.loads(line)))
+
+
+asyncio.run(main())

@@ -1,0 +1,94 @@
+"""Retry decisions, discovery and write IDs, against scripted nodes."""
+
+import re
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness import Driver, DriverError, ScriptedNodes, free_ports, wait_until
+
+CASES = tomllib.loads(Path(__file__).with_name("retries.toml").read_text())
+
+DOCUMENT = {"container": "c", "name": "a.xml"}
+ARGUMENTS: dict[str, dict[str, Any]] = {
+    "get": DOCUMENT,
+    "put": {**DOCUMENT, "content": "<a/>"},
+    "query": {"query": "1"},
+    "update": {"query": "delete node doc('c/a.xml')"},
+    "transaction": {"steps": [{"op": "put", **DOCUMENT, "content": "<a/>"}]},
+}
+
+
+def outcome_of(driver: Driver, op: str) -> str:
+    try:
+        driver.call(op, **ARGUMENTS[op])
+    except DriverError as error:
+        return error.code
+    return "ok"
+
+
+def write_ids(nodes: ScriptedNodes) -> list[list[str]]:
+    headers = [received.request.headers["phoenixml-write-id"] for received in nodes.received]
+    assert all(re.fullmatch(r"[0-9a-fA-F]{32}(\.\d+){3}", header) for header in headers)
+    return [header.split(".") for header in headers]
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_decision(driver: Driver, name: str) -> None:
+    case = CASES[name]
+    with ScriptedNodes(case["answers"]) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}", **case.get("options", {}))
+        assert outcome_of(driver, case["op"]) == case["outcome"]
+
+    routes = [received.route for received in nodes.received]
+    expected = case.get("requests", {})
+    assert {route: routes.count(route) for route in expected} == expected, routes
+
+    visited = [(received.node - nodes.received[0].node) % 3 for received in nodes.received]
+    if case.get("nodes") == "distinct":
+        assert len(set(visited)) == len(visited)
+    elif "nodes" in case:
+        assert visited == case["nodes"]
+
+    if case["op"] == "put":
+        assert len({(session, sequence) for session, sequence, _, _ in write_ids(nodes)}) == 1
+        assert {received.request.body for received in nodes.received} == {b"<a/>"}
+
+
+def test_a_write_that_was_never_sent_is_not_in_doubt(driver: Driver) -> None:
+    (closed_port,) = free_ports(1)
+    driver.call("connect", connection=f"Host=127.0.0.1:{closed_port}", maxRetries=1)
+    assert outcome_of(driver, "put") == "UNREACHABLE"
+
+
+def test_a_write_in_flight_is_not_acknowledged_by_later_ones(driver: Driver) -> None:
+    with ThreadPoolExecutor() as pool, ScriptedNodes({"put": ["ok", "hang", "ok"]}) as nodes:
+        driver.call("connect", connection=f"Host={nodes.addresses[0]}", discovery=False, maxRetries=0)
+        driver.call("put", **ARGUMENTS["put"])
+        pool.submit(outcome_of, driver, "put")
+        wait_until(lambda: len(nodes.received) == 2, "the second write")
+        driver.call("put", **ARGUMENTS["put"])
+    numbers = [(int(sequence), int(acknowledged_below)) for _, sequence, acknowledged_below, _ in write_ids(nodes)]
+    assert numbers == [(1, 1), (2, 2), (3, 2)]
+
+
+def test_a_client_discovers_other_nodes_from_a_host(driver: Driver) -> None:
+    with ScriptedNodes({}) as nodes:
+        driver.call("connect", connection=f"Host={nodes.addresses[0]}")
+
+        def has_called_every_node() -> bool:
+            driver.call("get", **DOCUMENT)
+            return {received.node for received in nodes.received} == {0, 1, 2}
+
+        wait_until(has_called_every_node, "requests to all nodes", timeout_s=10)
+
+
+def test_a_client_never_bypasses_a_load_balancer(driver: Driver) -> None:
+    with ScriptedNodes({"get": ["ok", "NOT_LEADER leader_address=1", "ok"]}) as nodes:
+        driver.call("connect", url=f"http://{nodes.addresses[0]}")
+        for _ in range(4):
+            driver.call("get", **DOCUMENT)
+    assert {received.node for received in nodes.received} == {0}
