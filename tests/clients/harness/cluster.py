@@ -37,7 +37,7 @@ class Node:
         self.address = f"127.0.0.1:{self.port}"
         self.log = directory / f"{name}.log"
         self.arguments = ["--node-id", name, "--data", str(directory / name), "--bind", "127.0.0.1"]
-        self.arguments += ["--port", str(self.port), "--raft-port", str(self.peer_port)]
+        self.arguments += ["--port", str(self.port)]
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -96,9 +96,11 @@ class Cluster:
         self.nodes = [Node(f"node{number}", self.directory) for number in range(1, nodes + 1)]
         for node in self.nodes:
             peers = [f"127.0.0.1:{other.peer_port}" for other in self.nodes if other is not node]
-            node.arguments += ["--cluster", "--cluster-id", "clients", "--peers", ",".join(peers)] if peers else []
+            if peers:
+                node.arguments += ["--cluster", "--cluster-id", "clients", "--peers", ",".join(peers)]
+                node.arguments += ["--raft-port", str(node.peer_port), *TIMEOUTS]
             node.arguments += ["--shards", str(shards)] if shards else []
-            node.arguments += [*TIMEOUTS, *server_arguments]
+            node.arguments += server_arguments
 
     def __enter__(self) -> Self:
         try:

@@ -47,12 +47,27 @@ DOCUMENT = {
     "shard": 0,
 }
 SUMMARY = {
-    "items": 1, "truncated": False, "elapsedUs": 1, "documentsChanged": 0,
-    "shardsQueried": 1, "shardsTotal": 1, "missingShards": [], "shards": [],
+    "items": 1,
+    "truncated": False,
+    "elapsedUs": 1,
+    "documentsChanged": 0,
+    "shardsQueried": 1,
+    "shardsTotal": 1,
+    "missingShards": [],
+    "shards": [],
 }
 TRANSACTION = {
-    "id": "t1@node1", "node": "node1", "isolation": "snapshot", "readOnly": False, "startTimestamp": "5",
-    "timeoutMs": 60000, "ageMs": 1, "writes": 0, "locks": 0, "shards": [], "stuck": False,
+    "id": "t1@node1",
+    "node": "node1",
+    "isolation": "snapshot",
+    "readOnly": False,
+    "startTimestamp": "5",
+    "timeoutMs": 60000,
+    "ageMs": 1,
+    "writes": 0,
+    "locks": 0,
+    "shards": [],
+    "stuck": False,
 }
 
 

@@ -1,0 +1,281 @@
+"""The blocking API against a real cluster. The asyncio API shares all of this code except the transport."""
+
+import gzip
+import io
+import math
+import multiprocessing
+import pickle
+import tracemalloc
+from collections.abc import Iterator
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from xml.etree import ElementTree
+
+import pytest
+from lxml import etree
+
+import phoenixmldb
+from harness import Cluster, LossyProxy, wait_until
+from phoenixmldb import Client, Container
+
+IDENTITY = "declare variable $v external; $v"
+
+
+@pytest.fixture
+def db(shared_cluster: Cluster) -> Iterator[Client]:
+    with Client(shared_cluster.endpoints) as client:
+        yield client
+
+
+@pytest.fixture
+def container(db: Client, container_name: str) -> Container:
+    return db.create_container(container_name)
+
+
+def test_every_form_of_content_is_stored_alike(container: Container, tmp_path: Path) -> None:
+    declared = '<?xml version="1.0" encoding="{}"?><a>é</a>'.format
+    path = tmp_path / "a.xml"
+    path.write_bytes(declared("UTF-16").encode("utf-16"))
+    positioned = io.BytesIO("skipped<a>é</a>".encode())
+    positioned.seek(7)
+    forms: dict[str, phoenixmldb.Content] = {
+        "text": declared("ISO-8859-1"),
+        "text with a byte order mark": "\ufeff<a>é</a>",
+        "bytes": declared("ISO-8859-1").encode("latin-1"),
+        "path": path,
+        "lxml": etree.fromstring("<r><a>é</a>tail</r>")[0],
+        "element": ElementTree.fromstring("<r><a>é</a>tail</r>")[0],
+        "tree": ElementTree.ElementTree(ElementTree.fromstring("<a>é</a>")),
+    }
+    assert container.put_many({f"bulk/{name}": content for name, content in forms.items()}) == []
+    forms |= {"file": positioned, "compressed": gzip.GzipFile(fileobj=io.BytesIO(gzip.compress("<a>é</a>".encode())))}
+    for name, content in forms.items():
+        container.put(name, content)
+    stored = {info.name: container.get(info.name).text for info in container.list()}
+    assert stored == dict.fromkeys(stored, "<a>é</a>")
+    assert len(stored) == 16
+
+
+def test_documents_survive_a_round_trip_through_python(container: Container) -> None:
+    container.put("a.xml", '<!DOCTYPE a><!--before--><a xmlns:p="urn:p" p:b="&#10;">&#13;<!--inside--></a>')
+    original = container.get("a.xml")
+    container.put("a.xml", original.xml())
+    assert container.get("a.xml").text == original.text
+
+    value = {"price": Decimal("0.12345678901234567890"), "big": 2**70, "list": [None, True, "é\n"]}
+    container.put("a.json", value)
+    assert container.get("a.json").json(parse_float=Decimal) == value
+    with pytest.raises(ValueError, match="is a JSON document"):
+        container.get("a.json").xml()
+
+
+def test_names_and_metadata_stay_text(container: Container) -> None:
+    name = "2026/ä & ö+;=,'[x] 注文.xml"
+    metadata = {"note": 'line\r\n"quoted" é 😀\x7f', "billing:status": ""}
+    assert container.put(name, "<a/>", metadata=metadata).name == name
+    assert container.get(name).metadata == metadata
+    assert [info.name for info in container.list("2026/ä & ö+")] == [name]
+
+    too_long_for_a_header = {f"key{number}": "é" * 500 for number in range(5)}
+    container.set_metadata(name, too_long_for_a_header, replace=True)
+    assert container.get(name).metadata == too_long_for_a_header
+
+    for invalid in ("", "..", "../other/a.xml", "a?ifExists=true", "a%2Fb"):
+        with pytest.raises(phoenixmldb.InvalidArgument):
+            container.delete(invalid)
+
+
+def test_conditions_and_history(container: Container) -> None:
+    first = container.put("a.xml", "<first/>", if_version=0)
+    with pytest.raises(phoenixmldb.AlreadyExists):
+        container.put("a.xml", "<again/>", if_version=0)
+    second = container.put("a.xml", "<second/>", if_version=first.version)
+    with pytest.raises(phoenixmldb.VersionConflict):
+        container.delete("a.xml", if_version=first.version)
+    assert container.info("a.xml") == second
+    assert container.get("a.xml", at=first.version).text == "<first/>"
+    assert container.get("a.xml").stale_ms is None
+    assert container.delete("a.xml", if_version=second.version)
+    assert not container.delete("a.xml", if_exists=True)
+    with pytest.raises(phoenixmldb.DocumentNotFound):
+        container.get("a.xml")
+
+
+def test_containers_and_indexes(db: Client, container_name: str) -> None:
+    container = db.create_container(container_name, shard_key_path="/a/@key", indexes=["total"])
+    with pytest.raises(phoenixmldb.AlreadyExists):
+        db.create_container(container_name, shard_key_path="/a/@key", indexes=["total"])
+    with pytest.raises(phoenixmldb.InvalidDocument, match="SHARD_KEY_MISSING"):
+        container.put("a.xml", "<a/>")
+    container.put("a.xml", '<a key="k"/>')
+    assert container.exists("a.xml", shard_key="k")
+    assert (container.describe().shard_key_path, container.describe().documents) == ("/a/@key", 1)
+    assert container_name in [info.name for info in db.containers()]
+
+    assert container.create_index("price", "line/price").name == "price"
+    assert container.delete_index("total")
+    assert not container.delete_index("total", if_exists=True)
+    assert [index.name for index in container.indexes()] == ["price"]
+
+    assert db.delete_container(container_name)
+    assert not db.delete_container(container_name, if_exists=True)
+    with pytest.raises(phoenixmldb.ContainerNotFound):
+        db.container("never-created").exists("a.xml")
+
+
+def test_a_bulk_load_spans_batches_and_a_listing_spans_pages(shared_cluster: Cluster, container: Container) -> None:
+    names = [f"{number:04}.xml" for number in range(1100)]
+    entries: list[Any] = [(name, "<first/>") for name in names]
+    entries += [("bad.xml", "<a>"), ("a?.xml", "<a/>"), (names[0], "<last/>", {"key": "value"})]
+    with LossyProxy(shared_cluster.nodes[0].address) as proxy, Client(proxy.url) as lossy:
+        loss = proxy.lose_response("^POST")
+        rejected = lossy.container(container.name).put_many(iter(entries))
+    assert loss.has_happened
+    assert [(document.name, type(document.error)) for document in rejected] == [
+        ("bad.xml", phoenixmldb.InvalidDocument),
+        ("a?.xml", phoenixmldb.InvalidArgument),
+    ]
+    assert (container.get(names[0]).text, container.get_metadata(names[0])) == ("<last/>", {"key": "value"})
+
+    listing = container.list()
+    first = next(listing)
+    container.delete(names[-1])
+    assert [info.name for info in (first, *listing)] == names
+
+
+def test_a_large_document_is_streamed_in_both_directions(container: Container, tmp_path: Path) -> None:
+    path = tmp_path / "large.xml"
+    size = path.write_bytes(b"<a>" + (b"<b>" + b"x" * 8185 + b"</b>") * 2048 + b"</a>")
+    tracemalloc.start()
+    try:
+        container.put("large.xml", path)
+        with container.open("large.xml") as document, path.open("rb") as file:
+            assert document.info.size == size
+            while chunk := file.read(100_000):
+                assert document.read(100_000) == chunk
+            assert document.read() == b""
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < size / 2
+
+
+def test_values_keep_their_type_through_a_query(db: Client) -> None:
+    values = (
+        *("a<b & 'c'\r\n", "", True, 0, -(2**62), Decimal("1234567890.12345678"), 1.5, 1e100, -math.inf, b"\x00\xff"),
+        *(date(2026, 2, 3), time(4, 5, 6), datetime(2026, 2, 3, 4, 5, 6, 789012, UTC), datetime(2026, 2, 3)),
+        *(timedelta(0), timedelta(days=400, microseconds=1), -timedelta(hours=1, milliseconds=500)),
+        *({"a": [1, 2.5, None], "b": {}}, ["x", []]),
+    )
+    assert [(type(value), value) for value in db.query(IDENTITY, {"v": values})] == [(type(v), v) for v in values]
+    assert math.isnan(db.query(IDENTITY, {"v": math.nan}).one())
+    assert db.query(IDENTITY, {"v": None}).first("empty") == "empty"
+    assert db.query(f"{IDENTITY}/self::a/b/string()", {"v": etree.fromstring("<a><b>c</b></a>")}).one() == "c"
+    assert isinstance(db.query("current-dateTime()").one(), datetime)
+
+
+def test_values_without_a_python_type_are_returned_as_text(db: Client) -> None:
+    lexical = {
+        "date": "2026-02-03+01:00",
+        "dateTime": "12026-01-01T00:00:00",
+        "yearMonthDuration": "P1Y",
+        "gYear": "2026",
+    }
+    query = ", ".join(f"xs:{kind}('{text}')" for kind, text in lexical.items())
+    result = db.query(f"{query}, <a b='&lt;'/>/@b, document {{ <a/>, <b/> }}")
+    assert list(result) == [*lexical.values(), "<", "<a/><b/>"]
+
+
+def test_elements_become_rows(db: Client) -> None:
+    query = (
+        "<r id='1' xmlns='urn:x'><a>x<!--c-->y</a><b>1</b><b>2</b><deep><er/></deep></r>, <r id='2'><a>z</a><b/></r>"
+    )
+    frame = db.query(query).to_pandas()
+    assert frame.fillna("none").to_dict("list") == {"id": ["1", "2"], "a": ["xy", "z"], "b": [["1", "2"], "none"]}
+    assert db.query("1 to 2").to_pandas().to_dict("list") == {"value": [1, 2]}
+
+
+def test_results_can_be_paged_and_streamed(db: Client) -> None:
+    page = db.query("1 to 10", offset=2, limit=3)
+    assert (list(page), page.summary.truncated) == ([3, 4, 5], True)
+    with pytest.raises(ValueError, match="returned 3"):
+        page.one()
+    with pytest.raises(phoenixmldb.QueryError, match="TOO_MANY_RESULTS"):
+        db.query("1 to 10001")
+    with db.stream("1 to 20000") as numbers:
+        assert list(numbers) == list(range(1, 20001))
+    assert numbers.summary is not None
+    assert numbers.summary.items == 20000
+
+
+def test_leaving_a_stream_cancels_its_query(db: Client, shared_cluster: Cluster) -> None:
+    with db.stream("(: endless :) (1 to 1000000) ! string-join((1 to 200) ! 'padding')", timeout=600) as items:
+        next(items)
+        assert "endless" in shared_cluster.cli("queries")
+    wait_until(lambda: "endless" not in shared_cluster.cli("queries"), "the query to end", timeout_s=30)
+
+
+def test_a_transaction_commits_or_rolls_back_as_a_whole(db: Client, container: Container) -> None:
+    with db.transaction() as transaction:
+        transaction.put(container.name, "a.xml", "<a/>")
+        transaction.set_metadata(container.name, "a.xml", {"key": "value"})
+        assert transaction.get(container.name, "a.xml").metadata == {"key": "value"}
+        assert transaction.query("count(collection())", container=container.name).one() == 1
+        assert not container.exists("a.xml")
+    assert container.info("a.xml").version == transaction.commit_timestamp
+    with pytest.raises(RuntimeError, match="has ended"):
+        transaction.get(container.name, "a.xml")
+
+    def fail(transaction: phoenixmldb.Transaction) -> None:
+        transaction.delete(container.name, "a.xml")
+        raise KeyError("sold out")
+
+    with pytest.raises(KeyError, match="sold out"):
+        db.run_transaction(fail)
+    assert container.exists("a.xml")
+
+
+def test_a_conflict_is_raised_by_a_block_and_retried_by_a_function(db: Client, container: Container) -> None:
+    interfering = ["<n>10</n>", "<n>20</n>"]
+
+    def increment(transaction: phoenixmldb.Transaction) -> int:
+        number = int(transaction.get(container.name, "n.xml").xml().text) + 1
+        if interfering:
+            container.put("n.xml", interfering.pop(0))
+        transaction.put(container.name, "n.xml", f"<n>{number}</n>")
+        return number
+
+    container.put("n.xml", "<n>0</n>")
+    with pytest.raises(phoenixmldb.TransactionConflict), db.transaction() as transaction:
+        increment(transaction)
+    assert db.run_transaction(increment) == 21
+    assert container.get("n.xml").text == "<n>21</n>"
+
+
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_forked_and_unpickled_clients_lose_no_writes(container: Container) -> None:
+    """With a shared session, the copies would send the same write ID for different writes to the same document."""
+    container.put("a.xml", "<parent/>")
+    for number in range(2):
+        worker = multiprocessing.get_context("fork").Process(target=container.put, args=("a.xml", f"<fork{number}/>"))
+        worker.start()
+        worker.join()
+        assert container.get("a.xml").text == f"<fork{number}/>"
+    pickled = pickle.dumps(container)
+    for number in range(2):
+        pickle.loads(pickled).put("a.xml", f"<copy{number}/>")
+        assert container.get("a.xml").text == f"<copy{number}/>"
+
+
+def test_an_error_can_cross_processes(db: Client) -> None:
+    with pytest.raises(phoenixmldb.QueryError) as raised:
+        db.query("\n1 +")
+    copy = pickle.loads(pickle.dumps(raised.value))
+    assert (type(copy), str(copy), copy.xquery_code, copy.line) == (
+        type(raised.value),
+        str(raised.value),
+        "XPST0003",
+        2,
+    )

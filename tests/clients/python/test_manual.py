@@ -1,0 +1,52 @@
+"""Runs the Python examples of the documentation, and compares their output with the text block that follows each."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness import Cluster
+
+ROOT = Path(__file__).parents[3]
+
+
+def assert_examples_work(page: str, cluster: Cluster, directory: Path, python: Path = Path(sys.executable)) -> None:
+    """Runs all examples of a page as one program."""
+    examples = re.findall(r"```python\n(.*?)```\n(?:\n```text\n(.*?)```)?", (ROOT / page).read_text(), re.DOTALL)
+    assert examples
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PHOENIXMLDB_")}
+    if python != Path(sys.executable):
+        environment.pop("PYTHONPATH", None)
+    program = directory / "examples.py"
+    program.write_text("".join(code for code, _ in examples))
+    output = subprocess.check_output([python, program], cwd=directory, env=environment | cluster.environment, text=True)
+    assert output == "".join(expected for _, expected in examples)
+
+
+def test_the_page_of_the_manual(secured_cluster: Cluster, tmp_path: Path) -> None:
+    (tmp_path / "docs").symlink_to(ROOT / "docs")
+    shutil.copy(secured_cluster.ca, tmp_path)
+    assert_examples_work("docs/develop/python-client.md", secured_cluster, tmp_path)
+
+
+def test_the_readme_of_the_repository(shared_cluster: Cluster, tmp_path: Path) -> None:
+    shared_cluster.cli("container", "create", "orders")
+    shared_cluster.cli("import", "orders", str(ROOT / "docs/samples/orders"))
+    assert_examples_work("README.md", shared_cluster, tmp_path)
+
+
+@pytest.mark.parametrize("extras", ["", "[lxml,pandas]"])
+def test_the_wheel_runs_its_readme_in_a_fresh_environment(shared_cluster: Cluster, tmp_path: Path, extras: str) -> None:
+    subprocess.check_call(["uv", "build", "--quiet", "--out-dir", tmp_path, ROOT / "client/python"])
+    (wheel,) = tmp_path.glob("*.whl")
+    environment = tmp_path / "venv"
+    subprocess.check_call(["uv", "venv", "--quiet", "--python", sys.executable, environment])
+    subprocess.check_call(["uv", "pip", "install", "--quiet", "--python", environment, f"{wheel}{extras}"])
+    installed = {path.name for path in environment.glob("lib/*/site-packages/*")}
+    assert installed & {"lxml", "pandas"} == ({"lxml", "pandas"} if extras else set())
+    assert any(environment.glob("lib/*/site-packages/phoenixmldb/py.typed"))
+    assert_examples_work("client/python/README.md", shared_cluster, tmp_path, environment / "bin/python")
