@@ -1,0 +1,186 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Xml.Linq;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>
+/// The document and query calls of a <see cref="PhoenixmlClusterClient"/>, where each commits on its own, and of a
+/// <see cref="DistributedTransaction"/>. Canceling a write does not undo it if the cluster has already received it.
+/// </summary>
+public abstract partial class DocumentOperations
+{
+    private readonly WriteSession _session = new();
+
+    private protected DocumentOperations(Transport transport) => Transport = transport;
+
+    private protected Transport Transport { get; }
+
+    /// <summary>Creates or replaces a document from its XML or JSON text.</summary>
+    /// <exception cref="MalformedDocumentException">The text is not well-formed.</exception>
+    /// <exception cref="VersionConflictException"><see cref="PutOptions.IfVersion"/> does not match.</exception>
+    public Task<DocumentInfo> PutDocumentAsync(
+        string container,
+        string name,
+        string content,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(content);
+        return PutAsync(container, name, Body.Of(content), options, cancellationToken);
+    }
+
+    /// <summary>Creates or replaces a document from an <see cref="XElement"/> or <see cref="XDocument"/>.</summary>
+    public Task<DocumentInfo> PutDocumentAsync(
+        string container,
+        string name,
+        XContainer content,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(content);
+        return PutAsync(container, name, Body.Of(XmlText.Write(content)), options, cancellationToken);
+    }
+
+    /// <summary>
+    /// Creates or replaces a document from the rest of a stream, which stays open. The upload may take 10 minutes, and
+    /// is retried only if the stream is seekable. A document has at most 1 GiB, or 64 MiB in a transaction.
+    /// </summary>
+    public Task<DocumentInfo> PutDocumentAsync(
+        string container,
+        string name,
+        Stream content,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(content);
+        return PutAsync(container, name, new StreamBody(content), options, cancellationToken);
+    }
+
+    /// <summary>Reads a document into memory.</summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task<Document> GetDocumentAsync(
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        return SendAsync(Read(container, "documents", name, options), ReadAsync, cancellationToken);
+
+        async Task<Document> ReadAsync(Response response, CancellationToken token)
+        {
+            string header = response.Header("Phoenixml-Document")
+                ?? throw new JsonException("the header Phoenixml-Document is missing");
+            DocumentInfo info = DocumentInfo.From(JsonElement.Parse(header), container, name);
+            TimeSpan? staleness = long.TryParse(response.Header("Phoenixml-Stale-Ms"), out long staleMs)
+                ? TimeSpan.FromMilliseconds(staleMs)
+                : null;
+            return new Document(await response.Content.ReadAsStringAsync(token).ConfigureAwait(false), info, staleness);
+        }
+    }
+
+    /// <summary>
+    /// Opens a document as a stream of UTF-8, which the caller must dispose of within 10 minutes. If the download
+    /// breaks off, reading throws an <see cref="IOException"/>.
+    /// </summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task<Stream> OpenDocumentAsync(
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        Request request = Read(container, "documents", name, options) with { ServerTimeout = Limits.TimeoutMax };
+        return SendAsync(request, OpenAsync, cancellationToken);
+
+        async Task<Stream> OpenAsync(Response response, CancellationToken token)
+        {
+            Stream body = await response.Content.ReadAsStreamAsync(token).ConfigureAwait(false);
+            response.Detach();
+            return new DownloadStream(body, Transport.Options.RequestTimeout);
+        }
+    }
+
+    /// <summary>Returns whether a document exists.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    public async Task<bool> DocumentExistsAsync(
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            // The response to HEAD has no problem document, so it would not say what is missing.
+            await GetMetadataAsync(container, name, options, cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (DocumentNotFoundException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Deletes a document, and returns whether it existed.</summary>
+    /// <exception cref="DocumentNotFoundException">It does not exist, and <c>IfExists</c> is not set.</exception>
+    public Task<bool> DeleteDocumentAsync(
+        string container, string name, DeleteOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        Request request = Write(HttpMethod.Delete, PathOf(container, "documents", name)).IfVersion(options?.IfVersion);
+        return DeleteAsync(request, options is { IfExists: true }, cancellationToken);
+    }
+
+    /// <summary>Reads the metadata of a document.</summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task<IReadOnlyDictionary<string, string>> GetMetadataAsync(
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
+        SendJsonAsync(Read(container, "metadata", name, options), Json.Strings, cancellationToken);
+
+    /// <summary>Sets metadata keys, removes those whose value is null, and returns the resulting metadata.</summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task<IReadOnlyDictionary<string, string>> SetMetadataAsync(
+        string container,
+        string name,
+        IReadOnlyDictionary<string, string?> changes,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(changes);
+        Request request = Write(HttpMethod.Patch, PathOf(container, "metadata", name)) with
+        {
+            Body = Body.Of(Json.Object(changes), "application/merge-patch+json"),
+        };
+        return SendJsonAsync(request, Json.Strings, cancellationToken);
+    }
+
+    private protected static string PathOf(string container) => $"/v1/containers/{Request.Segment(container)}";
+
+    private protected static string PathOf(string container, string collection, string name) =>
+        $"{PathOf(container)}/{collection}/{Request.Segment(name)}";
+
+    private protected virtual Task<T> SendAsync<T>(
+        Request request, ResponseReader<T> read, CancellationToken cancellationToken) =>
+        Transport.SendAsync(request, read, cancellationToken);
+
+    private protected Task<T> SendJsonAsync<T>(
+        Request request, Func<JsonElement, T> read, CancellationToken cancellationToken) =>
+        SendAsync(request, (response, token) => response.ReadJsonAsync(read, token), cancellationToken);
+
+    private protected Request Write(HttpMethod method, string path) =>
+        new(method, path) { Effect = Effect.Write, Session = _session };
+
+    private protected Task<bool> DeleteAsync(Request request, bool ifExists, CancellationToken cancellationToken) =>
+        SendJsonAsync(
+            request.With("ifExists", ifExists ? "true" : null),
+            json => json.GetProperty("deleted").GetBoolean(),
+            cancellationToken);
+
+    private static Request Read(string container, string collection, string name, ReadOptions? options) =>
+        new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options);
+
+    private Task<DocumentInfo> PutAsync(
+        string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken)
+    {
+        // The default encoder escapes everything outside ASCII, as a header requires.
+        JsonObject? metadata = options?.Metadata is { } values ? Json.Object(values!) : null;
+        Request request = Write(HttpMethod.Put, PathOf(container, "documents", name))
+            .IfVersion(options?.IfVersion)
+            .WithHeader("If-None-Match", options is { Overwrite: false } ? "*" : null)
+            .WithHeader("Phoenixml-Metadata", metadata?.ToJsonString());
+        TimeSpan? timeout = body is StreamBody { IsLarge: true } ? Limits.TimeoutMax : null;
+        return SendJsonAsync(
+            request with { Body = body, Timeout = timeout },
+            json => DocumentInfo.From(json, container, name),
+            cancellationToken);
+    }
+}

@@ -1,0 +1,61 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>One call of the HTTP API, independent of the node that receives it.</summary>
+internal sealed record Request(HttpMethod Method, string Target)
+{
+    public Body Body { get; init; } = Body.Empty;
+
+    public IReadOnlyList<KeyValuePair<string, string>> Headers { get; init; } = [];
+
+    public Effect Effect { get; init; }
+
+    /// <summary>Numbers the request if it is a write.</summary>
+    public WriteSession? Session { get; init; }
+
+    /// <summary>The time for all attempts, if it differs from that of the client's options.</summary>
+    public TimeSpan? Timeout { get; init; }
+
+    /// <summary>The node's deadline, if the response may still be read after the call has returned.</summary>
+    public TimeSpan? ServerTimeout { get; init; }
+
+    /// <summary>The node to try first.</summary>
+    public Node? Preferred { get; init; }
+
+    /// <summary>Whether the request belongs to an open transaction.</summary>
+    public bool IsInTransaction { get; init; }
+
+    /// <summary>Escapes a name for use in a path.</summary>
+    public static string Segment(string name, [CallerArgumentExpression(nameof(name))] string? parameter = null)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name, parameter);
+        // URL normalization would turn these into the path of another resource.
+        return name is "." or ".."
+            ? throw new ArgumentException($"\"{name}\" is not a valid name", parameter)
+            : Uri.EscapeDataString(name);
+    }
+
+    /// <summary>Adds a URL parameter, unless its value is null.</summary>
+    public Request With(string name, string? value) => value is null
+        ? this
+        : this with { Target = $"{Target}{(Target.Contains('?') ? '&' : '?')}{name}={Uri.EscapeDataString(value)}" };
+
+    public Request With(ReadOptions? options) => options is null
+        ? this
+        : With("shardKey", options.ShardKey)
+            .With("at", options.AtTimestamp?.ToString(CultureInfo.InvariantCulture))
+            .With("consistency", options.Consistency switch
+            {
+                ReadConsistency.Strong => "strong",
+                ReadConsistency.Stale => "stale",
+                _ => null,
+            });
+
+    /// <summary>Adds a header, unless its value is null.</summary>
+    public Request WithHeader(string name, string? value) =>
+        value is null ? this : this with { Headers = [.. Headers, new(name, value)] };
+
+    public Request IfVersion(ulong? version) => WithHeader("If-Match", version is null ? null : $"\"{version}\"");
+}

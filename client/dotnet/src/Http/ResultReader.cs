@@ -1,0 +1,64 @@
+using System.Text.Json;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>Reads a query result in NDJSON: one line per item, then a summary or an error.</summary>
+internal sealed class ResultReader(Stream body) : IDisposable
+{
+    private const int BufferBytes = 16 << 10;
+
+    private readonly StreamReader _lines = new(body, bufferSize: BufferBytes);
+    private QuerySummary? _summary;
+
+    /// <summary>The first item, which was read while the query could still be retried.</summary>
+    public QueryItem? First { get; private set; }
+
+    public static async Task<ResultReader> OpenAsync(
+        Response response, TimeSpan idleTimeout, CancellationToken cancellationToken)
+    {
+        Stream body = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+        var reader = new ResultReader(new DownloadStream(body, idleTimeout));
+        reader.First = await reader.NextAsync(cancellationToken).ConfigureAwait(false);
+        response.Detach();
+        return reader;
+    }
+
+    public static async Task<QueryResult> ReadAllAsync(Response response, CancellationToken cancellationToken)
+    {
+        using var reader = new ResultReader(
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false));
+        var items = new List<QueryItem>();
+        while (await reader.NextAsync(cancellationToken).ConfigureAwait(false) is { } item)
+        {
+            items.Add(item);
+        }
+
+        return new QueryResult(items, reader._summary!);
+    }
+
+    /// <summary>Returns the next item, or null after the summary.</summary>
+    public async ValueTask<QueryItem?> NextAsync(CancellationToken cancellationToken)
+    {
+        // Reading continues past the summary, because only a finished response leaves its connection reusable.
+        while (await _lines.ReadLineAsync(cancellationToken).ConfigureAwait(false) is { } line)
+        {
+            using JsonDocument document = JsonDocument.Parse(line);
+            JsonElement json = document.RootElement;
+            if (json.Optional("error") is { } error)
+            {
+                throw PhoenixmlDbException.From(Problem.From(error));
+            }
+
+            if (json.Optional("summary") is not { } summary)
+            {
+                return new QueryItem(json.Text("kind"), json.Text("text"), json.Optional("document")?.GetString());
+            }
+
+            _summary = QuerySummary.From(summary);
+        }
+
+        return _summary is null ? throw new IOException("the result ended without its summary") : null;
+    }
+
+    public void Dispose() => _lines.Dispose();
+}

@@ -1,0 +1,275 @@
+using System.Diagnostics;
+using System.Net.Http.Headers;
+using System.Text;
+using System.Text.Json;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>Turns a request into attempts on one node after another, as <see cref="RetryState"/> decides.</summary>
+internal sealed class Transport : IDisposable
+{
+    /// <summary>A frozen process still accepts connections, so a node this silent gets a health check.</summary>
+    private static readonly TimeSpan Silence = TimeSpan.FromSeconds(1);
+
+    /// <summary>Doubles with each silent node of a call, so that a slow network still lets it finish.</summary>
+    private static readonly TimeSpan HealthTimeout = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>An upload may saturate the link, and is expensive to repeat.</summary>
+    private static readonly TimeSpan HealthTimeoutMax = TimeSpan.FromSeconds(8);
+
+    /// <summary>How long a call waits for discovery, which then continues in the background.</summary>
+    private static readonly TimeSpan DiscoveryWait = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Below the idle timeouts of nodes and common load balancers.</summary>
+    private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(45);
+
+    /// <summary>Reconnecting now and then picks up DNS changes.</summary>
+    private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(5);
+
+    private readonly HttpMessageInvoker _http;
+    private readonly AuthenticationHeaderValue? _authorization;
+
+    public Transport(ClusterClientOptions options)
+    {
+        options.Validate();
+        Options = options;
+        Pool = new NodePool(options, TimeProvider.System, Random.Shared);
+        _authorization = options switch
+        {
+            { ApiKey: { } key } => new("Bearer", key.Trim()),
+            { Username: { } user } =>
+                new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user.Trim()}:{options.Password}"))),
+            _ => null,
+        };
+        var handler = new SocketsHttpHandler
+        {
+            AllowAutoRedirect = false,
+            UseCookies = false,
+            // A proxy from the environment would see credentials that were meant for a loopback address.
+            UseProxy = false,
+            ConnectTimeout = options.ConnectTimeout,
+            PooledConnectionIdleTimeout = IdleTimeout,
+            PooledConnectionLifetime = ConnectionLifetime,
+            // Closing the connection is what cancels an abandoned query.
+            MaxResponseDrainSize = 0,
+            SslOptions = Tls.Configure(options),
+        };
+        options.ConfigureHandler?.Invoke(handler);
+        _http = new HttpMessageInvoker(handler);
+    }
+
+    public ClusterClientOptions Options { get; }
+
+    public NodePool Pool { get; }
+
+    public void Dispose() => _http.Dispose();
+
+    public async Task<T> SendAsync<T>(Request request, ResponseReader<T> read, CancellationToken cancellationToken)
+    {
+        TimeSpan timeout = request.Timeout ?? Options.RequestTimeout;
+        request = request.With("timeout", $"{(long)(request.ServerTimeout ?? timeout).TotalMilliseconds}ms");
+        var state = new RetryState(
+            request.Effect, request.IsInTransaction, Backoff.After(Options.RetryPolicy, Random.Shared), timeout);
+        using WriteSession.Ticket? ticket = request.Session?.Begin();
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(timeout);
+        long begun = Stopwatch.GetTimestamp();
+        Node? preferred = request.Preferred;
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            Node node = Pool.Pick(preferred, state.WasTried);
+            TimeSpan healthTimeout = request.Body.IsLarge
+                ? HealthTimeoutMax
+                : Backoff.Min(HealthTimeout * Math.Pow(2, Math.Min(state.Silences, 8)), HealthTimeoutMax);
+            Request attempt = request.WithHeader("Phoenixml-Write-Id", ticket?.WriteId());
+            (T? value, Failure? failure) =
+                await AttemptAsync(node, attempt, read, healthTimeout, deadline.Token).ConfigureAwait(false);
+            if (failure is null)
+            {
+                Pool.Answered(node);
+                if (Pool.ClaimDiscovery())
+                {
+                    await WaitAsync(DiscoverAsync(node), DiscoveryWait, cancellationToken).ConfigureAwait(false);
+                }
+
+                return value!;
+            }
+
+            cancellationToken.ThrowIfCancellationRequested();
+            request.Body.ThrowIfSourceFailed();
+            if (failure.Problem is not null)
+            {
+                Pool.Answered(node);
+            }
+            else if (!deadline.IsCancellationRequested)
+            {
+                Pool.Failed(node);
+            }
+
+            preferred = failure.Problem is { IsRetryable: true, LeaderAddress: { } leader }
+                ? Pool.Learn(leader, node)
+                : null;
+            TimeSpan elapsed = deadline.IsCancellationRequested ? timeout : Stopwatch.GetElapsedTime(begun);
+            if (state.Next(failure, preferred is not null, elapsed) is not { } delay || !request.Body.CanRepeat)
+            {
+                throw state.Error();
+            }
+
+            await Task.Delay(delay, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Whether the exception means that a response was lost, cut off or garbled.</summary>
+    public static bool IsLost(Exception error) =>
+        error is HttpRequestException or IOException or OperationCanceledException || Json.IsMalformed(error);
+
+    /// <summary>Waits until the task ends in any way, and returns false if the wait ends first.</summary>
+    private static async Task<bool> WaitAsync(Task task, TimeSpan limit, CancellationToken cancellationToken)
+    {
+        await task.WaitAsync(limit, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return task.IsCompleted;
+    }
+
+    private async Task<(T? Value, Failure? Failure)> AttemptAsync<T>(
+        Node node, Request request, ResponseReader<T> read, TimeSpan healthTimeout, CancellationToken deadline)
+    {
+        using var abandon = CancellationTokenSource.CreateLinkedTokenSource(deadline);
+        using var content = new AttemptContent(request.Body);
+        using HttpRequestMessage message = Message(node, request, content);
+        Task<T> exchange = ExchangeAsync(node, message, read, abandon.Token);
+        bool isSilent = await FallsSilentAsync(node, exchange, healthTimeout, deadline).ConfigureAwait(false);
+        if (isSilent)
+        {
+            await abandon.CancelAsync().ConfigureAwait(false);
+        }
+
+        try
+        {
+            return (await exchange.ConfigureAwait(false), null);
+        }
+        catch (PhoenixmlDbException error)
+        {
+            return (default, Failure.Of(node, error.Problem));
+        }
+        catch (Exception error) when (IsLost(error))
+        {
+            bool wasSent = !content.TryWithdraw();
+            string reason = isSilent || deadline.IsCancellationRequested ? "no response"
+                : Json.IsMalformed(error) ? $"invalid response: {error.Message}"
+                : error.GetBaseException().Message;
+            // A client error without a problem document comes from a proxy, or from a node without the HTTP API.
+            bool isRejected = error is HttpRequestException { StatusCode: { } status } && (int)status < 500;
+            return (default, new Failure(node, reason.TrimEnd('.'))
+            {
+                Cause = error,
+                MayHaveBeenApplied = wasSent && !isRejected,
+                IsSilent = isSilent && wasSent,
+            });
+        }
+    }
+
+    private HttpRequestMessage Message(Node node, Request request, HttpContent content)
+    {
+        if (_authorization is not null && !node.IsEncrypted && !node.IsLoopback && !Options.AllowPlainPasswords)
+        {
+            throw PhoenixmlDbException.From(new Problem(
+                "UNAUTHENTICATED",
+                $"the connection to {node.Address} is not encrypted, so no password or API key was sent",
+                "set UseTls or TlsCa, or AllowPlainPasswords on a trusted network"));
+        }
+
+        var message = new HttpRequestMessage(request.Method, node.Url + request.Target) { Content = content };
+        message.Headers.Authorization = _authorization;
+        message.Headers.ExpectContinue = request.Body.IsLarge ? true : null;
+        message.Headers.TryAddWithoutValidation("Accept-Encoding", "identity");
+        foreach ((string name, string value) in request.Headers)
+        {
+            message.Headers.TryAddWithoutValidation(name, value);
+        }
+
+        return message;
+    }
+
+    private async Task<T> ExchangeAsync<T>(
+        Node node, HttpRequestMessage message, ResponseReader<T> read, CancellationToken cancellationToken)
+    {
+        HttpResponseMessage answer = await _http.SendAsync(message, cancellationToken).ConfigureAwait(false);
+        using var response = new Response(answer, node);
+        if (answer.IsSuccessStatusCode)
+        {
+            return await read(response, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (answer.Content.Headers.ContentType?.MediaType != "application/problem+json")
+        {
+            string reason = $"HTTP status {(int)answer.StatusCode} without a problem document";
+            throw new HttpRequestException(reason, null, answer.StatusCode);
+        }
+
+        await answer.Content.LoadIntoBufferAsync(Limits.ProblemBytesMax, cancellationToken).ConfigureAwait(false);
+        throw PhoenixmlDbException.From(
+            await response.ReadJsonAsync(Problem.From, cancellationToken).ConfigureAwait(false));
+    }
+
+    /// <summary>Returns when the exchange ends, or true if its node stops answering health checks before.</summary>
+    private async Task<bool> FallsSilentAsync(
+        Node node, Task exchange, TimeSpan healthTimeout, CancellationToken deadline)
+    {
+        while (!await WaitAsync(exchange, Silence, deadline).ConfigureAwait(false) && !deadline.IsCancellationRequested)
+        {
+            Task<bool> check = AnswersHealthCheckAsync(node, healthTimeout);
+            await Task.WhenAny(exchange, check).ConfigureAwait(false);
+            if (!exchange.IsCompleted && !await check.ConfigureAwait(false))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private async Task<bool> AnswersHealthCheckAsync(Node node, TimeSpan timeout)
+    {
+        using var limit = new CancellationTokenSource(timeout);
+        using var message = new HttpRequestMessage(HttpMethod.Get, $"{node.Url}/health");
+        try
+        {
+            using HttpResponseMessage answer = await _http.SendAsync(message, limit.Token).ConfigureAwait(false);
+            await answer.Content.CopyToAsync(Stream.Null, limit.Token).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception error) when (IsLost(error) || error is ObjectDisposedException)
+        {
+            return false;
+        }
+    }
+
+    private async Task DiscoverAsync(Node node)
+    {
+        using var limit = new CancellationTokenSource(Options.ConnectTimeout);
+        using var content = new AttemptContent(Body.Empty);
+        using HttpRequestMessage message = Message(node, new Request(HttpMethod.Get, "/v1/topology"), content);
+        try
+        {
+            IReadOnlyList<string> addresses = await ExchangeAsync(
+                node, message, (response, token) => response.ReadJsonAsync(DataNodes, token), limit.Token)
+                .ConfigureAwait(false);
+            foreach (string address in addresses)
+            {
+                Pool.Learn(address, node);
+            }
+        }
+        catch (Exception error) when (IsLost(error) || error is PhoenixmlDbException or ObjectDisposedException)
+        {
+            // The known nodes remain usable, and the next failure of one triggers discovery again.
+        }
+
+        static IReadOnlyList<string> DataNodes(JsonElement topology) =>
+        [
+            .. topology.GetProperty("nodes").EnumerateArray()
+                .Where(member => member.GetProperty("data").GetBoolean())
+                .Select(member => member.Text("clientAddress")),
+        ];
+    }
+}

@@ -1,0 +1,27 @@
+namespace PhoenixmlDb.Cluster;
+
+internal static class Limits
+{
+    /// <summary>The longest deadline that nodes accept, and the time allowed for a streamed document.</summary>
+    public static readonly TimeSpan TimeoutMax = TimeSpan.FromMinutes(10);
+
+    /// <summary>The most documents that a node stores as one group of a bulk load.</summary>
+    public const int BatchDocumentsMax = 1000;
+
+    /// <summary>The most text that a node stores as one group of a bulk load.</summary>
+    public const int BatchBytesMax = 16 << 20;
+
+    /// <summary>Larger bodies wait for <c>100 Continue</c>, so that a rejection arrives before the upload.</summary>
+    public const int EagerBodyBytesMax = 1 << 20;
+
+    /// <summary>Far above any problem document. A larger error body comes from a proxy and is not read.</summary>
+    public const int ProblemBytesMax = 1 << 20;
+
+    /// <summary>Nodes store documents that are nested this deeply.</summary>
+    public const int JsonDepthMax = 10_000;
+
+    public static TimeSpan CheckTimeout(TimeSpan timeout, string name) =>
+        timeout >= TimeSpan.FromMilliseconds(1) && timeout <= TimeoutMax
+            ? timeout
+            : throw new ArgumentOutOfRangeException(name, timeout, $"{name} must be between 1 ms and 10 minutes");
+}

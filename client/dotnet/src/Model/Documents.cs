@@ -1,0 +1,135 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Xml.Linq;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>Which state a read may see.</summary>
+public enum ReadConsistency
+{
+    /// <summary>Strong while the shard has a quorum, and stale otherwise.</summary>
+    Default,
+
+    /// <summary>Linearizable: includes every acknowledged write, and fails without a quorum.</summary>
+    Strong,
+
+    /// <summary>A possibly earlier state from any replica, which needs no quorum.</summary>
+    Stale,
+}
+
+/// <summary>The settings of a read.</summary>
+public record ReadOptions
+{
+    /// <summary>Reads only the shard of this shard key.</summary>
+    public string? ShardKey { get; init; }
+
+    /// <summary>Which state the read may see. A transaction always reads its snapshot.</summary>
+    public ReadConsistency Consistency { get; init; }
+
+    /// <summary>Reads the state at this timestamp, such as a version or a commit timestamp.</summary>
+    public ulong? AtTimestamp { get; init; }
+}
+
+/// <summary>The conditions and metadata of a put.</summary>
+public sealed record PutOptions
+{
+    /// <summary>Whether an existing document is replaced. The default is true.</summary>
+    public bool Overwrite { get; init; } = true;
+
+    /// <summary>Writes only if the document has this version.</summary>
+    public ulong? IfVersion { get; init; }
+
+    /// <summary>Replaces the metadata of the document. By default it is kept.</summary>
+    public IReadOnlyDictionary<string, string>? Metadata { get; init; }
+}
+
+/// <summary>The conditions of a delete.</summary>
+public sealed record DeleteOptions
+{
+    /// <summary>Returns false instead of throwing if the document does not exist.</summary>
+    public bool IfExists { get; init; }
+
+    /// <summary>Deletes only if the document has this version.</summary>
+    public ulong? IfVersion { get; init; }
+}
+
+/// <summary>Describes one version of a document.</summary>
+/// <param name="Container">The name of its container.</param>
+/// <param name="Name">The name of the document.</param>
+/// <param name="Version">The commit timestamp, or 0 for an uncommitted write of the current transaction.</param>
+/// <param name="Created">When the document was created.</param>
+/// <param name="Modified">When this version was written.</param>
+/// <param name="Bytes">The size of the text as it was put.</param>
+/// <param name="Shard">The shard that stores the document.</param>
+public sealed record DocumentInfo(
+    string Container,
+    string Name,
+    ulong Version,
+    DateTimeOffset Created,
+    DateTimeOffset Modified,
+    long Bytes,
+    int Shard)
+{
+    internal static DocumentInfo From(JsonElement json, string container, string name) => new(
+        container,
+        name,
+        json.Timestamp("version"),
+        json.Time("createdMs"),
+        json.Time("modifiedMs"),
+        json.GetProperty("bytes").GetInt64(),
+        json.GetProperty("shard").GetInt32());
+}
+
+/// <summary>A document that was read.</summary>
+/// <param name="Content">The XML or JSON text.</param>
+/// <param name="Info">The name, version and size.</param>
+/// <param name="Staleness">The age of the state that a stale read saw, or null for a strong read.</param>
+public sealed record Document(string Content, DocumentInfo Info, TimeSpan? Staleness)
+{
+    /// <summary>The version, for <see cref="PutOptions.IfVersion"/>.</summary>
+    public ulong Version => Info.Version;
+
+    /// <summary>Parses an XML document, preserving whitespace.</summary>
+    public XDocument AsXDocument() => XmlText.Parse(Content);
+
+    /// <summary>Deserializes a JSON document, by default with <see cref="JsonSerializerOptions.Web"/>.</summary>
+    [RequiresUnreferencedCode(Json.UsesReflection)]
+    [RequiresDynamicCode(Json.UsesReflection)]
+    public T? FromJson<T>(JsonSerializerOptions? options = null) =>
+        JsonSerializer.Deserialize<T>(Content, options ?? JsonSerializerOptions.Web);
+
+    /// <summary>Returns <see cref="Content"/>.</summary>
+    public override string ToString() => Content;
+}
+
+/// <summary>A document for a bulk load.</summary>
+/// <param name="Name">The name of the document.</param>
+/// <param name="Content">The XML or JSON text.</param>
+/// <param name="Metadata">The metadata to store with it.</param>
+public sealed record NewDocument(string Name, string Content, IReadOnlyDictionary<string, string>? Metadata = null)
+{
+    internal JsonObject ToJson() => new JsonObject
+    {
+        ["name"] = Json.String(Name),
+        ["content"] = Json.String(Content),
+        ["metadata"] = Metadata is null ? null : Json.Object(Metadata!),
+    }.WithoutNulls();
+}
+
+/// <summary>A document that a bulk load did not store.</summary>
+/// <param name="Name">The name of the document.</param>
+/// <param name="Code">The error code, such as <c>MALFORMED_DOCUMENT</c>.</param>
+/// <param name="Message">Why it was rejected.</param>
+public sealed record RejectedDocument(string Name, string Code, string Message);
+
+/// <summary>The outcome of a bulk load.</summary>
+/// <param name="Stored">The number of stored documents.</param>
+/// <param name="Rejected">The documents that were not stored.</param>
+public sealed record BulkLoadResult(long Stored, IReadOnlyList<RejectedDocument> Rejected)
+{
+    internal static BulkLoadResult From(JsonElement json) => new(
+        json.GetProperty("stored").GetInt64(),
+        json.List(
+            "errors", error => new RejectedDocument(error.Text("name"), error.Text("code"), error.Text("detail"))));
+}

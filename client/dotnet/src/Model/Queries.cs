@@ -1,0 +1,70 @@
+using System.Collections.ObjectModel;
+using System.Text.Json;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>The variables and settings of a query.</summary>
+public sealed record QueryOptions : ReadOptions
+{
+    /// <summary>
+    /// External variables by name, without the dollar sign. A value is a string, number, Boolean, date, time,
+    /// duration, byte array, <c>XElement</c>, <c>XDocument</c>, <c>JsonNode</c> or <c>JsonElement</c>. A collection
+    /// of those is a sequence, and null is the empty sequence.
+    /// </summary>
+    public IDictionary<string, object?> Parameters { get; init; } = new Dictionary<string, object?>();
+
+    /// <summary>The container of <c>collection()</c> and of names without a container in <c>doc()</c>.</summary>
+    public string? DefaultContainer { get; init; }
+
+    /// <summary>Fails the query if it returns more items. The server's default is 10,000.</summary>
+    public long? MaxResults { get; init; }
+
+    /// <summary>Returns only this many items, and reports the rest in <see cref="QuerySummary.Truncated"/>.</summary>
+    public long? Limit { get; init; }
+
+    /// <summary>Skips this many items. Set <see cref="ReadOptions.AtTimestamp"/> to page through a snapshot.</summary>
+    public long? Offset { get; init; }
+
+    /// <summary>The time limit, instead of <see cref="ClusterClientOptions.RequestTimeout"/>.</summary>
+    public TimeSpan? Timeout { get; init; }
+}
+
+/// <summary>Describes how a query ran.</summary>
+/// <param name="Truncated">Whether <see cref="QueryOptions.Limit"/> cut off further items.</param>
+/// <param name="Elapsed">The execution time on the server.</param>
+/// <param name="ShardsQueried">The number of shards that were read.</param>
+/// <param name="ShardsTotal">The number of shards in the cluster.</param>
+/// <param name="DocumentsChanged">The number of documents that an updating query changed.</param>
+/// <param name="ReadTimestamp">The timestamp of the snapshot that was read, if any.</param>
+/// <param name="Staleness">The age of the state that a stale read saw, or null for a strong read.</param>
+public sealed record QuerySummary(
+    bool Truncated,
+    TimeSpan Elapsed,
+    int ShardsQueried,
+    int ShardsTotal,
+    long DocumentsChanged,
+    ulong? ReadTimestamp,
+    TimeSpan? Staleness)
+{
+    internal static QuerySummary From(JsonElement json)
+    {
+        JsonElement? read = json.Optional("read");
+        return new(
+            json.GetProperty("truncated").GetBoolean(),
+            TimeSpan.FromMicroseconds(json.GetProperty("elapsedUs").GetInt64()),
+            json.GetProperty("shardsQueried").GetInt32(),
+            json.GetProperty("shardsTotal").GetInt32(),
+            json.GetProperty("documentsChanged").GetInt64(),
+            read?.Timestamp("timestamp"),
+            read?.Optional("staleMs") is { } staleMs ? TimeSpan.FromMilliseconds(staleMs.GetInt64()) : null);
+    }
+}
+
+/// <summary>The complete result of a query.</summary>
+public sealed class QueryResult : ReadOnlyCollection<QueryItem>
+{
+    internal QueryResult(IList<QueryItem> items, QuerySummary summary) : base(items) => Summary = summary;
+
+    /// <summary>Describes how the query ran.</summary>
+    public QuerySummary Summary { get; }
+}

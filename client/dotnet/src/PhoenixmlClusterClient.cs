@@ -1,0 +1,270 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>
+/// A client with node discovery, load balancing, failover and exactly-once retries. It is thread-safe and pools its
+/// connections, so create one and share it.
+/// </summary>
+public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IAsyncDisposable
+{
+    /// <summary>Validates the options and reads their files. The client connects on its first request.</summary>
+    /// <exception cref="ArgumentException">An option is invalid.</exception>
+    public PhoenixmlClusterClient(ClusterClientOptions options)
+        : base(new Transport(options ?? throw new ArgumentNullException(nameof(options))))
+    {
+    }
+
+    /// <summary>Creates a client from a connection string such as <c>Host=node1,node2;Port=5432</c>.</summary>
+    /// <exception cref="ArgumentException">The connection string is invalid.</exception>
+    public PhoenixmlClusterClient(string connectionString) : this(ClusterClientOptions.Parse(connectionString))
+    {
+    }
+
+    /// <summary>The options that the client was created with.</summary>
+    public ClusterClientOptions Options => Transport.Options;
+
+    /// <summary>The addresses of the configured nodes, followed by those of the discovered ones.</summary>
+    public IReadOnlyList<string> Nodes => Transport.Pool.Addresses;
+
+    /// <summary>Creates a container.</summary>
+    /// <exception cref="ContainerExistsException">A container of this name exists.</exception>
+    public Task<ContainerInfo> CreateContainerAsync(
+        string name, ContainerOptions? options = null, CancellationToken cancellationToken = default) =>
+        SendJsonAsync(
+            PutContainer(name, options).WithHeader("If-None-Match", "*"), ContainerInfo.From, cancellationToken);
+
+    /// <summary>Creates a container, unless it already exists with the same options.</summary>
+    /// <exception cref="ContainerExistsException">It exists with other options.</exception>
+    public Task<ContainerInfo> OpenOrCreateContainerAsync(
+        string name, ContainerOptions? options = null, CancellationToken cancellationToken = default) =>
+        SendJsonAsync(PutContainer(name, options), ContainerInfo.From, cancellationToken);
+
+    /// <summary>Describes a container and counts its documents.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    public Task<ContainerInfo> GetContainerAsync(string name, CancellationToken cancellationToken = default) =>
+        SendJsonAsync(new Request(HttpMethod.Get, PathOf(name)), ContainerInfo.From, cancellationToken);
+
+    /// <summary>Lists the containers that the caller may see.</summary>
+    public Task<IReadOnlyList<ContainerInfo>> ListContainersAsync(CancellationToken cancellationToken = default) =>
+        SendJsonAsync(
+            new Request(HttpMethod.Get, "/v1/containers"),
+            json => json.List("containers", ContainerInfo.From),
+            cancellationToken);
+
+    /// <summary>Deletes a container with all of its documents, and returns whether it existed.</summary>
+    /// <exception cref="ContainerNotFoundException">It does not exist, and <c>ifExists</c> is false.</exception>
+    public Task<bool> DeleteContainerAsync(
+        string name, bool ifExists = false, CancellationToken cancellationToken = default) =>
+        DeleteAsync(
+            Write(HttpMethod.Delete, PathOf(name)) with { Effect = Effect.ContainerWrite },
+            ifExists,
+            cancellationToken);
+
+    /// <summary>
+    /// Starts to build an index, unless it already exists with the same definition. The definition, such as
+    /// <c>line/price</c> or <c>date as dateTime</c>, defaults to the name.
+    /// </summary>
+    public Task<IndexInfo> CreateIndexAsync(
+        string container, string name, string? definition = null, CancellationToken cancellationToken = default)
+    {
+        Request request = Write(HttpMethod.Put, PathOf(container, "indexes", name)) with
+        {
+            Body = Body.Of(new JsonObject { ["definition"] = definition }.WithoutNulls()),
+        };
+        return SendJsonAsync(request, IndexInfo.From, cancellationToken);
+    }
+
+    /// <summary>Lists the indexes of a container.</summary>
+    public Task<IReadOnlyList<IndexInfo>> ListIndexesAsync(
+        string container, CancellationToken cancellationToken = default) =>
+        SendJsonAsync(
+            new Request(HttpMethod.Get, $"{PathOf(container)}/indexes"),
+            json => json.List("indexes", IndexInfo.From),
+            cancellationToken);
+
+    /// <summary>Drops an index, and returns whether it existed. A missing one is an error by default.</summary>
+    public Task<bool> DropIndexAsync(
+        string container, string name, bool ifExists = false, CancellationToken cancellationToken = default) =>
+        DeleteAsync(Write(HttpMethod.Delete, PathOf(container, "indexes", name)), ifExists, cancellationToken);
+
+    /// <summary>Lists the documents whose names start with a prefix, in name order and from one snapshot.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    public async IAsyncEnumerable<DocumentInfo> ListDocumentsAsync(
+        string container, string? prefix = null, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        Request request = new Request(HttpMethod.Get, $"{PathOf(container)}/documents").With("prefix", prefix);
+        string? pageToken = null;
+        do
+        {
+            (IReadOnlyList<DocumentInfo> documents, pageToken) =
+                await SendJsonAsync(request.With("pageToken", pageToken), Page, cancellationToken)
+                    .ConfigureAwait(false);
+            foreach (DocumentInfo document in documents)
+            {
+                yield return document;
+            }
+        }
+        while (pageToken is not null);
+
+        (IReadOnlyList<DocumentInfo>, string?) Page(JsonElement json) => (
+            json.List("documents", document => DocumentInfo.From(document, container, document.Text("name"))),
+            json.Optional("nextPageToken")?.GetString());
+    }
+
+    /// <summary>
+    /// Stores documents in batches of up to 1,000 documents or 16 MiB, replacing existing ones. The load is not atomic:
+    /// rejected documents are returned, and after an exception some documents may have been stored.
+    /// </summary>
+    public async Task<BulkLoadResult> PutDocumentsAsync(
+        string container, IEnumerable<NewDocument> documents, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(documents);
+        Request request = Write(HttpMethod.Post, $"{PathOf(container)}/documents");
+        long stored = 0;
+        var rejected = new List<RejectedDocument>();
+        foreach (Body batch in Batches(documents))
+        {
+            BulkLoadResult result =
+                await SendJsonAsync(request with { Body = batch }, BulkLoadResult.From, cancellationToken)
+                    .ConfigureAwait(false);
+            stored += result.Stored;
+            rejected.AddRange(result.Rejected);
+        }
+
+        return new BulkLoadResult(stored, rejected);
+    }
+
+    /// <summary>Runs a query that may update documents in its own transaction, retrying after conflicts.</summary>
+    /// <exception cref="XQueryException">The query is invalid or failed.</exception>
+    public override Task<QueryResult> ExecuteAsync(
+        string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        // The transaction has to outlast its query.
+        TimeSpan timeout = options?.Timeout ?? Options.RequestTimeout;
+        return RunTransactionAsync(
+            transaction => transaction.ExecuteAsync(query, options, cancellationToken),
+            new TransactionOptions { Timeout = Backoff.Min(timeout + Options.RequestTimeout, Limits.TimeoutMax) },
+            cancellationToken);
+    }
+
+    /// <summary>Begins a transaction over any documents and shards.</summary>
+    public Task<DistributedTransaction> BeginDistributedTransactionAsync(
+        TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
+        DistributedTransaction.BeginAsync(Transport, options ?? new TransactionOptions(), cancellationToken);
+
+    /// <summary>
+    /// Runs <paramref name="work"/> in a transaction and commits it. After a conflict or the loss of a node, the work
+    /// runs again in a new transaction, so it must have no other side effects. Any other exception rolls back.
+    /// </summary>
+    /// <exception cref="TransactionConflictException">The retries are used up.</exception>
+    /// <exception cref="OutcomeUnknownException">No node could report whether the commit succeeded.</exception>
+    public async Task<T> RunTransactionAsync<T>(
+        Func<DistributedTransaction, Task<T>> work,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(work);
+        options ??= new TransactionOptions();
+        Backoff afterConflicts = Backoff.AfterConflicts(options.MaxRetries, Random.Shared);
+        Backoff afterFailures = Backoff.After(Options.RetryPolicy, Random.Shared);
+        while (true)
+        {
+            DistributedTransaction transaction =
+                await BeginDistributedTransactionAsync(options, cancellationToken).ConfigureAwait(false);
+            TimeSpan? delay;
+            try
+            {
+                T value = await work(transaction).ConfigureAwait(false);
+                await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+                return value;
+            }
+            catch (PhoenixmlDbException error) when (transaction.MayBeginAgain(error))
+            {
+                delay = (error is TransactionConflictException ? afterConflicts : afterFailures).NextCounted();
+                if (delay is null)
+                {
+                    throw;
+                }
+            }
+            finally
+            {
+                await transaction.DisposeAsync().ConfigureAwait(false);
+            }
+
+            await Task.Delay(delay.Value, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <inheritdoc cref="RunTransactionAsync{T}"/>
+    public Task RunTransactionAsync(
+        Func<DistributedTransaction, Task> work,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(work);
+        return RunTransactionAsync(WorkAsync, options, cancellationToken);
+
+        async Task<bool> WorkAsync(DistributedTransaction transaction)
+        {
+            await work(transaction).ConfigureAwait(false);
+            return true;
+        }
+    }
+
+    /// <summary>Closes the connections.</summary>
+    public void Dispose() => Transport.Dispose();
+
+    /// <inheritdoc cref="Dispose"/>
+    public ValueTask DisposeAsync()
+    {
+        Dispose();
+        return ValueTask.CompletedTask;
+    }
+
+    private static IEnumerable<Body> Batches(IEnumerable<NewDocument> documents)
+    {
+        var lines = new ArrayBufferWriter<byte>();
+        int count = 0;
+        foreach (NewDocument document in documents)
+        {
+            ReadOnlyMemory<byte> line = document.ToJson().ToUtf8();
+            if (count == Limits.BatchDocumentsMax
+                || (count > 0 && line.Length >= Limits.BatchBytesMax - lines.WrittenCount))
+            {
+                yield return Batch();
+                lines = new ArrayBufferWriter<byte>();
+                count = 0;
+            }
+
+            lines.Write(line.Span);
+            lines.Write("\n"u8);
+            count++;
+        }
+
+        if (count > 0)
+        {
+            yield return Batch();
+        }
+
+        Body Batch() => new BytesBody(lines.WrittenMemory, "application/x-ndjson");
+    }
+
+    private Request PutContainer(string name, ContainerOptions? options)
+    {
+        var body = new JsonObject
+        {
+            ["shardKeyPath"] = options?.ShardKeyPath,
+            ["preserveWhitespace"] = options?.PreserveWhitespace,
+            ["indexes"] = options is null ? null : new JsonArray([.. options.Indexes.Select(Json.String)]),
+        };
+        return Write(HttpMethod.Put, PathOf(name)) with
+        {
+            Effect = Effect.ContainerWrite,
+            Body = Body.Of(body.WithoutNulls()),
+        };
+    }
+}

@@ -1,0 +1,52 @@
+using System.Collections.ObjectModel;
+using System.Text.Json;
+
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>An error from a node's problem document, or one that the client raises itself.</summary>
+internal sealed record Problem(string Code, string Detail, string? Help = null)
+{
+    public string Retry { get; init; } = "never";
+
+    public TimeSpan RetryAfter { get; init; }
+
+    public IReadOnlyDictionary<string, string> Metadata { get; init; } = ReadOnlyDictionary<string, string>.Empty;
+
+    public string? LeaderAddress => Metadata.GetValueOrDefault("leader_address");
+
+    public bool IsRetryable => Retry is "after" or "elsewhere";
+
+    /// <summary>An election or a busy cluster, which ends without intervention. A lost quorum does not.</summary>
+    public bool IsTransient =>
+        Code is "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "OVERLOADED" or "SHUTTING_DOWN"
+        || (Code == "NO_QUORUM" && CountNames("answering") > CountNames("silent"));
+
+    /// <summary>Describes the cluster, and therefore says more than a later failure to reach one node.</summary>
+    public bool IsOutage =>
+        Code is "NO_QUORUM" or "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "READ_ONLY";
+
+    /// <summary>A write that fails this way may have been applied, or may still be.</summary>
+    public bool LeavesOpen =>
+        Code is "SHARD_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "DEADLINE_EXCEEDED" or "CANCELLED"
+            or "OUTCOME_UNKNOWN" or "INTERNAL";
+
+    /// <summary>Holds for all attempts of a write: it is the recorded outcome, or no node accepts the write.</summary>
+    public bool Settles =>
+        Code is "DOCUMENT_EXISTS" or "DOCUMENT_NOT_FOUND" or "VERSION_CONFLICT" or "CONTAINER_EXISTS" or "INDEX_EXISTS"
+            or "INVALID_ARGUMENT" or "MALFORMED_DOCUMENT" or "SHARD_KEY_MISSING" or "SHARD_KEY_AMBIGUOUS"
+            or "TOO_LARGE";
+
+    public static Problem From(JsonElement json) =>
+        new(json.Text("code"), json.Text("detail"), json.Optional("help")?.GetString() is [_, ..] help ? help : null)
+        {
+            Retry = json.Text("retry"),
+            RetryAfter = TimeSpan.FromMilliseconds(json.Optional("retryAfterMs")?.GetInt32() ?? 0),
+            Metadata = json.Optional("metadata")?.Strings() ?? ReadOnlyDictionary<string, string>.Empty,
+        };
+
+    public static Problem Unreachable(string detail, string help) =>
+        new("UNREACHABLE", detail, help) { Retry = "elsewhere" };
+
+    private int CountNames(string key) =>
+        Metadata.GetValueOrDefault(key, "").Split(',', StringSplitOptions.RemoveEmptyEntries).Length;
+}

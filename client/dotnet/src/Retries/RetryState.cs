@@ -1,0 +1,128 @@
+namespace PhoenixmlDb.Cluster;
+
+/// <summary>What a request changes, which decides whether a rejection also covers its earlier attempts.</summary>
+internal enum Effect
+{
+    None,
+    Write,
+
+    /// <summary>Here <c>CONTAINER_NOT_FOUND</c> comes from the controllers, not from a node that lags.</summary>
+    ContainerWrite,
+
+    /// <summary>An updating query. Its result is not stored, so it cannot be repeated once it may have run.</summary>
+    Update,
+    Commit,
+}
+
+/// <summary>How one attempt failed.</summary>
+internal sealed record Failure(Node Node, string Reason)
+{
+    /// <summary>The node's answer, or null if there was none.</summary>
+    public Problem? Problem { get; init; }
+
+    public Exception? Cause { get; init; }
+
+    public bool MayHaveBeenApplied { get; init; }
+
+    /// <summary>The node accepted the request, and then did not answer a health check.</summary>
+    public bool IsSilent { get; init; }
+
+    public static Failure Of(Node node, Problem problem) =>
+        new(node, problem.Detail) { Problem = problem, MayHaveBeenApplied = problem.LeavesOpen };
+}
+
+/// <summary>Decides whether and when one call is retried, and which error ends it. It performs no I/O.</summary>
+internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff backoff, TimeSpan timeout)
+{
+    /// <summary>The server's delay can lengthen that of the policy at most this much.</summary>
+    private const int ServerDelayFactorMax = 4;
+
+    private readonly OrderedDictionary<Node, string> _reasons = [];
+    private Failure? _last;
+    private Problem? _outage;
+    private bool _isOpen;
+    private bool _isExpired;
+
+    /// <summary>How many attempts were abandoned because their node was silent.</summary>
+    public int Silences { get; private set; }
+
+    public bool WasTried(Node node) => _reasons.ContainsKey(node);
+
+    /// <summary>Records a failure. Returns the delay before the next attempt, or null if the call ends.</summary>
+    public TimeSpan? Next(Failure failure, bool canFollowLeader, TimeSpan elapsed)
+    {
+        bool isFirstOnNode = !WasTried(failure.Node);
+        Problem? problem = failure.Problem;
+        _reasons[failure.Node] = failure.Reason;
+        _last = failure;
+        _isOpen |= failure.MayHaveBeenApplied && effect != Effect.None;
+        _outage = problem is { IsOutage: true } ? problem : _outage;
+        Silences += failure.IsSilent ? 1 : 0;
+        _isExpired = problem is null && elapsed >= timeout;
+
+        // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
+        bool endsTransaction = isInTransaction && problem?.Code == "NOT_LEADER";
+        if (_isExpired || endsTransaction || problem is { IsRetryable: false } || (_isOpen && effect == Effect.Update))
+        {
+            return null;
+        }
+
+        // Once per node, because two nodes that name each other would otherwise be asked without a pause.
+        if (isFirstOnNode && canFollowLeader)
+        {
+            return TimeSpan.Zero;
+        }
+
+        // Detecting the silence took longer than any delay. It is not counted, because the node may only be busy.
+        if (backoff.AllowsRetries
+            && (failure.IsSilent || (isFirstOnNode && effect == Effect.None && problem?.Code == "SHUTTING_DOWN")))
+        {
+            return TimeSpan.Zero;
+        }
+
+        if ((problem is { IsTransient: true } ? backoff.NextUncounted() : backoff.NextCounted()) is not { } delay)
+        {
+            return null;
+        }
+
+        // A full disk needs an operator, so a longer delay would only postpone the error.
+        if (problem is { Code: not "READ_ONLY" })
+        {
+            delay = Backoff.Max(delay, Backoff.Min(problem.RetryAfter, delay * ServerDelayFactorMax));
+        }
+
+        _isExpired = elapsed + delay >= timeout;
+        return _isExpired ? null : delay;
+    }
+
+    /// <summary>The error that ends the call. Only <c>OUTCOME_UNKNOWN</c> admits that a write was applied.</summary>
+    public PhoenixmlDbException Error()
+    {
+        Problem? answer = _last!.Problem;
+        string attempts = string.Join(", ", _reasons.Select(tried => $"{tried.Key.Address} ({tried.Value})"));
+        if (_isOpen && answer?.Code != "OUTCOME_UNKNOWN" && !(answer is not null && Settles(answer)))
+        {
+            var unknown = new Problem(
+                "OUTCOME_UNKNOWN",
+                $"the outcome of the request is unknown: {attempts}",
+                "check whether it was applied before you retry it");
+            return PhoenixmlDbException.From(unknown, answer is null ? _last.Cause : PhoenixmlDbException.From(answer));
+        }
+
+        Problem problem = answer ?? _outage ?? (_isExpired || _last.IsSilent
+            ? new Problem(
+                "DEADLINE_EXCEEDED",
+                $"no response in time: {attempts}",
+                $"check the cluster's status, or raise the timeout of {(long)timeout.TotalMilliseconds} ms")
+            : Problem.Unreachable(
+                $"no node reachable: {attempts}", "check that the nodes are running, and the address and TLS options"));
+        return PhoenixmlDbException.From(problem, _last.Cause);
+    }
+
+    private bool Settles(Problem problem) => problem.Settles || effect switch
+    {
+        Effect.ContainerWrite => problem.Code == "CONTAINER_NOT_FOUND",
+        Effect.Commit => problem.Retry == "transaction",
+        _ => isInTransaction && problem.Retry == "transaction",
+    };
+}

@@ -1,0 +1,221 @@
+using System.Numerics;
+using System.Text;
+using System.Text.Json.Nodes;
+using System.Xml.Linq;
+
+/// <summary>The public API against a healthy cluster. The shared tests cover failures.</summary>
+internal static class ClientTests
+{
+    private static readonly PhoenixmlClusterClient Client = new(Variable("PHOENIXMLDB_CONNECTION"));
+
+    public static async Task ContainersAndIndexesAreCreatedListedAndDeleted()
+    {
+        await Client.CreateContainerAsync("lifecycle", new ContainerOptions { Indexes = ["total"] });
+        await ThrowsAsync<ContainerExistsException>(() => Client.CreateContainerAsync("lifecycle"));
+        await Client.CreateIndexAsync("lifecycle", "price", "line/price");
+        Equal(2, (await Client.ListIndexesAsync("lifecycle")).Count);
+        Check(await Client.DropIndexAsync("lifecycle", "price"));
+        Check(!await Client.DropIndexAsync("lifecycle", "price", ifExists: true));
+        await Client.PutDocumentAsync("lifecycle", "a.xml", "<a/>");
+        Equal(1, (await Client.GetContainerAsync("lifecycle")).Documents);
+        Check((await Client.ListContainersAsync()).Any(container => container.Name == "lifecycle"));
+        Check(await Client.DeleteContainerAsync("lifecycle"));
+        await ThrowsAsync<ContainerNotFoundException>(() => Client.DocumentExistsAsync("absent", "a.xml"));
+    }
+
+    public static async Task FailedConditionsThrowTheirOwnExceptions()
+    {
+        await Client.CreateContainerAsync("conditions");
+        ulong first = (await Client.PutDocumentAsync("conditions", "a.xml", "<one/>")).Version;
+        await ThrowsAsync<DocumentExistsException>(
+            () => Client.PutDocumentAsync("conditions", "a.xml", "<two/>", new PutOptions { Overwrite = false }));
+        await Client.PutDocumentAsync("conditions", "a.xml", "<two/>", new PutOptions { IfVersion = first });
+        await ThrowsAsync<VersionConflictException>(
+            () => Client.DeleteDocumentAsync("conditions", "a.xml", new DeleteOptions { IfVersion = first }));
+        Equal("<one/>", (await Client.GetDocumentAsync("conditions", "a.xml", new() { AtTimestamp = first })).Content);
+        Check(await Client.DeleteDocumentAsync("conditions", "a.xml"));
+        Check(!await Client.DocumentExistsAsync("conditions", "a.xml"));
+        Check(!await Client.DeleteDocumentAsync("conditions", "a.xml", new DeleteOptions { IfExists = true }));
+        await ThrowsAsync<DocumentNotFoundException>(() => Client.GetDocumentAsync("conditions", "a.xml"));
+        var malformed = await ThrowsAsync<MalformedDocumentException>(
+            () => Client.PutDocumentAsync("conditions", "a.xml", "<a>\n</b>"));
+        Equal(2, malformed.Line);
+    }
+
+    public static async Task NamesAndMetadataStayText()
+    {
+        const string name = "Köln 2026/a+b&c=d.xml";
+        const string note = "Grüße, \"😀\"\r\nX-Injected: 1";
+        await Client.CreateContainerAsync("names");
+        var metadata = new Dictionary<string, string> { ["note"] = note, ["draft"] = "yes" };
+        await Client.PutDocumentAsync("names", name, "<a/>", new PutOptions { Metadata = metadata });
+        await Client.SetMetadataAsync("names", name, new Dictionary<string, string?> { ["draft"] = null });
+        Equal(note, (await Client.GetMetadataAsync("names", name)).Single().Value);
+        Equal(name, (await Client.ListDocumentsAsync("names", "Köln 2026/a+b&").SingleAsync()).Name);
+        await ThrowsAsync<ArgumentException>(() => Client.DeleteDocumentAsync("names", ".."));
+    }
+
+    public static async Task EveryFormOfContentStoresTheSameText()
+    {
+        const string text = "é\r\n ";
+        const string xml = "<a>é&#13;\n </a>";
+        static string Declared(string encoding) => $"<?xml version=\"1.0\" encoding=\"{encoding}\"?>{xml}";
+        await Client.CreateContainerAsync("forms");
+        await Client.PutDocumentAsync("forms", "string", Declared("utf-16"));
+        await Client.PutDocumentAsync("forms", "string-with-bom", $"\uFEFF{xml}");
+        await Client.PutDocumentAsync("forms", "element", new XElement("a", text));
+        await Client.PutDocumentAsync("forms", "document", new XDocument(new XElement("a", text)));
+        await Client.PutDocumentAsync(
+            "forms", "latin1", new MemoryStream(Encoding.Latin1.GetBytes(Declared("ISO-8859-1"))));
+        await Client.PutDocumentAsync(
+            "forms", "utf16", new MemoryStream(Encoding.Unicode.GetBytes($"\uFEFF{Declared("UTF-16")}")));
+        await foreach (DocumentInfo info in Client.ListDocumentsAsync("forms"))
+        {
+            Equal(text, (await Client.GetDocumentAsync("forms", info.Name)).AsXDocument().Root!.Value);
+        }
+
+        await ThrowsAsync<ArgumentException>(() => Client.PutDocumentAsync("forms", "surrogate", "<a>\uD800</a>"));
+        await Client.PutDocumentAsync("forms", "json", """{"customer": "é", "total": 1.5}""");
+        Equal(new Sale("é", 1.5m), (await Client.GetDocumentAsync("forms", "json")).FromJson<Sale>());
+    }
+
+    public static async Task AStreamOfUnknownLengthIsUploadedAndDownloaded()
+    {
+        byte[] xml = Encoding.UTF8.GetBytes($"<a>{new string('é', 1 << 20)}</a>");
+        await ThrowsAsync<ContainerNotFoundException>(
+            () => Client.PutDocumentAsync("absent", "large.xml", new MemoryStream(xml)));
+        await Client.CreateContainerAsync("streams");
+        await Client.PutDocumentAsync("streams", "large.xml", new UnseekableStream(xml));
+        await using Stream download = await Client.OpenDocumentAsync("streams", "large.xml");
+        Equal(1 << 20, XElement.Load(download).Value.Length);
+    }
+
+    public static async Task ABulkLoadSpansBatchesAndAListSpansPages()
+    {
+        await Client.CreateContainerAsync("bulk");
+        BulkLoadResult result = await Client.PutDocumentsAsync(
+            "bulk", Enumerable.Range(0, 1003).Select(n => new NewDocument($"{n:D4}", n == 1001 ? "<a>" : "<a/>")));
+        Equal(1002, result.Stored);
+        Check(result.Rejected is [{ Name: "1001", Code: "MALFORMED_DOCUMENT" }]);
+        Equal(1002, await Client.ListDocumentsAsync("bulk").Select(info => info.Name).Distinct().CountAsync());
+    }
+
+    public static async Task ValuesSurviveARoundTripAsTypedVariables()
+    {
+        await RoundTripAsync("a<b & \"c\"\n😀", "xs:string");
+        await RoundTripAsync(true, "xs:boolean");
+        await RoundTripAsync(long.MinValue + 1, "xs:integer");
+        await RoundTripAsync(BigInteger.Pow(10, 18), "xs:integer");
+        await RoundTripAsync(-1234.5678m, "xs:decimal");
+        await RoundTripAsync(1.5e300, "xs:double");
+        await RoundTripAsync(double.NegativeInfinity, "xs:double");
+        await RoundTripAsync(new DateOnly(2026, 2, 28), "xs:date");
+        await RoundTripAsync(new TimeOnly(23, 59, 1, 500), "xs:time");
+        await RoundTripAsync(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.FromHours(-7)), "xs:dateTime");
+        await RoundTripAsync(new DateTime(2026, 1, 2, 3, 4, 5, DateTimeKind.Utc), "xs:dateTime");
+        await RoundTripAsync(new TimeSpan(-1, -2, -3, -4), "xs:dayTimeDuration");
+        Equal("0001FF", Convert.ToHexString((await EvaluateAsync("$v", new byte[] { 0, 1, 255 }))[0].As<byte[]>()));
+        Equal("1 2 3", string.Join(' ', await EvaluateAsync("$v", new[] { 1, 2, 3 })));
+        Equal(0, (await EvaluateAsync("$v", null)).Count);
+        Equal(5, (await EvaluateAsync("$v/b", XElement.Parse("<a><b>5</b></a>")))[0].As<int>());
+        Equal("a", (await EvaluateAsync("$v", XDocument.Parse("<a/>")))[0].AsXElement().Name);
+        var sale = new JsonObject { ["customer"] = "C1", ["total"] = 2 };
+        Equal(new Sale("C1", 2), (await EvaluateAsync("$v", sale))[0].As<Sale>());
+        Contains("$v", (await ThrowsAsync<ArgumentException>(() => EvaluateAsync("$v", new Sale("C1", 2)))).Message);
+    }
+
+    public static async Task ConversionsNeverLoseInformationSilently()
+    {
+        Equal(12_000_000, await Client.QuerySingleAsync<int>("1.2e7"));
+        await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<int>("1.5"));
+        await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<int>("3000000000"));
+        await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<XElement>("'<a/>'"));
+        await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<TimeSpan>("xs:duration('P1M')"));
+        await ThrowsAsync<InvalidOperationException>(() => Client.QuerySingleAsync<int>("1, 2"));
+    }
+
+    public static async Task ResultsArePagedLimitedAndStreamed()
+    {
+        QueryResult page = await Client.QueryAsync("1 to 9", new QueryOptions { Offset = 2, Limit = 3 });
+        Equal("3 4 5", string.Join(' ', page));
+        Check(page.Summary.Truncated);
+        await ThrowsAsync<XQueryException>(() => Client.QueryAsync("1 to 9", new QueryOptions { MaxResults = 3 }));
+        var many = new QueryOptions { MaxResults = 20_000 };
+        Equal(20_000, await Client.QueryStreamAsync("1 to 20000", many).CountAsync());
+        Equal("1", (await Client.QueryStreamAsync("1 to 20000", many).FirstAsync()).Text);
+    }
+
+    public static async Task ATransactionSeesItsWritesAndRollsBackWhenDisposed()
+    {
+        await Client.CreateContainerAsync("disposed");
+        DistributedTransaction txn = await Client.BeginDistributedTransactionAsync();
+        await using (txn)
+        {
+            await txn.PutDocumentAsync("disposed", "a.xml", "<n>1</n>");
+            await ThrowsAsync<ContainerNotFoundException>(() => txn.PutDocumentAsync("absent", "a.xml", "<a/>"));
+            await txn.ExecuteAsync("replace value of node doc('disposed/a.xml')/n with 2");
+            Equal(2, await txn.QuerySingleAsync<int>("doc('disposed/a.xml')/n"));
+            Check(await txn.DocumentExistsAsync("disposed", "a.xml"));
+        }
+
+        await ThrowsAsync<InvalidOperationException>(() => txn.CommitAsync());
+        Check(!await Client.DocumentExistsAsync("disposed", "a.xml"));
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        string open = await http.GetStringAsync($"http://{Client.Nodes[0]}/v1/transactions");
+        Check(!open.Contains(txn.Id.Split('@', '.')[0]), open);
+    }
+
+    public static async Task TheCallbackRunsAgainAfterAConflictButNotAfterItsOwnError()
+    {
+        await Client.CreateContainerAsync("callback");
+        await Client.PutDocumentAsync("callback", "n.xml", "<n>0</n>");
+        int runs = 0;
+        int seen = await Client.RunTransactionAsync(async txn =>
+        {
+            int value = await txn.QuerySingleAsync<int>("doc('callback/n.xml')");
+            if (++runs == 1)
+            {
+                await Client.PutDocumentAsync("callback", "n.xml", "<n>10</n>");
+            }
+
+            await txn.PutDocumentAsync("callback", "n.xml", $"<n>{value + 1}</n>");
+            return value;
+        });
+        Equal(10, seen);
+        await ThrowsAsync<FormatException>(() => Client.RunTransactionAsync(async txn =>
+        {
+            runs++;
+            await txn.DeleteDocumentAsync("callback", "n.xml");
+            throw new FormatException();
+        }));
+        Equal(3, runs);
+        Equal("<n>11</n>", (await Client.GetDocumentAsync("callback", "n.xml")).Content);
+    }
+
+    public static async Task OneSeedIsEnoughToDiscoverTheOtherNodes()
+    {
+        string seed = Client.Nodes[0];
+        using var byHost = new PhoenixmlClusterClient($"Host={seed}");
+        using var byUrl = new PhoenixmlClusterClient($"http://{seed}");
+        await byUrl.QueryAsync("1");
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        while (byHost.Nodes.Count < 3)
+        {
+            await byHost.QueryAsync("1", null, patience.Token);
+        }
+
+        Equal(1, byUrl.Nodes.Count);
+    }
+
+    private static Task<QueryResult> EvaluateAsync(string expression, object? value) =>
+        Client.QueryAsync($"declare variable $v external; {expression}", new() { Parameters = { ["v"] = value } });
+
+    private static async Task RoundTripAsync<T>(T value, string type)
+    {
+        QueryItem item = (await EvaluateAsync("$v", value)).Single();
+        Equal(type, item.Kind);
+        Equal(value, item.As<T>());
+    }
+
+    private sealed record Sale(string Customer, decimal Total);
+}

@@ -1,0 +1,122 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+/// <summary>Runs the operations of the shared tests. tests/clients/README.md describes the protocol.</summary>
+internal sealed class Driver
+{
+    private PhoenixmlClusterClient? _client;
+
+    private PhoenixmlClusterClient Client => _client ?? throw new InvalidOperationException("connect first");
+
+    public async Task RunAsync()
+    {
+        using var input = new StreamReader(Console.OpenStandardInput());
+        while (await input.ReadLineAsync() is { } line)
+        {
+            _ = Task.Run(() => ReplyAsync(JsonNode.Parse(line)!));
+        }
+    }
+
+    private static string Text(JsonNode request, string name) => (string)request[name]!;
+
+    private static Task<DocumentInfo> PutAsync(DocumentOperations scope, JsonNode request) =>
+        scope.PutDocumentAsync(
+            Text(request, "container"),
+            Text(request, "name"),
+            Text(request, "content"),
+            new PutOptions
+            {
+                IfVersion = request["ifVersion"] is { } version ? ulong.Parse((string)version!) : null,
+                Overwrite = (bool?)request["createOnly"] != true,
+            });
+
+    private static async Task AddAsync(DistributedTransaction txn, JsonNode step)
+    {
+        Document counter = await txn.GetDocumentAsync(Text(step, "container"), Text(step, "name"));
+        long sum = (long)counter.AsXDocument().Root! + (long)step["amount"]!;
+        await txn.PutDocumentAsync(counter.Info.Container, counter.Info.Name, $"<n>{sum}</n>");
+    }
+
+    private static async Task RunStepsAsync(DistributedTransaction txn, JsonArray steps)
+    {
+        foreach (JsonNode step in steps.OfType<JsonNode>())
+        {
+            await (Text(step, "op") switch
+            {
+                "put" => PutAsync(txn, step),
+                "update" => txn.ExecuteAsync(Text(step, "query")),
+                "add" => AddAsync(txn, step),
+                string op => throw new ArgumentException($"unknown step {op}"),
+            });
+        }
+    }
+
+    private async Task ReplyAsync(JsonNode request)
+    {
+        var reply = new JsonObject { ["id"] = (long)request["id"]! };
+        try
+        {
+            await ExecuteAsync(request, reply);
+        }
+        catch (Exception error)
+        {
+            reply["error"] = error is PhoenixmlDbException known
+                ? new JsonObject { ["code"] = known.Code, ["message"] = known.Message }
+                : new JsonObject { ["code"] = error.GetType().Name, ["message"] = error.ToString() };
+        }
+
+        Console.WriteLine(reply.ToJsonString());
+    }
+
+    private async Task ExecuteAsync(JsonNode request, JsonObject reply)
+    {
+        switch (Text(request, "op"))
+        {
+            case "connect":
+                Connect(request);
+                break;
+            case "createContainer":
+                await Client.OpenOrCreateContainerAsync(Text(request, "container"));
+                break;
+            case "put":
+                reply["version"] = (await PutAsync(Client, request)).Version.ToString();
+                break;
+            case "get":
+                Document document = await Client.GetDocumentAsync(Text(request, "container"), Text(request, "name"));
+                reply["content"] = document.Content;
+                reply["version"] = document.Version.ToString();
+                break;
+            case "delete":
+                await Client.DeleteDocumentAsync(Text(request, "container"), Text(request, "name"));
+                break;
+            case "query":
+                QueryResult items = await Client.QueryAsync(Text(request, "query"));
+                reply["items"] = JsonSerializer.SerializeToNode(items.Select(item => item.Text));
+                break;
+            case "update":
+                await Client.ExecuteAsync(Text(request, "query"));
+                break;
+            case "transaction":
+                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));
+                break;
+            case string op:
+                throw new ArgumentException($"unknown operation {op}");
+        }
+    }
+
+    private void Connect(JsonNode request)
+    {
+        var options = ClusterClientOptions.Parse((string)(request["connection"] ?? request["url"])!);
+        _client?.Dispose();
+        _client = new PhoenixmlClusterClient(options with
+        {
+            Discovery = (bool?)request["discovery"],
+            RequestTimeout = (long?)request["timeoutMs"] is { } ms
+                ? TimeSpan.FromMilliseconds(ms)
+                : options.RequestTimeout,
+            RetryPolicy = (int?)request["maxRetries"] is { } retries
+                ? new RetryPolicy { MaxRetries = retries }
+                : options.RetryPolicy,
+        });
+    }
+}
