@@ -1,0 +1,152 @@
+// The summary tiles, problems, nodes and events of a status report.
+
+import { toneOf } from "../shared/cluster-status.js";
+import { h, svg } from "../shared/dom.js";
+import { capitalize, duration, number, plural, size, time } from "../shared/format.js";
+import { icon } from "../shared/icons.js";
+import { badge, notice } from "../shared/widgets.js";
+
+/** @import { Children } from "../shared/dom.js" */
+/** @import { Cluster, ClusterNode } from "../shared/types.js" */
+
+/** One minute of reports. */
+export const SPARKLINE_POINTS = 60;
+const EVENTS_SHOWN = 50;
+
+/** @template T @param {T[]} entries @param {(entry: T) => number} value */
+function sum(entries, value) {
+  return entries.reduce((total, entry) => total + value(entry), 0);
+}
+
+/** The figures of a node that is down are those of its last heartbeat. @param {ClusterNode} node */
+function currentLoad(node) {
+  return node.state === "down" ? null : node.load;
+}
+
+/** @param {Cluster} cluster */
+export function requestRate(cluster) {
+  return sum(cluster.nodes.map(currentLoad), (load) => load ? load.readsPerS + load.writesPerS + load.queriesPerS : 0);
+}
+
+/** @param {number[]} rates */
+function sparkline(rates) {
+  const peak = Math.max(...rates, 1);
+  const points = rates.map((rate, index) =>
+    `${SPARKLINE_POINTS - rates.length + index},${(19 - 18 * rate / peak).toFixed(1)}`
+  );
+  const frame = {
+    class: "sparkline",
+    viewBox: `0 0 ${SPARKLINE_POINTS - 1} 20`,
+    preserveAspectRatio: "none",
+    "aria-hidden": true,
+  };
+  return svg(
+    "svg",
+    frame,
+    svg("path", { d: `M0 19H${SPARKLINE_POINTS}` }),
+    svg("polyline", { points: points.join(" ") }),
+  );
+}
+
+/** @param {Cluster} cluster @param {number[]} rates */
+export function tiles(cluster, rates) {
+  const { nodes, shards } = cluster;
+  const tile = (/** @type {string} */ label, /** @type {Children} */ value, /** @type {Children} */ detail) =>
+    h("div", "card tile", h("h3", "", label), h("strong", "", value), h("div", "muted", detail));
+  const replication = cluster.settings ? `Replication factor ${cluster.settings.replicationFactor}` : "";
+  return [
+    tile(
+      "Health",
+      h("span", `toned ${toneOf(cluster.health)}`, capitalize(cluster.health)),
+      `As seen by ${cluster.viewFrom}`,
+    ),
+    tile("Healthy nodes", `${nodes.filter(({ state }) => state === "healthy").length} of ${nodes.length}`, replication),
+    tile("Shards", shards.length, capitalize(cluster.shardsState)),
+    tile("Documents", number(sum(shards, (shard) => shard.documents)), size(sum(shards, (shard) => shard.bytes))),
+    tile("Requests per second", number(requestRate(cluster)), sparkline(rates)),
+  ];
+}
+
+/** @param {Cluster} cluster */
+export function problems(cluster) {
+  const explanation =
+    "Shards without a majority reject writes, and their reads may be stale. This view may be out of date.";
+  return [
+    !cluster.quorum &&
+    notice("bad", `${cluster.viewFrom} cannot reach a majority of the cluster`, h("p", "", explanation)),
+    ...(cluster.problems ?? []).map(({ level, text, next }) =>
+      notice(level === "error" ? "bad" : level === "warn" ? "warn" : "info", text, h("p", "", capitalize(next)))
+    ),
+    ...cluster.warnings.filter((text) => !cluster.problems?.some((problem) => text.includes(problem.text))).map((
+      text,
+    ) => notice("warn", text)),
+  ];
+}
+
+/** @param {ClusterNode} node */
+export function nodeCard(node) {
+  const load = currentLoad(node);
+  const figure = (/** @type {string} */ label, /** @type {Children} */ value) =>
+    h("div", "", h("dt", "", label), h("dd", "", value ?? "–"));
+  const role = !node.data ? "controller" : undefined;
+  const facts = [
+    node.clientAddress,
+    role,
+    node.controlRole === "leader" && "control leader",
+    node.zone && `zone ${node.zone}`,
+  ];
+  const footer = node.state === "healthy"
+    ? `Version ${node.version} · up ${duration(node.uptimeS * 1000)}`
+    : capitalize([node.reason, node.cause].filter(Boolean).join("; "));
+  return h(
+    "article",
+    { class: `card node ${toneOf(node.state)}`, "aria-label": node.name },
+    h("header", "row", icon("server"), h("h3", "grow", node.name), badge(node.state, toneOf(node.state))),
+    h("p", "muted", facts.filter(Boolean).join(" · ")),
+    h(
+      "dl",
+      "",
+      node.data && [
+        figure("Leaders", node.shardLeaders),
+        figure("Replicas", node.shardCopies),
+        figure("Write p99", load?.writesPerS ? duration(load.writeP99Ms) : undefined),
+      ],
+      figure("CPU", load && `${Math.round(load.cpuPercent)}%`),
+      figure("Memory", load && size(load.memoryBytes)),
+      figure(
+        "Disk",
+        load?.diskTotalBytes ? `${Math.round(100 * load.diskUsedBytes / load.diskTotalBytes)}%` : undefined,
+      ),
+    ),
+    h("p", "muted", footer),
+  );
+}
+
+/** @param {Cluster} cluster */
+export function events(cluster) {
+  const newest = cluster.events.toSorted((a, b) => b.id - a.id).slice(0, EVENTS_SHOWN);
+  if (newest.length === 0) return h("p", "padded muted", "No events yet.");
+  return newest.map(({ level, timeMs, subject, text }) =>
+    h(
+      "div",
+      `event ${level === "error" ? "bad" : level === "warn" ? "warn" : "neutral"}`,
+      icon(level === "info" ? "info" : "alert"),
+      h("span", "grow", h("strong", "", subject), " ", text),
+      h("time", "muted", time(timeMs)),
+    )
+  );
+}
+
+/** @param {Cluster} cluster */
+export function moves(cluster) {
+  if (cluster.moves.length === 0) return undefined;
+  const move = (/** @type {Cluster["moves"][number]} */ { shard, from, to, percent }) =>
+    h(
+      "p",
+      "",
+      `Shard ${shard}: ${[from && `from ${from}`, to && `to ${to}`].filter(Boolean).join(" ")}, ${
+        Math.round(percent)
+      }%`,
+    );
+  return notice("info", `Moving ${plural(cluster.moves.length, "replica")}`, cluster.moves.map(move));
+}

@@ -1,0 +1,86 @@
+// One container: its folders and documents beside the open document, and its indexes.
+
+import { fill, h } from "../shared/dom.js";
+import { documentRoute, route } from "../shared/routes.js";
+import { button, emptyState } from "../shared/widgets.js";
+import { DocumentPane } from "./document.js";
+import { FolderPane } from "./folder.js";
+import { showIndexes } from "./indexes.js";
+import { acceptDrops, showUpload } from "./upload.js";
+
+export class ContainerPage {
+  #breadcrumbs = h("nav", { class: "breadcrumbs grow", "aria-label": "Folder" });
+  #detail = h("div", "detail");
+  /** @type {DocumentPane | undefined} */
+  #document;
+
+  /** @param {string} name */
+  constructor(name) {
+    this.name = name;
+    this.list = new FolderPane(name);
+    const upload = (/** @type {File[]} */ files) =>
+      showUpload({ container: name, folder: this.list.folder, files, onStored: () => this.list.refresh() });
+    const create = () => location.hash = route("documents", { container: name, folder: this.list.folder, new: "1" });
+    const query = () => location.hash = route("query", { text: `subsequence(collection("${name}"), 1, 10)` });
+    const tools = h(
+      "div",
+      "row",
+      button("Query", query, { icon: "terminal", kind: "collapsing" }),
+      button("Indexes", () => showIndexes(name), { icon: "route", kind: "collapsing" }),
+      button("Upload", () => upload([]), { icon: "upload", kind: "collapsing" }),
+      button("New document", create, { icon: "plus", kind: "primary collapsing" }),
+    );
+    this.element = h(
+      "div",
+      "page filling",
+      h("div", "row page-head", this.#breadcrumbs, tools),
+      h("div", "master-detail", this.list.element, this.#detail),
+    );
+    acceptDrops(this.list.element, upload);
+  }
+
+  /** @param {URLSearchParams} parameters */
+  show(parameters) {
+    const folder = parameters.get("folder") ?? "";
+    const name = parameters.get("name") ?? "";
+    this.#showFolder(folder, name);
+    const listeners = {
+      onSaved: (/** @type {string} */ saved) => {
+        history.replaceState(null, "", documentRoute(this.name, saved));
+        this.#showFolder(saved.slice(0, saved.lastIndexOf("/") + 1), saved);
+        this.list.refresh();
+      },
+      onDeleted: () => {
+        location.hash = route("documents", { container: this.name, folder: this.list.folder });
+        this.list.refresh();
+      },
+    };
+    this.#document = name || parameters.has("new")
+      ? new DocumentPane({ container: this.name, folder, name }, listeners)
+      : undefined;
+    const placeholder = emptyState(
+      "file",
+      "No document open",
+      "Select a document, create one, or drop XML and JSON files on the list.",
+    );
+    fill(this.#detail, this.#document?.element ?? h("div", "card pane placeholder", placeholder));
+  }
+
+  hasUnsavedChanges() {
+    return this.#document?.hasUnsavedChanges() ?? false;
+  }
+
+  /** @param {string} folder @param {string} selected */
+  #showFolder(folder, selected) {
+    const segments = folder.split("/").filter(Boolean);
+    const link = (/** @type {string} */ label, /** @type {number} */ depth) =>
+      h("a", {
+        href: route("documents", {
+          container: this.name,
+          folder: segments.slice(0, depth).map((segment) => `${segment}/`).join(""),
+        }),
+      }, label);
+    fill(this.#breadcrumbs, h("a", { href: route("documents") }, "Containers"), [this.name, ...segments].map(link));
+    this.list.show(folder, selected);
+  }
+}

@@ -1,0 +1,116 @@
+// The list of containers.
+
+import { ifVersion, listContainers, path, request } from "../shared/api.js";
+import { ask } from "../shared/dialogs.js";
+import { fill, h } from "../shared/dom.js";
+import { number, size, time } from "../shared/format.js";
+import { icon } from "../shared/icons.js";
+import { route } from "../shared/routes.js";
+import { sampleOffer } from "../shared/samples.js";
+import {
+  button,
+  card,
+  errorNotice,
+  field,
+  input,
+  loading,
+  numeric,
+  secondary,
+  table,
+  toast,
+} from "../shared/widgets.js";
+
+/** @import { Container } from "../shared/types.js" */
+
+async function createContainer() {
+  const name = input({ required: true, placeholder: "orders" });
+  const shardKey = input({ placeholder: "/order/customer" });
+  const isCreated = await ask({
+    title: "New container",
+    action: "Create",
+    content: [
+      field("Name", name, "Letters, digits, hyphens, underscores and periods."),
+      field(
+        "Shard key path (optional)",
+        shardKey,
+        "Documents with the same value at this path share a shard. It cannot be changed later.",
+      ),
+    ],
+    submit: () =>
+      request("PUT", path`/v1/containers/${name.value.trim()}`, {
+        json: { shardKeyPath: shardKey.value.trim() || undefined },
+        headers: ifVersion(undefined),
+      }),
+  });
+  if (isCreated) location.hash = route("documents", { container: name.value.trim() });
+}
+
+/** @param {string} name */
+function deleteContainer(name) {
+  const confirmation = input({ required: true });
+  return ask({
+    title: "Delete this container?",
+    action: "Delete container",
+    danger: true,
+    content: [
+      h("p", "", "This permanently deletes ", h("strong", "", name), " with all its documents and indexes."),
+      field("Type its name to confirm", confirmation),
+    ],
+    async submit() {
+      if (confirmation.value !== name) throw new Error("the name does not match");
+      await request("DELETE", path`/v1/containers/${name}`);
+      toast(`Deleted ${name}`);
+    },
+  });
+}
+
+export function containerList() {
+  const body = h("div", "", loading());
+
+  /** @param {Container} container */
+  const row = ({ name, documents, bytes, shardKeyPath, indexes, createdMs }) => [
+    h("a", { class: "named", href: route("documents", { container: name }) }, icon("database"), name),
+    documents === undefined ? "–" : number(documents),
+    bytes === undefined ? "–" : size(bytes),
+    shardKeyPath ? h("code", "", shardKeyPath) : h("span", "muted", "Document name"),
+    indexes.length > 0 ? indexes.map((index) => h("code", "chip", index)) : h("span", "muted", "None"),
+    time(createdMs),
+    button(`Delete ${name}`, async () => await deleteContainer(name) && refresh(), {
+      icon: "trash",
+      kind: "quiet icon-only",
+    }),
+  ];
+
+  async function refresh() {
+    try {
+      // Counting needs every shard, but the names are available without a quorum.
+      const containers = await listContainers({ parameters: { counts: true, timeout: "5s" } }).catch(() =>
+        listContainers()
+      );
+      const columns = [
+        "Name",
+        numeric("Documents"),
+        numeric("Size"),
+        secondary("Shard key"),
+        secondary("Indexes"),
+        secondary("Created"),
+        { title: "", class: "actions" },
+      ];
+      fill(
+        body,
+        containers.length > 0
+          ? table(columns, containers.map(row))
+          : sampleOffer(refresh, button("Create a container", createContainer)),
+      );
+    } catch (error) {
+      fill(body, h("div", "padded", errorNotice(error, button("Retry", refresh))));
+    }
+  }
+
+  refresh();
+  return h(
+    "div",
+    "page",
+    card("Containers", button("New container", createContainer, { icon: "plus", kind: "primary" }), body),
+  );
+}

@@ -1,0 +1,222 @@
+// Shows, edits and creates one document.
+
+import { ApiError, ifVersion, path, request, requestJson, versionOf } from "../shared/api.js";
+import { saveFailure } from "../shared/conflict.js";
+import { ask } from "../shared/dialogs.js";
+import { fill, h } from "../shared/dom.js";
+import { Editor, languageOf } from "../shared/editor.js";
+import { size, time } from "../shared/format.js";
+import { icon } from "../shared/icons.js";
+import { EDITOR_BYTES_MAX } from "../shared/limits.js";
+import { route } from "../shared/routes.js";
+import {
+  badge,
+  button,
+  download,
+  emptyState,
+  errorNotice,
+  input,
+  loading,
+  MODIFIER_KEY,
+  TabList,
+  toast,
+} from "../shared/widgets.js";
+import { MetadataForm } from "./metadata.js";
+
+/** @import { DocumentInfo } from "../shared/types.js" */
+
+/** The content decides between XML and JSON, and the charset overrides an encoding declaration in it. */
+const TEXT_TYPE = "application/octet-stream; charset=utf-8";
+
+export class DocumentPane {
+  /** The stored version that the edits are based on. Undefined for a new document. @type {DocumentInfo | undefined} */
+  #info;
+  #saved = { text: "", metadata: "[]" };
+  #editor = new Editor({
+    label: "Document editor",
+    language: "xml",
+    keys: { S: () => this.#saveButton.click() },
+    onChange: () => this.#edited(),
+  });
+  #metadata = new MetadataForm(() => this.#edited());
+  /** The editor, or what stands in for it. @type {HTMLElement} */
+  #content = this.#editor.element;
+  #nameInput = input({ "aria-label": "Document name", placeholder: "name.xml" });
+  #title = h("div", "grow title");
+  #unsaved = badge("unsaved", "warn");
+  #saveButton = button("Save", () => this.#save({ overwrite: false }), { kind: "primary", title: `${MODIFIER_KEY}+S` });
+  #storedTools = h(
+    "div",
+    "row tight",
+    button("Download", () => this.#download(), { icon: "download", kind: "quiet icon-only" }),
+    button("Delete", () => this.#delete(), { icon: "trash", kind: "quiet icon-only" }),
+  );
+  #views = new TabList("Document view", ["Content", "Metadata"], () => this.#renderBody());
+  #facts = h("div", "result-status");
+  #failure = h("div", "padded failure");
+  #body = h("div", "pane grow", loading());
+
+  /**
+   * @param {{container: string, folder: string, name: string}} address An empty name creates a document.
+   * @param {{onSaved: (name: string) => void, onDeleted: () => void}} listeners
+   */
+  constructor({ container, folder, name }, listeners) {
+    this.container = container;
+    this.name = name;
+    this.listeners = listeners;
+    const back = h("a", {
+      class: "button quiet icon-only narrow-only",
+      href: route("documents", { container, folder }),
+      "aria-label": "Back to the list",
+    }, icon("back"));
+    this.element = h(
+      "section",
+      { class: "card pane", "aria-label": "Document" },
+      h("header", "bar", back, this.#title, this.#unsaved, this.#storedTools, this.#saveButton),
+      h("div", "bar thin", this.#views.element, this.#facts),
+      this.#failure,
+      this.#body,
+    );
+    this.#renderHeader();
+    if (name) this.#load();
+    else {
+      this.#nameInput.value = folder;
+      this.#renderBody();
+      queueMicrotask(() => this.#nameInput.focus());
+    }
+  }
+
+  hasUnsavedChanges() {
+    return this.#editor.text !== this.#saved.text || this.#metadata.fingerprint !== this.#saved.metadata;
+  }
+
+  /** @param {"documents" | "metadata"} resource */
+  #path(resource, name = this.name) {
+    return path`/v1/containers/${this.container}/${resource}/${name}`;
+  }
+
+  async #load() {
+    fill(this.#failure);
+    try {
+      const response = await request("GET", this.#path("documents"));
+      /** @type {DocumentInfo} */
+      const info = JSON.parse(response.headers.get("Phoenixml-Document") ?? "");
+      const isTooLarge = info.bytes > EDITOR_BYTES_MAX;
+      if (isTooLarge) await response.body?.cancel();
+      const text = isTooLarge ? "" : await response.text();
+      const at = response.headers.get("Phoenixml-Read-Timestamp") ?? undefined;
+      this.#metadata.load(
+        response.headers.has("Phoenixml-Metadata-Omitted")
+          ? await requestJson("GET", this.#path("metadata"), { parameters: { at } })
+          : JSON.parse(response.headers.get("Phoenixml-Metadata") ?? "{}"),
+      );
+      this.#editor.open({ text });
+      this.#info = info;
+      this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+      const advice = `The editor opens documents of up to ${
+        size(EDITOR_BYTES_MAX)
+      }. Download this one, or read parts of it with a query.`;
+      this.#content = isTooLarge ? emptyState("file", "Too large to edit here", advice) : this.#editor.element;
+      this.#renderHeader();
+      this.#renderBody();
+    } catch (error) {
+      fill(this.#failure, errorNotice(error));
+      if (!this.#info) fill(this.#body);
+    }
+  }
+
+  #edited() {
+    this.#editor.setLanguage(languageOf(this.#editor.text));
+    this.#unsaved.hidden = !this.hasUnsavedChanges();
+  }
+
+  #renderHeader() {
+    const info = this.#info;
+    fill(this.#title, this.name ? h("h2", { title: this.name }, this.name) : this.#nameInput);
+    fill(
+      this.#facts,
+      info &&
+        h(
+          "span",
+          { title: `Version ${info.version}` },
+          `${size(info.bytes)} · shard ${info.shard}`,
+          h("span", "wide-only", ` · modified ${time(info.modifiedMs)}`),
+        ),
+    );
+    this.#storedTools.hidden = !info;
+    this.#saveButton.hidden = this.#views.element.hidden = Boolean(this.name) && !info;
+    this.#edited();
+  }
+
+  #renderBody() {
+    fill(this.#body, this.#views.selected === "Content" ? this.#content : this.#metadata.element);
+  }
+
+  /** @param {{overwrite: boolean}} options */
+  async #save({ overwrite }) {
+    const name = this.name || this.#nameInput.value.trim();
+    if (this.#info && !overwrite && !this.hasUnsavedChanges()) return toast("No changes to save");
+    const saving = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+    fill(this.#failure);
+    try {
+      if (!name) throw new Error("enter a name for the document");
+      const condition = overwrite ? {} : ifVersion(this.#info?.version);
+      this.#info = await this.#write(name, condition);
+    } catch (error) {
+      fill(
+        this.#failure,
+        saveFailure(error, { reload: () => this.#load(), overwrite: () => this.#save({ overwrite: true }) }),
+      );
+      if (saving.text === this.#editor.text) this.#editor.showError(ApiError.from(error), { inline: true });
+      return;
+    }
+    this.#saved = saving;
+    // The server normalizes names.
+    this.name = this.#info.name;
+    this.#renderHeader();
+    toast("Saved");
+    if (this.element.isConnected) this.listeners.onSaved(this.name);
+  }
+
+  /**
+   * Stores the edits as one new version.
+   * @param {string} name @param {Record<string, string>} condition @returns {Promise<DocumentInfo>}
+   */
+  async #write(name, condition) {
+    const metadata = this.#metadata.read();
+    const isTooLarge = this.#content !== this.#editor.element;
+    if (this.#info && (isTooLarge || ("If-Match" in condition && this.#editor.text === this.#saved.text))) {
+      const response = await request("PUT", this.#path("metadata"), { json: metadata, headers: condition });
+      return { ...this.#info, version: versionOf(response) ?? "", modifiedMs: Date.now() };
+    }
+    const headers = { "Content-Type": TEXT_TYPE, ...condition };
+    if (this.#metadata.fingerprint !== this.#saved.metadata) {
+      Object.assign(headers, { "Phoenixml-Metadata": asciiJson(metadata) });
+    }
+    return await requestJson("PUT", this.#path("documents", name), { body: this.#editor.text, headers });
+  }
+
+  async #download() {
+    const response = await request("GET", this.#path("documents"));
+    download(this.name.slice(this.name.lastIndexOf("/") + 1), await response.blob());
+  }
+
+  async #delete() {
+    const isDeleted = await ask({
+      title: "Delete this document?",
+      content: h("p", "", h("strong", "", this.name), " will be deleted from ", h("strong", "", this.container), "."),
+      action: "Delete document",
+      danger: true,
+      submit: () => request("DELETE", this.#path("documents"), { headers: ifVersion(this.#info?.version) }),
+    });
+    if (!isDeleted) return;
+    this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
+    toast("Deleted");
+    this.listeners.onDeleted();
+  }
+}
+
+/** JSON that is valid in a header. @param {unknown} value */
+function asciiJson(value) {
+  return JSON.stringify(value).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}

@@ -1,0 +1,183 @@
+// The frame of the console: navigation, theme, cluster health and the signed-in user.
+
+import { ClusterScreen } from "./cluster/screen.js";
+import { DocumentsScreen } from "./documents/screen.js";
+import { ModulesScreen } from "./modules/screen.js";
+import { QueryScreen } from "./query/screen.js";
+import { ReferenceScreen } from "./reference/screen.js";
+import { ApiError, requestJson, session } from "./shared/api.js";
+import { clusterStatus, toneOf } from "./shared/cluster-status.js";
+import { confirmDiscard, openDialog } from "./shared/dialogs.js";
+import { fill, h, patch } from "./shared/dom.js";
+import { icon } from "./shared/icons.js";
+import { parseRoute } from "./shared/routes.js";
+import { load, save } from "./shared/storage.js";
+import { badge, button, emptyState, errorNotice, loading, MODIFIER_KEY, table, toasts } from "./shared/widgets.js";
+import { signIn } from "./sign-in.js";
+
+/** @import { Caller, Screen } from "./shared/types.js" */
+
+/** @type {{id: string, title: string, icon: import("./shared/icons.js").IconName, create: () => Screen}[]} */
+const PAGES = [
+  { id: "query", title: "Query", icon: "terminal", create: () => new QueryScreen() },
+  { id: "documents", title: "Documents", icon: "database", create: () => new DocumentsScreen() },
+  { id: "modules", title: "Modules", icon: "module", create: () => new ModulesScreen() },
+  { id: "cluster", title: "Cluster", icon: "cluster", create: () => new ClusterScreen() },
+  { id: "api", title: "API", icon: "book", create: () => new ReferenceScreen() },
+];
+
+const SHORTCUTS = [
+  ["Run the query", `${MODIFIER_KEY} Enter`],
+  ["Show the query plan", `${MODIFIER_KEY} Shift Enter`],
+  ["Save the document or module", `${MODIFIER_KEY} S`],
+  ["Complete a name", "Ctrl Space"],
+  ["Comment or uncomment", `${MODIFIER_KEY} /`],
+  ["Move the focus out of an editor", "Esc Tab"],
+  ["Show this list", "?"],
+];
+
+const main = h("main", { tabindex: -1 }, loading());
+const heading = h("h1");
+const health = h("a", { class: "health", href: "#cluster", hidden: true });
+const account = h("div", "row");
+const themeSwitch = h("div");
+const links = PAGES.map((page) => h("a", { href: `#${page.id}` }, icon(page.icon), page.title));
+
+/** Screens are kept, so that query results survive a visit to another screen. @type {Map<string, Screen>} */
+const screens = new Map();
+/** @type {Screen | undefined} */
+let current;
+let currentHash = location.hash;
+let isAdmitted = false;
+let isSigningIn = false;
+
+function showRoute() {
+  const { screen: id, parameters } = parseRoute(location.hash);
+  const page = PAGES.find((page) => page.id === id) ?? PAGES[0];
+  currentHash = location.hash;
+  heading.textContent = page.title;
+  document.title = `${page.title} · PhoenixmlDb`;
+  links.forEach((link, index) => link.ariaCurrent = PAGES[index] === page ? "page" : null);
+  if (!isAdmitted) return;
+  const screen = screens.get(page.id) ?? page.create();
+  screens.set(page.id, screen);
+  if (screen !== current) {
+    current?.hide?.();
+    current = screen;
+    fill(main, screen.element);
+  }
+  screen.show(parameters);
+}
+
+async function navigate() {
+  if (current?.hasUnsavedChanges?.() && !await confirmDiscard()) history.replaceState(null, "", currentHash || "#");
+  else showRoute();
+}
+
+/** @param {string} theme "light", "dark", or empty to follow the system. */
+function applyTheme(theme) {
+  document.documentElement.dataset.theme = theme;
+  const isDark = theme ? theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  const other = isDark ? "light" : "dark";
+  const toggle = () => {
+    save("theme", other);
+    applyTheme(other);
+    themeSwitch.querySelector("button")?.focus();
+  };
+  fill(
+    themeSwitch,
+    button(`Switch to the ${other} theme`, toggle, { icon: isDark ? "sun" : "moon", kind: "quiet icon-only" }),
+  );
+}
+
+function showShortcuts() {
+  const rows = SHORTCUTS.map(([action, keys]) => [action, keys.split(" ").map((key) => h("kbd", "", key))]);
+  openDialog("Keyboard shortcuts", "", table(["Action", "Keys"], rows));
+}
+
+function showHealth() {
+  const { cluster, error, isDenied } = clusterStatus;
+  health.hidden = isDenied;
+  const state = error || !cluster ? badge("unreachable", "bad") : badge(cluster.health, toneOf(cluster.health));
+  patch(health, h("span", "wide-only", cluster?.clusterId), state);
+}
+
+/** @param {Caller} caller */
+function admit(caller) {
+  const signOut = button("Sign out", () => location.reload(), { kind: "quiet" });
+  const name = h(
+    "span",
+    { class: "user wide-only", title: `Roles: ${caller.roles.join(", ")}` },
+    icon("user"),
+    caller.user,
+  );
+  fill(account, caller.user ? [name, signOut] : !caller.open && button("Sign in", promptSignIn));
+  isAdmitted = true;
+  clusterStatus.poll();
+  // Showing the route again would discard the edits of a user whose password was changed meanwhile.
+  if (!current?.hasUnsavedChanges?.()) showRoute();
+}
+
+async function promptSignIn() {
+  if (isSigningIn) return;
+  isSigningIn = true;
+  const caller = await signIn();
+  isSigningIn = false;
+  if (caller) admit(caller);
+}
+
+async function start() {
+  try {
+    /** @type {Caller} */
+    const caller = await requestJson("GET", "/v1/whoami");
+    if (caller.user || !caller.loginRequired) return admit(caller);
+  } catch (error) {
+    if (ApiError.from(error).status !== 401) {
+      return fill(main, h("div", "page", errorNotice(error, button("Retry", start))));
+    }
+  }
+  fill(
+    main,
+    emptyState(
+      "user",
+      "Sign in to continue",
+      "This cluster requires a password or an API key.",
+      button("Sign in", promptSignIn, { kind: "primary" }),
+    ),
+  );
+  promptSignIn();
+}
+
+fill(
+  document.body,
+  button("Skip to content", () => main.focus(), { kind: "skip" }),
+  h(
+    "a",
+    { class: "brand", href: "#query", "aria-label": "PhoenixmlDb" },
+    h("img", { src: "logo.svg", alt: "" }),
+    h("span", "", "PhoenixmlDb"),
+  ),
+  h("nav", { "aria-label": "Screens" }, links),
+  h(
+    "header",
+    "topbar",
+    heading,
+    health,
+    button("Keyboard shortcuts", showShortcuts, { icon: "keyboard", kind: "quiet icon-only wide-only" }),
+    themeSwitch,
+    account,
+  ),
+  main,
+  toasts,
+);
+
+session.onRejected = promptSignIn;
+clusterStatus.addEventListener("change", showHealth);
+addEventListener("hashchange", navigate);
+addEventListener("beforeunload", (event) => current?.hasUnsavedChanges?.() && event.preventDefault());
+addEventListener("keydown", ({ key, target }) => {
+  if (key === "?" && target instanceof Element && !target.closest("input, textarea, .editor, dialog")) showShortcuts();
+});
+applyTheme(load("theme", ""));
+showRoute();
+start();

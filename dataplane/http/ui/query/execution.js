@@ -1,0 +1,84 @@
+// One run of a query: sends it, and collects the items as they arrive.
+
+import { ApiError, jsonLines, randomId, request, requestJson, unreachable } from "../shared/api.js";
+import { RESULT_CHARACTERS_MAX } from "../shared/limits.js";
+
+/** @import { Item, Plan, QueryRequest, Summary } from "../shared/types.js" */
+
+export class Execution {
+  /** @type {Item[]} */
+  items = [];
+  /** @type {Summary | undefined} */
+  summary;
+  /** @type {ApiError | undefined} */
+  error;
+  /** @type {"idle" | "running" | "updating" | "done" | "cancelled" | "oversized"} */
+  state = "idle";
+  /** @type {Promise<Plan> | undefined} */
+  #plan;
+  #controller = new AbortController();
+
+  /** @param {QueryRequest} query @param {() => void} onProgress */
+  constructor(query, onProgress) {
+    this.query = query;
+    this.onProgress = onProgress;
+  }
+
+  get isActive() {
+    return this.state === "running" || this.state === "updating";
+  }
+
+  /** The query is first sent as read-only, so nothing changes until the user agrees. @param {() => Promise<boolean>} confirmUpdate */
+  async run(confirmUpdate) {
+    try {
+      await this.#stream("running", "/v1/query", {}).catch(async (error) => {
+        if (!(error instanceof ApiError) || error.metadata.needs !== "update") throw error;
+        if (await confirmUpdate()) await this.#stream("updating", "/v1/update", { "Idempotency-Key": randomId() });
+        else this.state = "cancelled";
+      });
+    } catch (error) {
+      if (this.isActive) this.error = ApiError.from(error);
+    }
+    if (this.isActive) this.state = "done";
+    this.onProgress();
+  }
+
+  /** Closing the connection cancels a query. An update might commit all the same, so it is left to finish. */
+  cancel() {
+    if (this.state !== "running") return;
+    this.state = "cancelled";
+    this.#controller.abort();
+  }
+
+  plan() {
+    return this.#plan ??= requestJson("POST", "/v1/explain", { json: this.query });
+  }
+
+  /** @param {"running" | "updating"} state @param {string} target @param {Record<string, string>} headers */
+  async #stream(state, target, headers) {
+    this.state = state;
+    this.onProgress();
+    // An update reads in its own transaction, and takes no consistency level.
+    const json = state === "updating" ? { ...this.query, consistency: undefined } : this.query;
+    const response = await request("POST", target, {
+      json,
+      headers: { Accept: "application/x-ndjson", ...headers },
+      signal: this.#controller.signal,
+    });
+    let characters = 0;
+    for await (const lines of jsonLines(response)) {
+      for (const line of lines) {
+        if (line.error) throw new ApiError(line.error);
+        if (line.summary) this.summary = line.summary;
+        else this.items.push(line);
+        characters += line.text?.length ?? 0;
+      }
+      if (!this.summary && characters > RESULT_CHARACTERS_MAX) {
+        this.state = "oversized";
+        return this.#controller.abort();
+      }
+      this.onProgress();
+    }
+    if (!this.summary) throw unreachable();
+  }
+}

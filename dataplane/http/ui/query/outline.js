@@ -1,0 +1,104 @@
+// Reads a result item into the nodes that the tree and table views show.
+// The input is the server's own well-formed output. DOMParser is ruled out by the content security policy, and JSON.parse
+// would round large numbers and reorder keys.
+
+import { OUTLINE_CHARACTERS_MAX } from "../shared/limits.js";
+
+/** @import { Item } from "../shared/types.js" */
+/**
+ * @typedef {object} Outline
+ * @property {"element" | "attribute" | "text" | "comment" | "map" | "array" | "value"} kind
+ * @property {string} name
+ * @property {string} value The text of a leaf.
+ * @property {Outline[]} children
+ */
+
+const XML_TOKEN =
+  /<!--[^]*?-->|<!\[CDATA\[[^]*?\]\]>|<\?[^]*?\?>|<!DOCTYPE[^[>]*(?:\[[^]*?\]\s*)?>|<[^>"']*(?:(?:"[^"]*"|'[^']*')[^>"']*)*>|[^<]+/g;
+const XML_ATTRIBUTE = /\s([^\s=]+)=(?:"([^"]*)"|'([^']*)')/g;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[^\s,:[\]{}]+/g;
+const ENTITIES = new Map([["lt", "<"], ["gt", ">"], ["amp", "&"], ["quot", '"'], ["apos", "'"]]);
+
+/** @param {Outline["kind"]} kind @returns {Outline} */
+function node(kind, name = "", value = "") {
+  return { kind, name, value, children: [] };
+}
+
+/** @param {string} text */
+function unescapeXml(text) {
+  return text.replace(
+    /&(?:#(x[\da-f]+|\d+)|(\w+));/gi,
+    (match, code, name) => code ? String.fromCodePoint(Number(`0${code}`)) : ENTITIES.get(name) ?? match,
+  );
+}
+
+/** @param {string} text */
+function readXml(text) {
+  const root = node("element", "document");
+  const open = [root];
+  for (const [token] of text.matchAll(XML_TOKEN)) {
+    const { children } = open[open.length - 1];
+    if (token.startsWith("</")) open.pop();
+    else if (token.startsWith("<![CDATA[")) {
+      children.push(node("text", "", token.slice("<![CDATA[".length, -"]]>".length)));
+    } else if (/^<[!?]/.test(token)) children.push(node("comment", "", token));
+    else if (token.startsWith("<")) {
+      const element = node("element", token.match(/[^\s</>]+/)?.[0]);
+      for (const [, name, double, single] of token.matchAll(XML_ATTRIBUTE)) {
+        element.children.push(node("attribute", `@${name}`, unescapeXml(double ?? single)));
+      }
+      children.push(element);
+      if (!token.endsWith("/>")) open.push(element);
+    } else if (token.trim()) children.push(node("text", "", unescapeXml(token)));
+  }
+  return root.children.length === 1 ? root.children[0] : root;
+}
+
+/** @param {string} text */
+function readJson(text) {
+  const root = node("array");
+  const open = [root];
+  /** @type {string | undefined} */
+  let key;
+  for (const [token] of text.matchAll(JSON_TOKEN)) {
+    const parent = open[open.length - 1];
+    if (token === "}" || token === "]") open.pop();
+    else if (parent.kind === "map" && key === undefined) key = JSON.parse(token);
+    else {
+      const name = key ?? (parent === root ? "" : String(parent.children.length + 1));
+      const kind = token === "{" ? "map" : token === "[" ? "array" : "value";
+      const child = node(kind, name, kind !== "value" ? "" : token.startsWith('"') ? JSON.parse(token) : token);
+      parent.children.push(child);
+      if (kind !== "value") open.push(child);
+      key = undefined;
+    }
+  }
+  return root.children[0];
+}
+
+/** @param {Item} item @returns {import("../shared/editor.js").Language} */
+export function languageOfItem({ kind }) {
+  return ["element", "document-node"].includes(kind) ? "xml" : ["map", "array"].includes(kind) ? "json" : "text";
+}
+
+/** @param {Item} item @returns {Outline} */
+export function outline(item) {
+  const language = item.text.length > OUTLINE_CHARACTERS_MAX ? "text" : languageOfItem(item);
+  return language === "xml"
+    ? readXml(item.text)
+    : language === "json"
+    ? readJson(item.text)
+    : node("value", "", item.text);
+}
+
+/** The values below a node in document order, until they exceed `length`. @param {Outline} root @param {number} length */
+export function preview(root, length) {
+  const pending = [root];
+  let text = "";
+  for (let next = pending.pop(); next && text.length <= length; next = pending.pop()) {
+    if (next.value) text += text ? ` ${next.value}` : next.value;
+    // Each child usually adds a character or more, so later ones could not be seen.
+    pending.push(...next.children.slice(0, length).filter(({ kind }) => kind !== "attribute").reverse());
+  }
+  return text;
+}

@@ -1,0 +1,185 @@
+// The pane below the editor: the items of a result, its plan and its profile.
+
+import { fill, h } from "../shared/dom.js";
+import { duration, number, plural, size } from "../shared/format.js";
+import { PAGE_ITEMS } from "../shared/limits.js";
+import {
+  badge,
+  button,
+  copyText,
+  download,
+  emptyState,
+  errorNotice,
+  loading,
+  notice,
+  numeric,
+  table,
+  TabList,
+  toast,
+} from "../shared/widgets.js";
+import { tableView, textView, treeView } from "./item-views.js";
+
+/** @import { Execution } from "./execution.js" */
+/** @import { Summary } from "../shared/types.js" */
+
+/** @type {Record<string, (items: import("../shared/types.js").Item[]) => HTMLElement>} */
+const ITEM_VIEWS = { Text: textView, Tree: treeView, Table: tableView };
+
+/** @param {Execution} execution */
+function statusLine({ state, items, summary }) {
+  if (state === "running" || state === "updating") {
+    return [h("span", "spinner"), items.length > 0 ? plural(items.length, "item") : "Running"];
+  }
+  if (state === "cancelled") return [badge("cancelled")];
+  if (!summary) return [];
+  const facts = [
+    summary.commitTimestamp ? "Committed" : plural(summary.items, "item"),
+    duration(summary.elapsedUs / 1000),
+    summary.shardsQueried > 0 && `${summary.shardsQueried} of ${plural(summary.shardsTotal, "shard")}`,
+  ];
+  return [summary.truncated && badge("truncated", "warn"), facts.filter(Boolean).join(" · ")];
+}
+
+/** @param {Execution} execution */
+function notices({ state, error, summary, items }) {
+  const staleness = `The result shows the data as of ${duration(summary?.read?.staleMs ?? 0)} ago.`;
+  return [
+    error && errorNotice(error),
+    state === "oversized" &&
+    notice(
+      "warn",
+      "The result is too large for the console",
+      h("p", "", "Only its first items were loaded. Use curl or a client library for all of it."),
+    ),
+    summary?.truncated &&
+    notice(
+      "warn",
+      `Only the first ${plural(items.length, "item")} were fetched`,
+      h("p", "", "Raise the limit under Options."),
+    ),
+    summary?.read?.consistency === "stale" && notice("warn", "Stale read", h("p", "", staleness)),
+    summary?.commitTimestamp && notice("good", `${plural(summary.documentsChanged, "document")} changed`),
+  ].filter((entry) => entry instanceof HTMLElement);
+}
+
+/** @param {Execution} execution */
+function planView(execution) {
+  const view = h("div", "padded stack", loading());
+  const section = (/** @type {string} */ title, /** @type {string} */ text) =>
+    h("section", "", h("h3", "", title), h("pre", "code plan", text));
+  execution.plan().then(
+    ({ plan, tree }) => fill(view, tree && section("Operators", tree), section("Execution plan", plan)),
+    (error) => fill(view, errorNotice(error)),
+  );
+  return view;
+}
+
+/** @param {Summary | undefined} summary */
+function profileView(summary) {
+  if (!summary?.shards.length) {
+    return emptyState(
+      "cluster",
+      "No shard profile",
+      "Run a query that reads a container to see the work of each shard.",
+    );
+  }
+  const slowestUs = Math.max(...summary.shards.map((shard) => shard.elapsedUs), 1);
+  return table(
+    [
+      "Shard",
+      "Node",
+      "Access path",
+      numeric("Scanned"),
+      numeric("Read"),
+      numeric("Items"),
+      numeric("Time"),
+      "Relative time",
+    ],
+    summary.shards.toSorted((a, b) => a.shard - b.shard).map((shard) => [
+      shard.shard,
+      shard.node,
+      shard.foundBy,
+      number(shard.documents),
+      size(shard.bytes),
+      number(shard.items),
+      duration(shard.elapsedUs / 1000),
+      h("progress", { max: slowestUs, value: shard.elapsedUs, "aria-label": "Relative time" }),
+    ]),
+  );
+}
+
+export class Results {
+  /** @type {Execution | undefined} */
+  #execution;
+  /** How many items the body showed while the query was running, or -1. */
+  #streamedItems = -1;
+  /** @type {TabList} */
+  #views = new TabList("Result view", [...Object.keys(ITEM_VIEWS), "Plan", "Profile"], () => this.#render());
+  #status = h("div", { class: "result-status", role: "status" });
+  #body = h("div", { class: "pane-body", role: "tabpanel", tabindex: 0, "aria-label": "Result" });
+  #exports = h(
+    "div",
+    "row tight",
+    button("Copy the result", () => copyText(this.#text()).then(() => toast("Copied")), {
+      icon: "copy",
+      kind: "quiet icon-only",
+    }),
+    button("Download the result", () => download("result.txt", this.#text()), {
+      icon: "download",
+      kind: "quiet icon-only",
+    }),
+  );
+  element = h(
+    "section",
+    { class: "card pane results", "aria-label": "Results" },
+    h("header", "bar", this.#views.element, this.#status, this.#exports),
+    this.#body,
+  );
+
+  /** @param {HTMLElement} placeholder Shown until a query has run. */
+  constructor(placeholder) {
+    this.placeholder = placeholder;
+  }
+
+  /** Called again whenever the execution makes progress. @param {Execution | undefined} execution */
+  show(execution) {
+    // Later items of a running query are beyond the first page, and rendering again would lose the scroll position.
+    const isCurrent = execution === this.#execution && execution?.isActive && this.#streamedItems >= PAGE_ITEMS;
+    this.#execution = execution;
+    fill(this.#status, execution && statusLine(execution));
+    this.#exports.hidden = !execution?.items.length;
+    if (!isCurrent) this.#render();
+  }
+
+  selectPlan() {
+    this.#views.select("Plan");
+  }
+
+  leavePlan() {
+    if (this.#views.selected === "Plan") this.#views.select("Text");
+  }
+
+  #text() {
+    return this.#execution?.items.map(({ text }) => `${text}\n`).join("") ?? "";
+  }
+
+  #render() {
+    const execution = this.#execution;
+    const view = this.#views.selected;
+    this.#streamedItems = execution?.isActive ? execution.items.length : -1;
+    if (!execution) return fill(this.#body, this.placeholder);
+    if (view === "Plan") return fill(this.#body, planView(execution));
+    const messages = notices(execution);
+    const header = messages.length > 0 && h("div", "padded stack", messages);
+    if (view === "Profile") {
+      return fill(this.#body, header, execution.isActive ? loading() : profileView(execution.summary));
+    }
+    if (execution.items.length > 0) return fill(this.#body, header, ITEM_VIEWS[view](execution.items));
+    if (execution.isActive) return fill(this.#body, loading());
+    fill(
+      this.#body,
+      header ||
+        (execution.summary ? emptyState("info", "Empty result", "The query returned no items.") : this.placeholder),
+    );
+  }
+}

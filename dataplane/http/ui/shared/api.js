@@ -1,0 +1,134 @@
+// Requests to the node that served the page.
+
+/** A failed request: the members of a problem document, or the console's own description of a failure. */
+export class ApiError extends Error {
+  /** @param {{detail: string, code?: string, help?: string, status?: number, metadata?: Record<string, string>}} problem */
+  constructor(problem) {
+    super(problem.detail);
+    this.code = problem.code ?? "";
+    this.help = problem.help ?? "";
+    this.status = problem.status ?? 0;
+    this.metadata = problem.metadata ?? {};
+  }
+
+  /** @param {unknown} error */
+  static from(error) {
+    return error instanceof ApiError
+      ? error
+      : new ApiError({ detail: error instanceof Error ? error.message : String(error) });
+  }
+}
+
+/**
+ * @typedef {object} Options
+ * @property {Record<string, string | number | boolean | undefined> | URLSearchParams} [parameters]
+ * @property {Record<string, string>} [headers]
+ * @property {unknown} [json]
+ * @property {BodyInit} [body]
+ * @property {AbortSignal} [signal]
+ */
+
+/** The `Authorization` header lives only here, so a reload signs the user out. */
+export const session = { authorization: "", onRejected: () => {} };
+
+/**
+ * A template tag that percent-encodes each value as one path segment.
+ * @param {TemplateStringsArray} parts @param {string[]} names
+ */
+export function path(parts, ...names) {
+  // The browser would resolve these, and send the request to another resource.
+  const invalid = names.find((name) => ["", ".", ".."].includes(name));
+  if (invalid !== undefined) throw new ApiError({ detail: `"${invalid}" is not a valid name` });
+  return String.raw(parts, ...names.map(encodeURIComponent));
+}
+
+/** Sends a request and returns the response, whatever its status. @param {string} method @param {string} target @param {Options} options */
+export async function send(method, target, { parameters = {}, headers, json, body, signal } = {}) {
+  const url = new URL(target, location.origin);
+  for (const [name, value] of parameters instanceof URLSearchParams ? parameters : Object.entries(parameters)) {
+    if (value !== undefined) url.searchParams.append(name, String(value));
+  }
+  const request = new Request(url, {
+    method,
+    headers: {
+      ...session.authorization && { Authorization: session.authorization },
+      ...json !== undefined && { "Content-Type": "application/json" },
+      ...headers,
+    },
+    body: json === undefined ? body : JSON.stringify(json),
+    signal,
+    cache: "no-store",
+    // Otherwise a 401 opens the browser's own login dialog.
+    credentials: "omit",
+  });
+  try {
+    return await fetch(request);
+  } catch (error) {
+    throw signal?.aborted ? error : unreachable();
+  }
+}
+
+/** Like `send`, but throws an `ApiError` for a failure. @param {string} method @param {string} target @param {Options} [options] */
+export async function request(method, target, options) {
+  const response = await send(method, target, options);
+  if (response.ok) return response;
+  if (response.status === 401) session.onRejected();
+  const problem = await response.json().catch(() => null);
+  // A proxy in front of the node answers in a format of its own.
+  throw new ApiError(
+    problem?.detail
+      ? problem
+      : { detail: `the server answered with status ${response.status}`, status: response.status },
+  );
+}
+
+/** @param {string} method @param {string} target @param {Options} [options] @returns {Promise<any>} */
+export async function requestJson(method, target, options) {
+  return (await request(method, target, options)).json();
+}
+
+export function unreachable() {
+  return new ApiError({
+    code: "UNREACHABLE",
+    detail: `the connection to ${location.host} failed`,
+    help:
+      "Check that the node is running. If you were making a change, check whether it was applied before you repeat it.",
+  });
+}
+
+/** Yields the complete lines of each chunk of an NDJSON response, parsed. @param {Response} response @returns {AsyncGenerator<any[]>} */
+export async function* jsonLines(response) {
+  if (!response.body) return;
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = "";
+  for (;;) {
+    const { done, value } = await reader.read().catch(() => Promise.reject(unreachable()));
+    if (done) return;
+    const lines = value.split("\n");
+    lines[0] = partial + lines[0];
+    partial = lines.pop() ?? "";
+    yield lines.filter(Boolean).map((line) => JSON.parse(line));
+  }
+}
+
+/** `crypto.randomUUID` is missing on pages served over plain HTTP. */
+export function randomId() {
+  return [...crypto.getRandomValues(new Uint32Array(4))].map((part) => part.toString(16).padStart(8, "0")).join("");
+}
+
+/** The headers of a write that replaces exactly this version, or only creates. @param {string | undefined} version @returns {Record<string, string>} */
+export function ifVersion(version) {
+  return version ? { "If-Match": `"${version}"` } : { "If-None-Match": "*" };
+}
+
+/** The version in an entity tag, without the suffix of its representation. @param {Response} response */
+export function versionOf(response) {
+  return response.headers.get("ETag")?.match(/\d+/)?.[0];
+}
+
+/** The containers of the user, without those that hold modules and endpoints. @param {Options} [options] */
+export async function listContainers(options) {
+  /** @type {{containers: import("./types.js").Container[]}} */
+  const { containers } = await requestJson("GET", "/v1/containers", options);
+  return containers.filter(({ name }) => !["xquery-modules", "xquery-endpoints"].includes(name));
+}

@@ -1,0 +1,22 @@
+// Limits that keep the page responsive. The API itself accepts more.
+
+/** CodeMirror lays out a whole line at once, and a document without line breaks is one line. */
+export const EDITOR_BYTES_MAX = 2 * 1024 * 1024;
+
+/** A result is held in memory. The query is cancelled beyond this size. */
+export const RESULT_CHARACTERS_MAX = 32 * 1024 * 1024;
+
+/** Highlighting creates an element per token, so longer text is shown in part. */
+export const HIGHLIGHT_CHARACTERS_MAX = 20_000;
+
+/** The tree and table views parse an item on the main thread. Larger items appear as text. */
+export const OUTLINE_CHARACTERS_MAX = 1024 * 1024;
+
+/** Result items, tree nodes and documents are added to the page in groups of this size. */
+export const PAGE_ITEMS = 100;
+
+/** Items with distinct keys would otherwise add a column each. */
+export const TABLE_COLUMNS_MAX = 50;
+
+/** Browsers give an origin about 5 MB of local storage. */
+export const HISTORY_ENTRIES_MAX = 100;

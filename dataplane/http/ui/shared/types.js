@@ -1,0 +1,47 @@
+// The parts of the API's schemas that the console reads. Only the type checker loads this file.
+
+/**
+ * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
+ *   createdMs: number}} Container
+ * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number}} DocumentInfo
+ * @typedef {{name: string, definition: string, state: string}} Index
+ * @typedef {{kind: string, text: string, document?: string}} Item
+ * @typedef {{shard: number, node: string, documents: number, items: number, bytes: number, elapsedUs: number,
+ *   foundBy: string}} ShardProfile
+ * @typedef {{items: number, truncated: boolean, elapsedUs: number, shardsQueried: number, shardsTotal: number,
+ *   shards: ShardProfile[], documentsChanged: number, commitTimestamp?: string,
+ *   read?: {consistency: string, staleMs?: number}}} Summary
+ * @typedef {{plan: string, tree?: string, updating: boolean}} Plan
+ * @typedef {{type: string, value: string}} TypedValue
+ * @typedef {{query: string, variables?: Record<string, TypedValue | TypedValue[]>, container?: string,
+ *   consistency?: string, limit?: number, indent?: boolean}} QueryRequest
+ * @typedef {{name: string, path: string, template?: string, methods: string[], error?: string,
+ *   parameters: {name: string, type: string, required: boolean}[]}} Endpoint
+ * @typedef {{id: string, node: string, ageMs: number, items: number, peerAddress: string, text: string}} RunningQuery
+ * @typedef {{user: string, roles: string[], open: boolean, loginRequired: boolean}} Caller
+ * @typedef {{readsPerS: number, writesPerS: number, queriesPerS: number, writeP99Ms: number, cpuPercent: number,
+ *   memoryBytes: number, diskUsedBytes: number, diskTotalBytes: number}} NodeLoad
+ * @typedef {{name: string, state: string, reason: string, cause?: string, controlRole: string, data: boolean,
+ *   zone: string, clientAddress: string, version: string, uptimeS: number, shardLeaders: number,
+ *   shardCopies: number, lastSeenMs: number, load: NodeLoad | null}} ClusterNode
+ * @typedef {{node: string, role: string, state: string, lagEntries: number}} Replica
+ * @typedef {{id: number, leader: string, term: number, state: string, replicas: Replica[], documents: number,
+ *   bytes: number, requestsPerS: number}} Shard
+ * @typedef {{id: number, timeMs: number, level: string, subject: string, text: string}} ClusterEvent
+ * @typedef {{health: string, shardsState: string, clusterId: string, quorum: boolean, viewFrom: string,
+ *   nodes: ClusterNode[], shards: Shard[], events: ClusterEvent[], warnings: string[],
+ *   problems?: {text: string, next: string, level: string}[],
+ *   moves: {shard: number, from: string, to: string, percent: number}[],
+ *   settings: {replicationFactor: number} | null}} Cluster
+ */
+
+/**
+ * One page of the console.
+ * @typedef {object} Screen
+ * @property {HTMLElement} element
+ * @property {(parameters: URLSearchParams) => void} show Called on every navigation to or within the screen.
+ * @property {() => void} [hide]
+ * @property {() => boolean} [hasUnsavedChanges]
+ */
+
+export {};
