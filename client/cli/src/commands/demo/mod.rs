@@ -127,6 +127,7 @@ impl Command for Demo {
             });
             out.line(&line.to_string())?;
         } else {
+            let console = next_steps::console(&context);
             leave_running(&home, &mut cluster, context)?;
             if is_given {
                 // So that `demo --stop` finds the cluster without --data.
@@ -135,7 +136,7 @@ impl Command for Demo {
             out.text(&status)?;
             let own = std::env::current_exe().map_err(|error| CliError::io(&error))?;
             let command = next_steps::command(&own, &std::env::var_os("PATH").unwrap_or_default());
-            out.text(&next_steps::text(&command, home.path()))?;
+            out.text(&next_steps::text(&command, home.path(), &console))?;
         }
         let is_right = loss.lost == 0 && loss.errors == 0 && items == expected;
         Ok(if is_right { Exit::Ok } else { Exit::Failed })
