@@ -7,6 +7,7 @@ import { fill, h } from "../shared/dom.js";
 import { Editor, languageOf } from "../shared/editor.js";
 import { size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
+import { indentJson } from "../shared/json.js";
 import { EDITOR_BYTES_MAX } from "../shared/limits.js";
 import { route } from "../shared/routes.js";
 import {
@@ -110,7 +111,8 @@ export class DocumentPane {
           ? await requestJson("GET", this.#path("metadata"), { parameters: { at } })
           : JSON.parse(response.headers.get("Phoenixml-Metadata") ?? "{}"),
       );
-      this.#editor.open({ text });
+      // The database does not keep the whitespace of JSON.
+      this.#editor.open({ text: languageOf(text) === "json" ? indentJson(text) : text });
       this.#info = info;
       this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
       const advice = `The editor opens documents of up to ${

@@ -1,7 +1,7 @@
 // Reads a result item into the nodes that the tree and table views show.
-// The input is the server's own well-formed output. DOMParser is ruled out by the content security policy, and JSON.parse
-// would round large numbers and reorder keys.
+// The input is the server's own well-formed output. DOMParser is ruled out by the content security policy.
 
+import { jsonTokens } from "../shared/json.js";
 import { OUTLINE_CHARACTERS_MAX } from "../shared/limits.js";
 
 /** @import { Item } from "../shared/types.js" */
@@ -16,7 +16,6 @@ import { OUTLINE_CHARACTERS_MAX } from "../shared/limits.js";
 const XML_TOKEN =
   /<!--[^]*?-->|<!\[CDATA\[[^]*?\]\]>|<\?[^]*?\?>|<!DOCTYPE[^[>]*(?:\[[^]*?\]\s*)?>|<[^>"']*(?:(?:"[^"]*"|'[^']*')[^>"']*)*>|[^<]+/g;
 const XML_ATTRIBUTE = /\s([^\s=]+)=(?:"([^"]*)"|'([^']*)')/g;
-const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{}]|[^\s,:[\]{}]+/g;
 const ENTITIES = new Map([["lt", "<"], ["gt", ">"], ["amp", "&"], ["quot", '"'], ["apos", "'"]]);
 
 /** @param {Outline["kind"]} kind @returns {Outline} */
@@ -60,7 +59,8 @@ function readJson(text) {
   const open = [root];
   /** @type {string | undefined} */
   let key;
-  for (const [token] of text.matchAll(JSON_TOKEN)) {
+  for (const token of jsonTokens(text)) {
+    if (token === "," || token === ":") continue;
     const parent = open[open.length - 1];
     if (token === "}" || token === "]") open.pop();
     else if (parent.kind === "map" && key === undefined) key = JSON.parse(token);

@@ -4,7 +4,7 @@
 export const EDITOR_BYTES_MAX = 2 * 1024 * 1024;
 
 /** A result is held in memory. The query is cancelled beyond this size. */
-export const RESULT_CHARACTERS_MAX = 32 * 1024 * 1024;
+export const RESULT_CHARACTERS_MAX = 32_000_000;
 
 /** Highlighting creates an element per token, so longer text is shown in part. */
 export const HIGHLIGHT_CHARACTERS_MAX = 20_000;

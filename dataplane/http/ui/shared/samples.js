@@ -53,7 +53,7 @@ async function loadSamples() {
     ...CUSTOMERS.map((customer) => ({
       container: "customers",
       name: `${customer.id}.json`,
-      content: JSON.stringify(customer, null, 2),
+      content: JSON.stringify(customer),
     })),
   ];
   // Creating fails if a container exists, so the samples never mix with real data.
