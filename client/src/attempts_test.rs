@@ -9,12 +9,13 @@ use phoenixmldb_proto::v1::container_service_server::{ContainerService, Containe
 use phoenixmldb_proto::v1::document_service_server::{DocumentService, DocumentServiceServer};
 use phoenixmldb_proto::v1::query_service_server::{QueryService, QueryServiceServer};
 use phoenixmldb_proto::v1::{
-    ContainerOptions, CreateContainerRequest, CreateContainerResponse, DeleteContainerRequest, DeleteContainerResponse,
-    DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest,
-    ExecuteResponse, ExplainRequest, ExplainResponse, GetContainerRequest, GetContainerResponse, GetDocumentRequest,
-    GetDocumentResponse, KillQueryRequest, KillQueryResponse, ListContainersRequest, ListContainersResponse,
-    ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest, ListQueriesResponse, PutDocumentRequest,
-    PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse, QuerySummary,
+    CompileRequest, CompileResponse, ContainerOptions, CreateContainerRequest, CreateContainerResponse,
+    DeleteContainerRequest, DeleteContainerResponse, DeleteDocumentRequest, DeleteDocumentResponse,
+    DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse,
+    GetContainerRequest, GetContainerResponse, GetDocumentRequest, GetDocumentResponse, KillQueryRequest,
+    KillQueryResponse, ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse,
+    ListQueriesRequest, ListQueriesResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest,
+    PutDocumentsResponse, QuerySummary,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -158,6 +159,10 @@ impl QueryService for Node {
         self.hear::<()>(Asked::Query)?;
         let summary = Some(QuerySummary::default());
         Ok(Response::new(tokio_stream::once(Ok(ExecuteResponse { summary, ..ExecuteResponse::default() }))))
+    }
+
+    async fn compile(&self, _: Request<CompileRequest>) -> Result<Response<CompileResponse>, Status> {
+        unused()
     }
 
     async fn explain(&self, _: Request<ExplainRequest>) -> Result<Response<ExplainResponse>, Status> {

@@ -449,6 +449,7 @@ impl Client {
             page_token: options.page_token,
             consistency: options.consistency.into(),
             at_timestamp: options.at_timestamp,
+            delimiter: String::new(),
         };
         self.run(None, |channel| {
             let request = self.request(message.clone());

@@ -122,6 +122,7 @@ pub(crate) const fn settles(code: Code) -> bool {
             | Code::ShardKeyMissing
             | Code::ShardKeyAmbiguous
             | Code::TooLarge
+            | Code::WriteIdReused
     )
 }
 

@@ -92,6 +92,7 @@ const fn grpc(code: Code) -> Grpc {
         | Code::MalformedDocument
         | Code::ShardKeyMissing
         | Code::ShardKeyAmbiguous
+        | Code::WriteIdReused
         | Code::QueryStatic => Grpc::InvalidArgument,
         Code::ContainerNotFound
         | Code::DocumentNotFound

@@ -21,6 +21,7 @@ impl Transaction {
             transaction_id: self.info.transaction_id.clone(),
             container: container.to_owned(),
             name: name.to_owned(),
+            ..TransactionGetRequest::default()
         };
         self.client
             .run(self.node(), |channel| {
@@ -113,6 +114,7 @@ impl Transaction {
             container: container.to_owned(),
             name: name.to_owned(),
             if_exists,
+            if_version: None,
             write_id: None,
         };
         self.client

@@ -76,11 +76,15 @@ impl Client {
     /// Errors: `INVALID_ARGUMENT` if the timeout is out of range.
     pub async fn begin(&self, options: TransactionOptions) -> Result<Transaction, ClientError> {
         let timeout_ms = options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-        let message =
-            BeginTransactionRequest { isolation: options.isolation.into(), timeout_ms, read_only: options.read_only };
+        let message = BeginTransactionRequest {
+            isolation: options.isolation.into(),
+            timeout_ms,
+            read_only: options.read_only,
+            ..BeginTransactionRequest::default()
+        };
         let info = self
             .run(None, |channel| {
-                let request = self.request(message);
+                let request = self.request(message.clone());
                 async move { Ok(transactions(channel).begin_transaction(request).await?.into_inner().transaction) }
             })
             .await?;
@@ -311,6 +315,7 @@ impl Transaction {
             Ok(info) if info.state == "committed" => Ok(CommitTransactionResponse {
                 commit_timestamp: info.commit_timestamp,
                 documents: 0,
+                replayed: false,
                 shards: info.shards.len() as u32,
             }),
             Ok(info) if info.state == "aborted" => {

@@ -79,7 +79,7 @@ impl TransactionService for Node {
         _: Request<BeginTransactionRequest>,
     ) -> Result<Response<BeginTransactionResponse>, Status> {
         let info = TransactionInfo { id: "7".into(), transaction_id: "7@node1".into(), ..TransactionInfo::default() };
-        self.hear("begin", BeginTransactionResponse { transaction: Some(info) })
+        self.hear("begin", BeginTransactionResponse { transaction: Some(info), earlier_commit: None })
     }
 
     async fn commit_transaction(
@@ -95,7 +95,7 @@ impl TransactionService for Node {
         &self,
         _: Request<RollbackTransactionRequest>,
     ) -> Result<Response<RollbackTransactionResponse>, Status> {
-        self.hear("rollback", RollbackTransactionResponse { rolled_back: true })
+        self.hear("rollback", RollbackTransactionResponse { rolled_back: true, earlier_commit: None })
     }
 
     async fn get_transaction(

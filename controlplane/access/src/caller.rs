@@ -4,6 +4,8 @@ use crate::error::Denied;
 use crate::hexadecimal;
 use crate::permission::Permissions;
 use crate::rights::{Rights, Verdict};
+use crate::roles;
+use phoenixmldb_types::Access;
 use sha2::{Digest, Sha256};
 use std::sync::{Arc, LazyLock, Mutex};
 
@@ -85,6 +87,15 @@ impl Caller {
     pub fn unrestricted() -> Arc<Self> {
         static ONE: LazyLock<Arc<Caller>> = LazyLock::new(|| Arc::new(Caller { user: None, rights: Rights::ALL }));
         ONE.clone()
+    }
+
+    /// An authenticated user, or an anonymous client for `None`, with the rights of their roles.
+    #[must_use]
+    pub fn of(access: &Access, user: Option<String>) -> Self {
+        let anonymous = [roles::ANONYMOUS.to_owned()].into();
+        let held = user.as_ref().map_or(Some(&anonymous), |user| access.users.get(user).map(|user| &user.roles));
+        let rights = held.map(|held| roles::rights(access, held)).unwrap_or_default();
+        Self { user, rights }
     }
 
     /// The caller in messages: `anna`, or `a caller without login`.

@@ -152,7 +152,9 @@ impl Coordinator {
         self.is_verbatim
     }
 
-    pub(crate) fn call(&self) -> &Call {
+    /// The request that is served.
+    #[must_use]
+    pub fn call(&self) -> &Call {
         &self.call
     }
 

@@ -82,6 +82,8 @@ pub enum CoordinatorError {
     /// The client has confirmed that it has the answer of this write, so the shard no longer keeps that answer.
     #[error("the outcome of this write is no longer stored: the client has already acknowledged it")]
     OutcomeForgotten,
+    #[error("the write id or idempotency key was already used for a different write; this one was not applied")]
+    WriteIdReused,
     /// The cluster has not placed its shards yet.
     #[error("the cluster is bootstrapping: {waiting}")]
     Forming { waiting: String },
@@ -308,6 +310,7 @@ impl CoordinatorError {
             Self::DocumentExists { .. } => Code::DocumentExists,
             Self::VersionConflict { .. } => Code::VersionConflict,
             Self::OutcomeForgotten => Code::OutcomeUnknown,
+            Self::WriteIdReused => Code::WriteIdReused,
             Self::Forming { .. } => Code::Forming,
             Self::NoQuorum { .. } => Code::NoQuorum,
             Self::ShardUnavailable { .. } => Code::ShardUnavailable,
@@ -389,6 +392,7 @@ impl CoordinatorError {
             Self::DocumentExists { .. } => "to replace it, enable overwrite (omit --no-overwrite)",
             Self::VersionConflict { .. } => "read the current version of the document, then retry",
             Self::OutcomeForgotten => "read the document to check whether the write was applied",
+            Self::WriteIdReused => "use a new id or key for each write, and reuse one only to retry the same request",
             Self::Forming { .. } => "phoenixmldb-cluster status",
             Self::NoQuorum { silent, .. } => {
                 let others = if silent.is_empty() { "another node".to_owned() } else { silent.join(" or ") };

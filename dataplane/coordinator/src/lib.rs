@@ -19,6 +19,7 @@
 //! | `blocking.rs`, `memory_pool.rs`, `crash_point.rs` | CPU work, bounds on memory, steps at which tests kill a node |
 //! | `kept_queries.rs`, `kept_trees.rs` | compiled queries, and what the node offers for keeping decoded documents |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
+//! | `fingerprint.rs` | distinguishes a retry from a different write with the same write id |
 //! | `item_size.rs` | the limit on one item of a result |
 //! | `error.rs`, `limits.rs`, `time.rs` | why requests fail, every bound with its reason, dates |
 //!
@@ -39,6 +40,7 @@ mod coordinator;
 pub mod crash_point;
 pub mod documents;
 mod error;
+mod fingerprint;
 mod generation;
 pub mod item_size;
 mod kept_queries;
@@ -57,21 +59,24 @@ pub use coordinator::Coordinator;
 pub use documents::index_order::ordering_index;
 pub use documents::index_values::{ValueCollector, indexed_conditions};
 pub use documents::list::{ListRequest, Listed};
-pub use documents::{DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
+pub use documents::{DeleteRequest, DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;
 pub use kept_queries::KeptQueries;
 pub use kept_trees::{KeptTree, KeptTrees};
+pub use phoenixmldb_shard::Committed;
 pub use query::batch::{ItemBatch, ItemRun};
 pub use query::joins::JoinedDocuments;
 pub use query::projecting::{Projecting, wanted_names};
 pub use query::request::{QueryRequest, ResultPart, Summary};
 pub use query::trees;
+pub use query::variables::Value;
 pub use running_queries::{QueryId, QueryInfo};
 pub use shards::router::Router;
 pub use shards::transport::{
     ControlPlane, Isolation, OpenTransaction, Read, ReadConsistency, ShardTransport, TransportError,
 };
 pub use shards::{items, transport};
-pub use transactions::active::{BeginRequest, Committed};
+pub use transactions::active::BeginRequest;
+pub use transactions::idempotent::{Begun, CommitAnswer};
 pub use transactions::outcome::TransactionOutcome;
 pub use transactions::work::MetadataRequest;

@@ -10,12 +10,14 @@ use crate::metrics::export::NodeMetrics;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
-    Admission, ContainerRpc, DocumentRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc, ShardRpc, TransactionRpc,
+    Admission, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc,
+    ShardRpc, TransactionRpc,
 };
 use crate::timestamps::Timestamps;
-use crate::transport::{ClockGroup, NodeTransport, Peers};
+use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
+use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
 use phoenixmldb_proto::internal::shard_service_server::ShardServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
@@ -68,6 +70,7 @@ pub struct DataNode {
     coordinator: Coordinator,
     replicas: Arc<Replicas>,
     timestamps: Timestamps,
+    peers: Arc<Peers>,
     cluster_id: ClusterId,
     clock: Arc<dyn Clock>,
     counters: Arc<NodeCounters>,
@@ -116,8 +119,13 @@ impl DataNode {
         let source =
             ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone(), map.clone());
         let timestamps = Timestamps::start(source, &groups.config().runtime);
-        let transport =
-            NodeTransport::new(name.clone(), cluster_id.to_string(), replicas.clone(), timestamps.clone(), peers);
+        let transport = NodeTransport::new(
+            name.clone(),
+            cluster_id.to_string(),
+            replicas.clone(),
+            timestamps.clone(),
+            peers.clone(),
+        );
         let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
             .with_buffered_bytes_max(buffered_bytes_max())
@@ -147,6 +155,7 @@ impl DataNode {
             coordinator,
             replicas,
             timestamps,
+            peers,
             cluster_id,
             clock,
             counters,
@@ -202,21 +211,31 @@ impl DataNode {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
+        let forwarder = Forwarder {
+            own: self.coordinator.router().own().clone(),
+            cluster_id: self.cluster_id.to_string(),
+            replicas: self.replicas.clone(),
+            peers: self.peers.clone(),
+        };
         routes.add_service(Admission::new(
             self.counters.clone(),
-            TransactionServiceServer::new(TransactionRpc::new(
-                self.coordinator.clone(),
-                self.query_limits,
-                self.clock.clone(),
-                self.counters.clone(),
-            ))
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            TransactionServiceServer::new(ForwardingRpc::new(self.transaction_rpc(), forwarder))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
         ));
+    }
+
+    fn transaction_rpc(&self) -> TransactionRpc {
+        TransactionRpc::new(self.coordinator.clone(), self.query_limits, self.clock.clone(), self.counters.clone())
     }
 
     /// Adds the services of the peer port, except Raft's.
     pub fn add_peer_services(&self, routes: &mut RoutesBuilder) {
+        routes.add_service(
+            ForwardServiceServer::new(ForwardedRpc::new(self.cluster_id.to_string(), self.transaction_rpc()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
+        );
         routes.add_service(SeedServiceServer::new(SeedRpc::new(self.cluster_id.to_string(), self.replicas.clone())));
         let rpc = ShardRpc::new(
             self.cluster_id.to_string(),

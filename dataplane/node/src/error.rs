@@ -11,6 +11,7 @@ use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::StateFault;
 use phoenixmldb_store::KvError;
+use phoenixmldb_xquery::context::DATABASE_NAMESPACE;
 use tonic::Status;
 
 /// A storage error that stops the replica; `what` says what the replica was doing.
@@ -28,6 +29,12 @@ pub(crate) fn status(error: CoordinatorError) -> Status {
     public_error(&error).into()
 }
 
+/// The status that an error code made by `dbxml:http` stands for.
+fn http_status(xquery_code: &str) -> Option<u16> {
+    let digits = xquery_code.strip_prefix("Q{")?.strip_prefix(DATABASE_NAMESPACE)?.strip_prefix("}HTTP")?;
+    digits.parse().ok().filter(|status| (400..600).contains(status))
+}
+
 /// An error with its public code, its advice, and the details that clients read by key. Every new error has to be
 /// listed here.
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -37,6 +44,10 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         CoordinatorError::Malformed { error, .. } => public.with("line", error.line).with("column", error.column),
         CoordinatorError::Query { code, place, .. } => {
             let public = public.with("xquery_code", code);
+            let public = match http_status(code) {
+                Some(status) => public.with("http_status", status),
+                None => public,
+            };
             match place {
                 Some((line, column)) => public.with("line", line).with("column", column),
                 None => public,
@@ -82,6 +93,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::DocumentNotFound { .. }
         | CoordinatorError::DocumentExists { .. }
         | CoordinatorError::OutcomeForgotten
+        | CoordinatorError::WriteIdReused
         | CoordinatorError::Forming { .. }
         | CoordinatorError::ClockUnavailable { .. }
         | CoordinatorError::Deadline { .. }

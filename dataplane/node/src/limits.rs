@@ -45,6 +45,10 @@ pub const KEEP_ALIVE_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_MS;
 /// give up a silent leader sooner, as soon as another replica leads.
 pub const KEEP_ALIVE_TIMEOUT_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_TIMEOUT_MS;
 
+/// How long a forwarded transaction call waits before each ping of the transaction's node, and for the ping's response, in
+/// milliseconds: far longer than a loaded node needs, and short enough to retry the transaction within a client's deadline.
+pub const FORWARD_PING_MS: u64 = 1_000;
+
 /// Connections to another node for fragments and scans, in connections. Older releases accept 200 calls on each
 /// connection, and up to `FRAGMENTS_OPEN_MAX` calls may be open there.
 pub const QUERY_CONNECTIONS_MAX: usize = 4;

@@ -58,6 +58,7 @@ fn is_slow(command: &ShardCommand) -> bool {
             TxnCommand::Forget { .. } => true,
             TxnCommand::Prepare { .. }
             | TxnCommand::Decide { .. }
+            | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
             | TxnCommand::Push { .. }
             | TxnCommand::Resolve { .. } => false,
@@ -71,6 +72,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         ShardCommand::Write { .. }
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
+        | ShardCommand::Recall(_)
         | ShardCommand::GiveUp { .. } => false,
     }
 }

@@ -64,6 +64,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             Ok(Outcome::Done)
         }
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
+        ShardCommand::Recall(stamp) => Ok(session::earlier_answer(overlay, shard, stamp)?.unwrap_or(Outcome::Done)),
         ShardCommand::GiveUp { container, name, at, session, outcome } => {
             if let Some(answer) = session::earlier_answer(overlay, shard, session)? {
                 return Ok(answer);

@@ -38,29 +38,59 @@ pub struct SessionStamp {
     pub sequence: u64,
     /// The client has received the answers of all writes with smaller numbers, so the shard may forget them.
     pub acknowledged_below: u64,
+    /// A hash of the request, which distinguishes a retry from a different write with the same number. `None` while
+    /// the cluster has nodes that cannot decode it.
+    pub fingerprint: Option<u64>,
 }
 
 impl SessionStamp {
+    /// A stamp without a fingerprint.
+    #[must_use]
+    pub const fn new(session: SessionId, sequence: u64, acknowledged_below: u64) -> Self {
+        Self { session, sequence, acknowledged_below, fingerprint: None }
+    }
+
+    /// Whether a write recorded with `fingerprint` is known to be a different one.
+    #[must_use]
+    pub fn differs_from(&self, fingerprint: Option<u64>) -> bool {
+        self.fingerprint.zip(fingerprint).is_some_and(|(own, recorded)| own != recorded)
+    }
+
+    /// Writes all fields except the fingerprint, which goes at the end of the record.
     pub(crate) fn write(self, writer: Writer) -> Writer {
         writer.u128(self.session.0).u64(self.sequence).u64(self.acknowledged_below)
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         let (session, sequence) = (SessionId(reader.u128()?), reader.u64()?);
-        Ok(Self { session, sequence, acknowledged_below: reader.u64()? })
+        Ok(Self::new(session, sequence, reader.u64()?))
+    }
+
+    /// Ends a record with the fingerprint. Without one, the record is the same as in earlier releases.
+    pub(crate) fn write_fingerprint(stamp: Option<Self>, writer: Writer) -> Writer {
+        match stamp.and_then(|stamp| stamp.fingerprint) {
+            None => writer,
+            Some(fingerprint) => writer.u64(fingerprint),
+        }
+    }
+
+    /// Reads what [`Self::write_fingerprint`] wrote.
+    pub(crate) fn read_fingerprint(self, reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        let fingerprint = if reader.is_empty() { None } else { Some(reader.u64()?) };
+        Ok(Self { fingerprint, ..self })
     }
 
     /// Writes the last field of a record: nothing when there is no stamp.
     pub(crate) fn write_last(stamp: Option<Self>, writer: Writer) -> Writer {
         match stamp {
             None => writer,
-            Some(stamp) => stamp.write(writer),
+            Some(stamp) => Self::write_fingerprint(Some(stamp), stamp.write(writer)),
         }
     }
 
     /// Reads what [`Self::write_last`] wrote. Records from before there were stamps end here, which means the same.
     pub(crate) fn read_last(reader: &mut Reader<'_>) -> Result<Option<Self>, KvError> {
-        if reader.is_empty() { Ok(None) } else { Self::read(reader).map(Some) }
+        if reader.is_empty() { Ok(None) } else { Self::read(reader)?.read_fingerprint(reader).map(Some) }
     }
 }
 

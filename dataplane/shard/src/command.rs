@@ -61,6 +61,9 @@ pub enum ShardCommand {
     IndexDocuments(IndexPage),
     /// One step of storing a document that is too large for one entry.
     Upload(UploadCommand),
+    /// Returns the stored answer of a write, or [`Outcome::Done`] if there is none. It changes nothing, so a leader
+    /// answers it as a read, without a log entry.
+    Recall(SessionStamp),
 }
 
 impl ShardCommand {
@@ -74,7 +77,8 @@ impl ShardCommand {
                     None => writer.u8(0),
                     Some(stamp) => stamp.write(writer.u8(1)),
                 };
-                ops.iter().fold(writer.varint(ops.len() as u64), |writer, op| op.write(writer)).finish()
+                let writer = ops.iter().fold(writer.varint(ops.len() as u64), |writer, op| op.write(writer));
+                SessionStamp::write_fingerprint(*session, writer).finish()
             }
             Self::AdvanceResolved { ts } => writer.u8(2).u64(ts.0).finish(),
             Self::Configure { epoch, range } => writer.u8(3).u64(epoch.0).u64(range.first).u64(range.last).finish(),
@@ -90,11 +94,13 @@ impl ShardCommand {
             }
             Self::GiveUp { container, name, at, session, outcome } => {
                 let writer = write_document(writer.u8(8), *container, name).u64(at.0);
-                session.write(writer).bytes(&outcome.to_bytes()).finish()
+                let writer = session.write(writer).bytes(&outcome.to_bytes());
+                SessionStamp::write_fingerprint(Some(*session), writer).finish()
             }
             Self::DefineIndexes(list) => list.write(writer.u8(9)).finish(),
             Self::IndexDocuments(page) => page.write(writer.u8(10)).finish(),
             Self::Upload(step) => step.write(writer.u8(11)).finish(),
+            Self::Recall(stamp) => SessionStamp::write_last(Some(*stamp), writer.u8(12)).finish(),
         }
     }
 
@@ -113,6 +119,7 @@ impl ShardCommand {
                     _ => Some(SessionStamp::read(&mut reader)?),
                 };
                 let ops = read_list(&mut reader, WriteOp::read)?;
+                let session = session.map(|stamp| stamp.read_fingerprint(&mut reader)).transpose()?;
                 Self::Write { epoch, container, commit_ts, session, ops }
             }
             2 => Self::AdvanceResolved { ts: Timestamp(reader.u64()?) },
@@ -137,11 +144,13 @@ impl ShardCommand {
             8 => {
                 let (container, name) = read_document(&mut reader)?;
                 let (at, session) = (Timestamp(reader.u64()?), SessionStamp::read(&mut reader)?);
-                Self::GiveUp { container, name, at, session, outcome: Outcome::from_bytes(reader.bytes()?)? }
+                let outcome = Outcome::from_bytes(reader.bytes()?)?;
+                Self::GiveUp { container, name, at, session: session.read_fingerprint(&mut reader)?, outcome }
             }
             9 => Self::DefineIndexes(IndexList::read(&mut reader)?),
             10 => Self::IndexDocuments(IndexPage::read(&mut reader)?),
             11 => Self::Upload(UploadCommand::read(&mut reader)?),
+            12 => Self::Recall(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

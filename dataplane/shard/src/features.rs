@@ -1,6 +1,6 @@
 //! Which shard commands a replica of an earlier release cannot apply. It would stop at such a log entry.
 
-use crate::change::Change;
+use crate::change::{Change, SessionStamp};
 use crate::command::ShardCommand;
 use crate::txn::{Intent, TxnCommand};
 use phoenixmldb_types::{DocumentName, Feature};
@@ -18,6 +18,10 @@ fn of_intents(intents: &[Intent]) -> impl Iterator<Item = Option<Feature>> {
     intents.iter().flat_map(|intent| of_change(&intent.name, &intent.change))
 }
 
+fn of_stamp(stamp: Option<&SessionStamp>) -> Option<Feature> {
+    stamp?.fingerprint.map(|_| Feature::WriteFingerprints)
+}
+
 fn newest(features: impl Iterator<Item = Option<Feature>>) -> Option<Feature> {
     features.flatten().max_by_key(|feature| feature.generation())
 }
@@ -29,14 +33,21 @@ impl ShardCommand {
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn feature(&self) -> Option<Feature> {
         match self {
-            Self::Write { ops, .. } => newest(ops.iter().flat_map(|op| of_change(&op.name, &op.change))),
-            Self::GiveUp { name, .. } => of_name(name),
+            Self::Write { ops, session, .. } => {
+                newest(ops.iter().flat_map(|op| of_change(&op.name, &op.change)).chain([of_stamp(session.as_ref())]))
+            }
+            Self::GiveUp { name, session, .. } => of_stamp(Some(session)).or_else(|| of_name(name)),
+            Self::Recall(_) => Some(Feature::IdempotentCommits),
             Self::Upload(_) => Some(Feature::BlockStorage),
             Self::Transaction(step) => match step {
-                TxnCommand::Prepare { intents, .. } => newest(of_intents(intents)),
-                TxnCommand::CommitOnePhase { intents, reads, .. } => {
-                    newest(of_intents(intents).chain(reads.documents.iter().map(|(_, name)| of_name(name))))
+                TxnCommand::Prepare { intents, stamp, .. } => {
+                    newest(of_intents(intents).chain([of_stamp(stamp.as_ref())]))
                 }
+                TxnCommand::CommitOnePhase { intents, reads, stamp, .. } => {
+                    let names_read = reads.documents.iter().map(|(_, name)| of_name(name));
+                    newest(of_intents(intents).chain(names_read).chain([of_stamp(stamp.as_ref())]))
+                }
+                TxnCommand::DecideOnce { .. } => Some(Feature::IdempotentCommits),
                 TxnCommand::Decide { .. }
                 | TxnCommand::Abort { .. }
                 | TxnCommand::Push { .. }

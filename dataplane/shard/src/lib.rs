@@ -48,4 +48,4 @@ pub mod uploads;
 pub use apply::apply;
 pub use change::{Change, Precondition, SessionStamp, WriteOp};
 pub use command::ShardCommand;
-pub use outcome::{Outcome, Refusal, Written};
+pub use outcome::{Committed, Outcome, Refusal, Written};

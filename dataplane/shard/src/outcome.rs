@@ -1,11 +1,13 @@
 //! What a command did, or why it did nothing. The leader sends this to the coordinator; a session keeps it for repeated
 //! writes.
 
-use crate::encoding::{ENCODING, read_document, read_name, read_txn, write_document, write_txn};
+use crate::encoding::{
+    ENCODING, read_document, read_list, read_name, read_txn, write_document, write_shards, write_txn,
+};
 use crate::txn::status::TxnStatus;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_types::{ContainerId, DocumentName, Epoch, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
 
 /// The result of one change.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,6 +16,31 @@ pub struct Written {
     pub existed: bool,
     /// When the document's first version became visible.
     pub created_ts: Timestamp,
+}
+
+/// The result of a successful commit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Committed {
+    /// When the changes became visible. For a transaction without changes or a write id: its start timestamp.
+    pub commit_ts: Timestamp,
+    /// Number of documents changed.
+    pub documents: u64,
+    /// Shards on which documents changed.
+    pub shards: Vec<ShardId>,
+}
+
+impl Committed {
+    pub(crate) fn write(&self, writer: Writer) -> Writer {
+        write_shards(writer.u64(self.commit_ts.0).u64(self.documents), &self.shards)
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        Ok(Self {
+            commit_ts: Timestamp(reader.u64()?),
+            documents: reader.u64()?,
+            shards: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
+        })
+    }
 }
 
 /// Why a command changed nothing.
@@ -31,6 +58,8 @@ pub enum Refusal {
     ContainerDropped(ContainerId),
     /// This write had an answer before, which is forgotten. So nobody can tell here whether it was applied.
     Forgotten,
+    /// A different write already has an answer under this session and number.
+    Reused,
     /// Another transaction has locked the document.
     Locked {
         container: ContainerId,
@@ -76,6 +105,7 @@ impl Refusal {
             | Self::NotFound(_)
             | Self::Version(..)
             | Self::Forgotten
+            | Self::Reused
             | Self::Conflict { .. }
             | Self::Ended
             | Self::Expired
@@ -99,6 +129,8 @@ pub enum Outcome {
     Prepared,
     /// State of the transaction after the command.
     Transaction(TxnStatus),
+    /// The stored answer of a transaction that had a write id.
+    Committed(Committed),
 }
 
 impl Outcome {
@@ -131,6 +163,8 @@ impl Outcome {
             Self::Refused(Refusal::Expired) => writer.u8(20).finish(),
             Self::Refused(Refusal::Moved(name)) => named(21, name).finish(),
             Self::Refused(Refusal::GivenUp { winner, version }) => writer.u8(22).u64(winner.0).u64(version.0).finish(),
+            Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
+            Self::Committed(committed) => committed.write(writer.u8(3)).finish(),
             Self::Prepared => writer.u8(30).finish(),
             Self::Transaction(TxnStatus::Absent) => writer.u8(31).finish(),
             Self::Transaction(TxnStatus::Pending { min_commit_ts, deadline }) => {
@@ -157,6 +191,7 @@ impl Outcome {
                 Self::Written { commit_ts, changes }
             }
             2 => Self::Done,
+            3 => Self::Committed(Committed::read(&mut reader)?),
             10 => Self::Refused(Refusal::Exists(read_name(&mut reader)?)),
             11 => Self::Refused(Refusal::NotFound(read_name(&mut reader)?)),
             12 => Self::Refused(Refusal::Version(read_name(&mut reader)?, Timestamp(reader.u64()?))),
@@ -180,6 +215,7 @@ impl Outcome {
                 let (winner, version) = (Timestamp(reader.u64()?), Timestamp(reader.u64()?));
                 Self::Refused(Refusal::GivenUp { winner, version })
             }
+            23 => Self::Refused(Refusal::Reused),
             30 => Self::Prepared,
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {

@@ -13,6 +13,9 @@
 //! The outcomes are a part of the replicated state. So this also works when another leader gets the repetition, and on
 //! a replica that was made from a snapshot.
 //!
+//! An outcome is stored with the fingerprint of its write. A different write with the same number is refused with
+//! [`Refusal::Reused`], instead of being acknowledged and dropped.
+//!
 //! Outcomes do not stay for ever:
 //!
 //! - With each write the client says up to which number it has all answers. Their outcomes are forgotten, and a write
@@ -33,6 +36,29 @@ use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{SessionId, ShardId, Timestamp};
 
+/// First byte of a stored outcome that is preceded by a fingerprint. A bare outcome begins with its encoding version,
+/// which is never 0.
+const FINGERPRINTED: u8 = 0;
+
+fn encode_answer(stamp: &SessionStamp, outcome: &Outcome) -> Vec<u8> {
+    match stamp.fingerprint {
+        None => outcome.to_bytes(),
+        Some(fingerprint) => Writer::new().u8(FINGERPRINTED).u64(fingerprint).raw(&outcome.to_bytes()).finish(),
+    }
+}
+
+/// The answer that a stored value gives to the write with this stamp.
+fn decode_answer(stamp: &SessionStamp, value: &[u8]) -> Result<Outcome, KvError> {
+    let mut reader = Reader::new("session outcome", value);
+    if reader.u8()? != FINGERPRINTED {
+        return Outcome::from_bytes(value);
+    }
+    if stamp.differs_from(Some(reader.u64()?)) {
+        return Ok(Outcome::Refused(Refusal::Reused));
+    }
+    Outcome::from_bytes(reader.rest())
+}
+
 struct SessionRecord {
     /// The outcomes of writes with smaller numbers are forgotten.
     forgotten_below: u64,
@@ -47,7 +73,8 @@ fn load(snapshot: &dyn Snapshot, shard: ShardId, session: SessionId) -> Result<O
     Ok(Some(SessionRecord { forgotten_below: reader.u64()?, last_used: Timestamp(reader.u64()?) }))
 }
 
-/// The answer to a write that was sent before: its outcome, or [`Refusal::Forgotten`]. `None` when the write is new.
+/// The answer to a write that was sent before: its outcome, [`Refusal::Forgotten`] or [`Refusal::Reused`]. `None` when
+/// the write is new.
 pub fn earlier_answer(
     snapshot: &dyn Snapshot,
     shard: ShardId,
@@ -62,7 +89,7 @@ pub fn earlier_answer(
         return Ok(Some(Outcome::Refused(Refusal::Forgotten)));
     }
     if let Some(value) = snapshot.get(Cf::Session, &keyspace::session(shard, stamp.session, stamp.sequence))? {
-        return Outcome::from_bytes(&value).map(Some);
+        return decode_answer(stamp, &value).map(Some);
     }
     let is_forgotten =
         load(snapshot, shard, stamp.session)?.is_some_and(|known| stamp.sequence < known.forgotten_below);
@@ -146,6 +173,6 @@ pub fn store_answer(
     }
     let record = Writer::new().u8(FORMAT).u64(forgotten_below).u64(last_used.max(at).0).finish();
     overlay.put(Cf::Session, keyspace::session(shard, stamp.session, 0), record);
-    overlay.put(Cf::Session, keyspace::session(shard, stamp.session, stamp.sequence), outcome.to_bytes());
+    overlay.put(Cf::Session, keyspace::session(shard, stamp.session, stamp.sequence), encode_answer(stamp, outcome));
     Ok(())
 }

@@ -14,7 +14,7 @@ use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, IndexKey, S
 use std::fmt::Write;
 
 const TXN: TxnId = TxnId { anchor: ShardId(3), start_ts: Timestamp(0x10) };
-const STAMP: SessionStamp = SessionStamp { session: SessionId(0xAB), sequence: 5, acknowledged_below: 4 };
+const STAMP: SessionStamp = SessionStamp::new(SessionId(0xAB), 5, 4);
 
 /// The name `a`, with its length.
 const NAME: &str = "01 61";
@@ -215,4 +215,23 @@ fn outcomes_keep_their_bytes() {
         assert_eq!(hex(&bytes), format!("01{}", expected.replace(' ', "")), "{outcome:?}");
         assert_eq!(Outcome::from_bytes(&bytes).unwrap(), outcome);
     }
+}
+
+#[test]
+fn fingerprints_and_idempotent_commits_keep_their_bytes() {
+    let stamp = SessionStamp { fingerprint: Some(0xF1), ..STAMP };
+    let fingerprint = "00000000000000F1";
+    let (container, name, at, outcome) = (ContainerId(7), name(), Timestamp(2), Outcome::Done);
+    check(
+        &ShardCommand::GiveUp { container, name, at, session: stamp, outcome },
+        &format!("01 08 {DOCUMENT} 0000000000000002 {STAMP_BYTES} 02 01 02 {fingerprint}"),
+    );
+    check(&ShardCommand::Recall(stamp), &format!("01 0C {STAMP_BYTES} {fingerprint}"));
+    let commit = phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![ShardId(4)] };
+    let commit_bytes = "0000000000000002 0000000000000003 01 00000004";
+    assert_eq!(hex(&Outcome::Committed(commit.clone()).to_bytes()), format!("01 03 {commit_bytes}").replace(' ', ""));
+    check(
+        &ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp }),
+        &format!("01 05 08 {TXN_BYTES} {commit_bytes} {STAMP_BYTES} {fingerprint}"),
+    );
 }

@@ -161,7 +161,7 @@ fn stamp() -> impl Strategy<Value = Option<SessionStamp>> {
     let stamp = (number(), number());
     let stamp = stamp.prop_map(|(sequence, acknowledged_below)| {
         let session = SessionId(7);
-        SessionStamp { session, sequence, acknowledged_below }
+        SessionStamp::new(session, sequence, acknowledged_below)
     });
     prop::option::of(stamp)
 }
@@ -179,6 +179,10 @@ fn step() -> impl Strategy<Value = TxnCommand> {
         4 => (transaction(), prop::option::of(timestamp()), any::<bool>())
             .prop_map(|(txn, commit_ts, last)| TxnCommand::Resolve { txn, commit_ts, last }),
         2 => (transaction(), timestamp()).prop_map(|(txn, commit_ts)| TxnCommand::Decide { txn, commit_ts }),
+        2 => (transaction(), timestamp(), stamp()).prop_map(|(txn, commit_ts, stamp)| {
+            let commit = phoenixmldb_shard::Committed { commit_ts, documents: 1, shards: vec![SHARD] };
+            stamp.map_or(TxnCommand::Decide { txn, commit_ts }, |stamp| TxnCommand::DecideOnce { txn, commit, stamp })
+        }),
         1 => (transaction(), timestamp()).prop_map(|(txn, now)| TxnCommand::Abort { txn, now }),
         1 => (transaction(), timestamp()).prop_map(|(txn, min_commit_ts)| TxnCommand::Push { txn, min_commit_ts }),
         1 => timestamp().prop_map(|below| TxnCommand::Forget { below }),

@@ -11,3 +11,4 @@ mod scripts;
 mod shard_keys;
 mod transactions;
 mod world;
+mod write_ids;

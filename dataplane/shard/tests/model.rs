@@ -72,7 +72,7 @@ fn script(steps: &[Step]) -> (Vec<ShardCommand>, Vec<Outcome>, Vec<BTreeMap<u8, 
     let (mut commands, mut outcomes, mut states) = (Vec::new(), Vec::new(), Vec::new());
     let mut last: Option<(ShardCommand, Outcome)> = None;
     for (number, step) in (1u64..).zip(steps) {
-        let stamp = SessionStamp { session: SessionId(9), sequence: number, acknowledged_below: 0 };
+        let stamp = SessionStamp::new(SessionId(9), number, 0);
         let command = |ops| ShardCommand::Write {
             epoch: Epoch(1),
             container: CONTAINER,
@@ -235,7 +235,7 @@ fn a_late_copy_of_an_acknowledged_write_is_not_applied() {
         epoch: Epoch(1),
         container: CONTAINER,
         commit_ts: Timestamp(at),
-        session: Some(SessionStamp { session: SessionId(1), sequence, acknowledged_below }),
+        session: Some(SessionStamp::new(SessionId(1), sequence, acknowledged_below)),
         ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(content)) }],
     };
     apply_all(&kv, &[write(1, 1, 10, 1), write(2, 2, 20, 2)], &[1]);
@@ -251,7 +251,7 @@ fn an_old_timestamp_or_shard_map_is_not_the_answer_of_a_write() {
         epoch: Epoch(epoch),
         container: CONTAINER,
         commit_ts: Timestamp(at),
-        session: Some(SessionStamp { session: SessionId(1), sequence: 7, acknowledged_below: 0 }),
+        session: Some(SessionStamp::new(SessionId(1), 7, 0)),
         ops: vec![WriteOp { name: name(0), precondition: Precondition::Any, change: Change::Put(document(1)) }],
     };
     let other = |at: u64| ShardCommand::Write {

@@ -29,7 +29,7 @@ fn document(xml: &str, hash: u64) -> EncodedDocument {
 }
 
 fn stamp(sequence: u64) -> SessionStamp {
-    SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 }
+    SessionStamp::new(SessionId(7), sequence, 1)
 }
 
 fn intent(container: ContainerId, change: Change) -> Intent {

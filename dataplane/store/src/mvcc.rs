@@ -29,6 +29,7 @@ use crate::posting::{self, Postings};
 use crate::references::BlockSource;
 use crate::upload::{self, Upload};
 use bytes::Bytes;
+use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
@@ -85,6 +86,36 @@ pub fn list(
         decided = Some(key.slice(..document.len()));
     }
     Ok((found, false))
+}
+
+/// As [`list`], with only the first document of each folder. The rest of a folder is skipped by key range, so the cost
+/// does not depend on the size of the folders.
+pub fn list_folders(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    container: ContainerId,
+    folders: Folders<'_>,
+    after: Option<&str>,
+    limit: usize,
+    at: Timestamp,
+) -> Result<(Vec<(DocumentName, VersionInfo)>, bool), KvError> {
+    if folders.delimiter.is_empty() {
+        return list(snapshot, shard, container, folders.prefix, after, limit, at);
+    }
+    let mut found = Vec::new();
+    let mut after = after.map(str::to_owned);
+    loop {
+        let (mut next, has_more) = list(snapshot, shard, container, folders.prefix, after.as_deref(), 1, at)?;
+        let Some((name, info)) = next.pop() else { return Ok((found, false)) };
+        if found.len() == limit.min(LIST_ENTRIES_MAX) {
+            return Ok((found, true));
+        }
+        after = Some(folders.resume_after(name.as_str()));
+        found.push((name, info));
+        if !has_more {
+            return Ok((found, false));
+        }
+    }
 }
 
 /// The number of documents that a reader at `at` sees in a container on this shard, and the size of their texts in

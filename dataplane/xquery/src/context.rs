@@ -31,6 +31,8 @@ pub const DATABASE_NAMESPACE: &str = "http://phoenixml.endpointsystems.com/dbxml
 pub const SLEEPYCAT_NAMESPACE: &str = "http://www.sleepycat.com/2002/dbxml";
 /// Namespace of full-text functions, bound to `ft`.
 pub const FULL_TEXT_NAMESPACE: &str = "urn:phoenixmldb:full-text";
+/// Namespace of RESTXQ, bound to `rest`, for the options of stored endpoints.
+pub const REST_NAMESPACE: &str = "http://exquery.org/ns/restxq";
 /// URI of the collation that compares codepoints.
 pub const CODEPOINT_COLLATION: &str = "http://www.w3.org/2005/xpath-functions/collation/codepoint";
 
@@ -154,6 +156,7 @@ impl StaticContext {
             ("output", OUTPUT_NAMESPACE),
             ("dbxml", DATABASE_NAMESPACE),
             ("ft", FULL_TEXT_NAMESPACE),
+            ("rest", REST_NAMESPACE),
         ];
         let predeclared = predeclared.map(|(prefix, uri)| (Str::from(prefix), Str::from(uri)));
         Self {

@@ -15,6 +15,7 @@ pub mod distribute;
 mod eval;
 pub mod fulltext;
 pub mod functions;
+pub mod interface;
 pub mod limits;
 pub mod query;
 mod stack;

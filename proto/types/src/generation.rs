@@ -18,6 +18,12 @@ pub enum Feature {
     ExtendedNames,
     /// Uploads in several log entries, versions that share blocks, and reads of single blocks.
     BlockStorage,
+    /// Session stamps that carry a fingerprint of their write.
+    WriteFingerprints,
+    /// Transactions whose commit is recorded under a write id.
+    IdempotentCommits,
+    /// The serialization method `auto` in query fragments.
+    AutoSerialization,
 }
 
 impl Feature {
@@ -26,6 +32,7 @@ impl Feature {
     pub const fn generation(self) -> u32 {
         match self {
             Self::ExtendedNames | Self::BlockStorage => 10,
+            Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
         }
     }
 
@@ -35,6 +42,9 @@ impl Feature {
         match self {
             Self::ExtendedNames => "a document name with characters other than letters, digits, '-', '_', '.' and '/'",
             Self::BlockStorage => "a streamed document",
+            Self::WriteFingerprints => "detection of reused write ids",
+            Self::IdempotentCommits => "a transaction with a write id or idempotency key",
+            Self::AutoSerialization => "the serialization method auto",
         }
     }
 }

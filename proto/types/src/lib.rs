@@ -25,6 +25,7 @@ pub mod declared_index;
 pub mod drill;
 pub mod escapes;
 pub mod exposition;
+pub mod folders;
 pub mod generation;
 pub mod ids;
 pub mod index;

@@ -206,6 +206,13 @@ impl ShardMap {
     }
 }
 
+/// The hash that decides which shard records the commit of a transaction with a write id. Every release must compute
+/// the same value, or a retry would miss the first commit.
+#[must_use]
+pub fn session_hash(session: crate::ids::SessionId, sequence: u64) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&session.0.to_be_bytes(), sequence)
+}
+
 /// The hash that decides the shard of a document: xxh3-64 of the container's name, a zero byte, and the document's
 /// name.
 ///

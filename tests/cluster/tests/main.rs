@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod alerts;
+mod any_node;
 mod audit;
 mod authorities;
 mod backup;
@@ -27,6 +28,7 @@ mod filtered_queries;
 mod full_disk;
 mod grpc;
 mod grpcurl;
+mod http_api;
 mod import_export;
 mod index_equivalence;
 mod indexes;

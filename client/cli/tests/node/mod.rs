@@ -210,7 +210,7 @@ impl DocumentService for DocumentNode {
             return Err(PublicError::new(Code::DocumentExists, "document orders/o1.xml exists").into());
         }
         let document = Some(replaceable(&put.container, &put.name, put.if_version)?);
-        Ok(Response::new(PutDocumentResponse { document }))
+        Ok(Response::new(PutDocumentResponse { document, ..PutDocumentResponse::default() }))
     }
 
     async fn put_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
@@ -330,11 +330,11 @@ impl TransactionService for DocumentNode {
             writes: 0,
             ..info(NAMED[0].1, "open")
         };
-        Ok(Response::new(BeginTransactionResponse { transaction: Some(transaction) }))
+        Ok(Response::new(BeginTransactionResponse { transaction: Some(transaction), earlier_commit: None }))
     }
 
     async fn transaction_get(&self, get: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
-        let TransactionGetRequest { transaction_id, container, name } = get.into_inner();
+        let TransactionGetRequest { transaction_id, container, name, .. } = get.into_inner();
         if variable(&transaction_id) != "READS" {
             here(&transaction_id)?;
         }
@@ -342,7 +342,7 @@ impl TransactionService for DocumentNode {
         let version = if name == "own.xml" { 0 } else { document.version };
         let document = Some(DocumentInfo { version, ..document });
         let (content, metadata) = ("<order/>".into(), Some(metadata()));
-        Ok(Response::new(TransactionGetResponse { document, content, read: None, metadata }))
+        Ok(Response::new(TransactionGetResponse { document, content, metadata, ..TransactionGetResponse::default() }))
     }
 
     async fn transaction_put(&self, put: Request<TransactionPutRequest>) -> Answer<TransactionPutResponse> {
@@ -386,7 +386,12 @@ impl TransactionService for DocumentNode {
 
     async fn commit_transaction(&self, commit: Request<CommitTransactionRequest>) -> Answer<CommitTransactionResponse> {
         here(&commit.into_inner().transaction_id)?;
-        Ok(Response::new(CommitTransactionResponse { commit_timestamp: COMMITTED, documents: 2, shards: 2 }))
+        Ok(Response::new(CommitTransactionResponse {
+            commit_timestamp: COMMITTED,
+            documents: 2,
+            shards: 2,
+            replayed: false,
+        }))
     }
 
     async fn rollback_transaction(
@@ -398,7 +403,7 @@ impl TransactionService for DocumentNode {
         if !had_ended {
             here(&transaction)?;
         }
-        Ok(Response::new(RollbackTransactionResponse { rolled_back: !had_ended }))
+        Ok(Response::new(RollbackTransactionResponse { rolled_back: !had_ended, earlier_commit: None }))
     }
 
     async fn get_transaction(&self, get: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {

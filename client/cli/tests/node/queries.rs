@@ -24,6 +24,10 @@ impl QueryService for RunningQueries {
         Ok(Response::new(tokio_stream::once(Err(killed.into()))))
     }
 
+    async fn compile(&self, _: Request<CompileRequest>) -> Result<Response<CompileResponse>, Status> {
+        Err(Status::unimplemented("no script needs it"))
+    }
+
     async fn explain(&self, _: Request<ExplainRequest>) -> Result<Response<ExplainResponse>, Status> {
         Err(Status::unimplemented("no script needs it"))
     }

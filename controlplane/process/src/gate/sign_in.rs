@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use parking_lot::Mutex;
-use phoenixmldb_access::{Caller, names, roles};
+use phoenixmldb_access::{Caller, names};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::{Connection, Identity};
@@ -45,10 +45,7 @@ impl Callers {
         if let Some(known) = self.known.get(&user) {
             return known.clone();
         }
-        let anonymous = [roles::ANONYMOUS.to_owned()].into();
-        let held = user.as_ref().map_or(Some(&anonymous), |user| access.users.get(user).map(|user| &user.roles));
-        let rights = held.map(|held| roles::rights(access, held)).unwrap_or_default();
-        let caller = Arc::new(Caller { user: user.clone(), rights });
+        let caller = Arc::new(Caller::of(access, user.clone()));
         self.known.insert(user, caller.clone());
         caller
     }

@@ -6,6 +6,7 @@ use crate::documents::encode::encode_document;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
+use crate::fingerprint::Fingerprint;
 use crate::limits::BATCH_ENCODED_BYTES_MAX;
 use crate::shards::transport::Stored;
 use futures::future::try_join_all;
@@ -38,6 +39,15 @@ struct Prepared {
     encoded: EncodedDocument,
 }
 
+fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
+    let mut fingerprint = Fingerprint::of("batch");
+    fingerprint.field(container);
+    for document in documents {
+        fingerprint.field(document.name).metadata(document.metadata.as_ref()).field(document.content);
+    }
+    fingerprint.finish()
+}
+
 impl Coordinator {
     /// Puts documents, and returns what has become of each, in their order. A repetition with the same stamp changes nothing on the
     /// shards that have carried it out.
@@ -59,6 +69,7 @@ impl Coordinator {
         if bytes > BATCH_BYTES_MAX {
             return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
         }
+        let stamp = self.stamped_for_shards(stamp, || fingerprint(container, documents));
         let put = |container: MapContainer| async move { self.put_batch(&container, documents, stamp, deadline).await };
         self.with_container(&ContainerName::parse(container)?, put).await
     }

@@ -56,6 +56,7 @@ impl Coordinator {
         let request = PageRequest {
             container: if pass == DOCUMENTS { container.id } else { container.id.directory() },
             prefix: "",
+            delimiter: "",
             after: Some(after).filter(|after| !after.is_empty()),
             count: DIRECTORY_REPAIR_PAGE_ENTRIES,
             read: self.strong_point(None, limit).await?.read,

@@ -15,6 +15,7 @@ use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use crate::shards::transport::{PageRequest, ReadConsistency, Served, ShardPage};
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,7 +26,9 @@ pub struct ListRequest<'a> {
     pub container: &'a str,
     /// What the names of the documents begin with.
     pub prefix: &'a str,
-    /// Longest page, in documents; 0 for [`PAGE_ENTRIES_DEFAULT`].
+    /// Groups the names that contain it after the prefix into folders; empty for none.
+    pub delimiter: &'a str,
+    /// Longest page, in documents and folders; 0 for [`PAGE_ENTRIES_DEFAULT`].
     pub count: u32,
     /// The token of the page before; empty for the first page.
     pub token: &'a str,
@@ -38,9 +41,32 @@ pub struct ListRequest<'a> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listed {
     pub documents: Vec<DocumentInfo>,
+    pub folders: Vec<String>,
     /// The token of the next page; empty on the last page.
     pub next: String,
     pub served: Served,
+}
+
+impl Listed {
+    /// Adds up to `count` entries for documents in name order, and returns how many documents they cover. Several shards
+    /// report the same folder, and those of earlier releases report all of its documents. `previous` is the folder with
+    /// which the preceding page ended.
+    fn fill(&mut self, merged: &[DocumentInfo], folders: Folders<'_>, previous: Option<&str>, count: usize) -> usize {
+        for (taken, document) in merged.iter().enumerate() {
+            let folder = folders.of(document.stored.name.as_str());
+            if folder.is_some() && folder == self.folders.last().map(String::as_str).or(previous) {
+                continue;
+            }
+            if self.documents.len() + self.folders.len() == count {
+                return taken;
+            }
+            match folder {
+                Some(folder) => self.folders.push(folder.to_owned()),
+                None => self.documents.push(document.clone()),
+            }
+        }
+        merged.len()
+    }
 }
 
 /// Where a page ended, as `timestamp.container/name`.
@@ -101,8 +127,11 @@ impl Coordinator {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
         let count = if request.count == 0 { PAGE_ENTRIES_DEFAULT } else { request.count };
-        let (prefix, after) = (request.prefix, token.map(|token| token.after));
-        let page = &|container, read| PageRequest { container, prefix, after, count, read };
+        let ListRequest { prefix, delimiter, .. } = request;
+        let folders = Folders { prefix, delimiter };
+        let resumed = token.map(|token| folders.resume_after(token.after));
+        let after = resumed.as_deref();
+        let page = &|container, read| PageRequest { container, prefix, delimiter, after, count, read };
         let list_strong = |id| async move {
             let point = this.strong_point(at, limit).await?;
             let pages = this.pages(page(id, point.read), deadline).await?;
@@ -126,12 +155,15 @@ impl Coordinator {
             Some(_) => list(self.find_same_container(container, token.map(|token| token.container)).await?).await?,
             None => self.with_container(container, list).await?,
         };
-        let (documents, more) = merge_pages(container, pages, count as usize);
-        let next = match documents.last().filter(|_| more) {
-            Some(last) => Token { at: point.served.read_ts, container: id, after: last.stored.name.as_str() }.text(),
-            None => String::new(),
-        };
-        Ok(Listed { documents, next, served: point.served })
+        let (merged, has_more) = merge_pages(container, pages, usize::MAX);
+        let mut listed =
+            Listed { documents: Vec::new(), folders: Vec::new(), next: String::new(), served: point.served };
+        let previous = token.and_then(|token| folders.of(token.after));
+        let taken = listed.fill(&merged, folders, previous, count as usize);
+        if let Some(last) = merged[..taken].last().filter(|_| has_more || taken < merged.len()) {
+            listed.next = Token { at: listed.served.read_ts, container: id, after: last.stored.name.as_str() }.text();
+        }
+        Ok(listed)
     }
 
     /// The container with this name, which has to be the `expected` one. If it is not, the map of this node may be old,

@@ -37,7 +37,7 @@ pub(crate) mod upload;
 pub(crate) mod write;
 
 pub use batch::{NewDocument, PutResult};
-pub use request::{DocumentInfo, GetRequest, PutRequest, ReadAnswer};
+pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswer};
 pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;
@@ -62,7 +62,8 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let container = ContainerName::parse(request.container)?;
         self.check_names([&DocumentName::parse(request.name)?]).await?;
-        let request = &request;
+        let stamp = self.stamped_for_shards(request.stamp, || request.fingerprint().content(request.content).finish());
+        let request = &PutRequest { stamp, ..request };
         let put = |container: MapContainer| async move {
             let name = &self.meant_name(&container, request.name, deadline).await?;
             self.put_into(DocumentRef { container: &container, name }, request, deadline).await
@@ -93,6 +94,8 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<(bool, Timestamp), CoordinatorError> {
         let deadline = Instant::now() + limit;
+        let request = DeleteRequest { container, name, if_version, if_exists, stamp };
+        let stamp = self.stamped_for_shards(stamp, || request.fingerprint());
         let container = &ContainerName::parse(container)?;
         self.check_names([&DocumentName::parse(name)?]).await?;
         let precondition = match (if_version, if_exists) {

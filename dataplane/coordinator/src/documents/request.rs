@@ -1,6 +1,7 @@
 //! What clients ask of single documents, and what they get.
 
 use crate::change::DocumentKey;
+use crate::fingerprint::Fingerprint;
 use crate::shards::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
@@ -23,6 +24,37 @@ pub struct PutRequest<'a> {
     pub metadata: Option<Metadata>,
     /// Makes the write idempotent.
     pub stamp: Option<SessionStamp>,
+}
+
+impl PutRequest<'_> {
+    /// The fingerprint of everything but the content, which the caller appends.
+    pub(crate) fn fingerprint(&self) -> Fingerprint {
+        let mut fingerprint = Fingerprint::of("put");
+        fingerprint.field(self.container).field(self.name).flag(self.overwrite).number(self.if_version);
+        fingerprint.metadata(self.metadata.as_ref());
+        fingerprint
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct DeleteRequest<'a> {
+    /// Name of the container.
+    pub container: &'a str,
+    /// Name of the document.
+    pub name: &'a str,
+    /// The version that the document must have; 0: the document must not exist.
+    pub if_version: Option<u64>,
+    /// Succeed also if there is no such document.
+    pub if_exists: bool,
+    /// Makes the write idempotent.
+    pub stamp: Option<SessionStamp>,
+}
+
+impl DeleteRequest<'_> {
+    pub(crate) fn fingerprint(&self) -> u64 {
+        let mut fingerprint = Fingerprint::of("delete");
+        fingerprint.field(self.container).field(self.name).flag(self.if_exists).number(self.if_version).finish()
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

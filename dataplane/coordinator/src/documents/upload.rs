@@ -16,8 +16,9 @@ use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::shard_key::KeyFinder;
 use crate::error::CoordinatorError;
 use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
@@ -28,6 +29,7 @@ use phoenixmldb_types::{ContainerName, DocumentName, Feature, Metadata, ShardId,
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -55,6 +57,14 @@ impl Coordinator {
         self.check_names([&DocumentName::parse(request.name)?]).await?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let metadata = request.metadata.clone().map(bounded_metadata).transpose()?;
+        let fingerprint = Arc::new(Mutex::new(request.fingerprint()));
+        let pieces = pieces.inspect_ok({
+            let fingerprint = fingerprint.clone();
+            move |piece| {
+                fingerprint.lock().content(piece);
+            }
+        });
+        let pieces = pieces.boxed();
         let (this, runtime, owned) = (self.clone(), Handle::current(), (container.clone(), name.clone()));
         // The parser asks for the next piece when it needs one, so it has a thread of its own. That thread also cleans up, because
         // the caller may be gone by then.
@@ -69,6 +79,8 @@ impl Coordinator {
             encoded.map(|encoded| (encoded, upload.begun))
         });
         let (encoded, begun) = encoded.await.map_err(internal)??;
+        let stamp = self.stamped_for_shards(request.stamp, || fingerprint.lock().finish());
+        let request = PutRequest { stamp, ..request };
         let put =
             self.put_encoded(DocumentRef { container: &container, name: &name }, encoded, &request, deadline).await;
         // Also after a success, which may be that of an earlier attempt with blocks of its own. Not while the write may still happen.

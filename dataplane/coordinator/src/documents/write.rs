@@ -74,6 +74,7 @@ impl SingleWrite<'_> {
             }
             Outcome::Refused(Refusal::ContainerDropped(container)) => CoordinatorError::ContainerDropped { container },
             Outcome::Refused(Refusal::Forgotten) => CoordinatorError::OutcomeForgotten,
+            Outcome::Refused(Refusal::Reused) | Outcome::Committed(_) => CoordinatorError::WriteIdReused,
             Outcome::Refused(Refusal::GivenUp { winner, version }) => {
                 let winner = Some(TxnHandle(winner)).filter(|_| winner != Timestamp::ZERO);
                 CoordinatorError::WriteConflict { container, document, winner, version: version.0 }
@@ -114,6 +115,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
             | Refusal::Epoch(_)
             | Refusal::ContainerDropped(_)
             | Refusal::Forgotten
+            | Refusal::Reused
             | Refusal::Conflict { .. }
             | Refusal::Ended
             | Refusal::Expired
@@ -122,6 +124,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
         | Outcome::Written { .. }
         | Outcome::Done
         | Outcome::Prepared
+        | Outcome::Committed(_)
         | Outcome::Transaction(_) => None,
     }
 }

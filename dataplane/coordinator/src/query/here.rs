@@ -60,7 +60,7 @@ impl BatchWriter<'_> {
     }
 
     fn push(&mut self, text: &mut String, item: Option<&Item>) -> u64 {
-        let kind = item.map_or(ItemKind::Node(NodeKind::Element), ItemKind::of);
+        let kind = item.map_or(ItemKind::Node(NodeKind::Element), |item| ItemKind::of(item, self.parameters));
         let run = Some((kind, item.and_then(Item::as_node).map(|node| node.tree.serial())));
         let mut kept = (text.len() + size_of::<usize>()) as u64;
         if std::mem::replace(&mut self.run, run) != run {
@@ -103,6 +103,7 @@ impl QueryRun<'_> {
         let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
         let mut context = DynamicContext::new(utc(request.now_ms), resolver.clone());
         context.variables = bindings(&request.variables);
+        context.variables.extend(request.structured_variables.iter().cloned());
         context.budget = budget.clone();
         // If the caller drops this future, nobody wants the result any more.
         let _cancel = CancelOnDrop(budget);

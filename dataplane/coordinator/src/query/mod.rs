@@ -20,9 +20,12 @@
 //! | `explain_indexes` | says which indexes a query uses, and why not |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `modules` | library modules that are stored in the cluster |
+//! | `interface` | compiles a module without running it |
+//! | `variables`, `adapt` | values of external variables; requests that shards cannot serve |
 //! | `request`, `batch` | what clients ask, and what they get |
 //! | `running` | operators list and end the queries of all nodes |
 
+mod adapt;
 pub(crate) mod batch;
 pub(crate) mod compiled;
 mod document_parts;
@@ -30,6 +33,7 @@ pub(crate) mod evaluate;
 mod explain_indexes;
 mod filters;
 mod here;
+mod interface;
 pub(crate) mod joins;
 pub(crate) mod modules;
 pub(crate) mod plan;
@@ -43,3 +47,4 @@ mod running;
 pub(crate) mod start;
 pub mod trees;
 pub(crate) mod uris;
+pub(crate) mod variables;

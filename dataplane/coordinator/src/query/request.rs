@@ -4,14 +4,16 @@ use crate::query::batch::ItemBatch;
 use crate::shards::items::Style;
 use crate::shards::transport::{FragmentSummary, ReadConsistency, Served};
 use phoenixmldb_types::ShardId;
-use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::Atomic;
+use phoenixmldb_xdm::{QName, Sequence};
 
 #[derive(Clone, Debug, Default)]
 pub struct QueryRequest {
     pub text: String,
     /// Values of the query's external variables.
     pub variables: Vec<(QName, Vec<Atomic>)>,
+    /// The external variables that contain nodes, maps or arrays. They are not sent to shards.
+    pub structured_variables: Vec<(QName, Sequence)>,
     /// The container that `collection()` stands for; empty for none.
     pub default_container: String,
     /// Longest result, in items; 0 for the default.

@@ -8,6 +8,7 @@ use crate::blocking::catch_panic_async;
 use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
+use crate::query::adapt::adapt_to_request;
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{RUNNING, run_engine};
 use crate::query::explain_indexes::describe_reading;
@@ -61,7 +62,7 @@ impl Coordinator {
     }
 
     /// The modules that a query can import. Must be called on the runtime.
-    fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
+    pub(super) fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
         let (coordinator, runtime) = (self.clone(), Handle::current());
         let (consistency, at) = (request.consistency, request.at);
         StoredModules { coordinator, consistency, at, deadline, runtime, was_asked: AtomicBool::new(false) }
@@ -90,7 +91,8 @@ impl Coordinator {
                 run_engine(compile_and_keep).await??
             }
         };
-        if request.variables.is_empty() || !key.may_restrict(&compiled) {
+        let compiled = adapt_to_request(compiled, request, map);
+        if request.variables.is_empty() || !request.structured_variables.is_empty() || !key.may_restrict(&compiled) {
             return Ok(compiled);
         }
         let request = request.clone();

@@ -3,8 +3,8 @@
 
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::{Method, Parameters, sequence};
-use phoenixmldb_xdm::{Item, NodeKind, Sequence};
+use phoenixmldb_xdm::serialize::{Method, Parameters, auto, sequence};
+use phoenixmldb_xdm::{Function, Item, NodeKind, Sequence};
 use phoenixmldb_xquery::functions::parsing::item_parameters;
 use phoenixmldb_xquery::{Query, Resolver};
 
@@ -23,11 +23,16 @@ pub(crate) enum ItemKind {
     Node(NodeKind),
     Atomic(AtomicType),
     Function,
+    Map,
+    Array,
 }
 
 impl ItemKind {
-    pub(crate) fn of(item: &Item) -> Self {
+    /// Only the method `auto` distinguishes maps and arrays: released clients expect `function` for them.
+    pub(crate) fn of(item: &Item, parameters: &Parameters) -> Self {
         match item {
+            Item::Function(Function::Map(_)) if parameters.is_auto => Self::Map,
+            Item::Function(Function::Array(_)) if parameters.is_auto => Self::Array,
             Item::Node(node) => Self::Node(node.kind()),
             Item::Atomic(value) => Self::Atomic(value.type_of()),
             Item::Function(_) => Self::Function,
@@ -44,6 +49,8 @@ impl ItemKind {
             Self::Node(NodeKind::ProcessingInstruction) => "processing-instruction",
             Self::Atomic(type_of) => return format!("xs:{}", type_of.local_name()),
             Self::Function => "function",
+            Self::Map => "map",
+            Self::Array => "array",
         }
         .to_owned()
     }
@@ -72,16 +79,24 @@ impl OutputForm {
 /// How a client wants the items of a result to be serialized. What it leaves open, the query can declare.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Style {
-    /// `html`, `xhtml`, `text`, `json`, `adaptive`, `xml`, or empty for what the query declares.
+    /// `html`, `xhtml`, `text`, `json`, `adaptive`, `xml`, `auto`, or empty for what the query declares.
     pub method: String,
     /// Line breaks and indentation for people.
     pub indent: bool,
 }
 
 impl Style {
+    /// Whether each item is written by its kind, whatever the query declares.
+    pub(crate) fn is_auto(&self) -> bool {
+        self.method == "auto"
+    }
+
     /// The output parameters of a query in this style. Errors: those of the parameters, such as `SEPM0016` for an
     /// unknown method.
     pub fn parameters(&self, query: &Query, resolver: &dyn Resolver) -> Result<Parameters> {
+        if self.is_auto() {
+            return Ok(auto::parameters(self.indent));
+        }
         let mut parameters = item_parameters(query.static_context(), resolver)?;
         if !self.method.is_empty() {
             parameters.set("method", &self.method)?;
@@ -94,16 +109,18 @@ impl Style {
 /// Serializes one item, without the separator of items. An attribute is written as in a tag, because no document can
 /// consist of an attribute. Errors: those of the output method, such as `SENR0001` for a function.
 pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
-    let whole = Sequence::from(vec![item.clone()]);
+    let whole = Sequence::One(item.clone());
     let is_attribute = item.as_node().is_some_and(|node| node.kind() == NodeKind::Attribute);
-    let text = if is_attribute && parameters.method != Method::Json {
+    let text = if parameters.is_auto {
+        auto::item(item, parameters.indent)?
+    } else if is_attribute && parameters.method != Method::Json {
         sequence(&whole, &Parameters { method: Method::Adaptive, ..parameters.clone() })?
     } else if parameters.item_separator.is_some() {
         sequence(&whole, &Parameters { item_separator: None, ..parameters.clone() })?
     } else {
         sequence(&whole, parameters)?
     };
-    Ok(ResultItem { text, kind: ItemKind::of(item).name(), document: String::new() })
+    Ok(ResultItem { text, kind: ItemKind::of(item, parameters).name(), document: String::new() })
 }
 
 /// Type and lexical form of an atomic value.

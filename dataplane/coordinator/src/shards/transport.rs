@@ -194,6 +194,8 @@ pub struct PageRequest<'a> {
     pub container: ContainerId,
     /// What the names begin with.
     pub prefix: &'a str,
+    /// If not empty, the shard may omit all but the first document of each folder.
+    pub delimiter: &'a str,
     /// The last name of the page before.
     pub after: Option<&'a str>,
     /// Longest page, in documents.

@@ -6,10 +6,11 @@ use crate::shards::transport::{Isolation, OpenTransaction};
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;
 use parking_lot::Mutex;
+use phoenixmldb_shard::{Committed, SessionStamp};
 use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
@@ -20,17 +21,6 @@ pub struct BeginRequest {
     /// How long the transaction may stay open.
     pub timeout: Duration,
     pub read_only: bool,
-}
-
-/// The result of a successful commit.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Committed {
-    /// When the changes became visible. For a transaction without changes: its start timestamp.
-    pub commit_ts: Timestamp,
-    /// Number of documents changed.
-    pub documents: u64,
-    /// Shards that took part.
-    pub shards: Vec<ShardId>,
 }
 
 #[derive(Clone, Debug)]
@@ -53,6 +43,8 @@ pub(crate) struct ActiveTransaction {
     pub(crate) request: BeginRequest,
     /// The user who has begun it; `None`: a caller without a login.
     pub(crate) owner: Option<String>,
+    /// The write id under which the commit is recorded. Set before the client learns of the transaction.
+    pub(crate) stamp: OnceLock<SessionStamp>,
     pub(crate) begun: Instant,
     pub(crate) containers: Containers,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
@@ -104,6 +96,7 @@ impl ActiveTransaction {
             handle,
             request,
             owner,
+            stamp: OnceLock::new(),
             begun: Instant::now(),
             containers,
             state: Arc::new(tokio::sync::Mutex::new(state)),

@@ -13,15 +13,15 @@ use crate::error::CoordinatorError;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::SESSION_OUTCOMES_MAX;
 use phoenixmldb_types::SessionId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The calls of one client.
 #[derive(Clone, Debug, Default)]
 struct ClientCalls {
     /// The client has the answers of all calls below this number.
     answered_below: u64,
-    /// Calls from `answered_below` on that are done.
-    done: BTreeSet<u64>,
+    /// Calls from `answered_below` on that are done, with their fingerprints.
+    done: BTreeMap<u64, Option<u64>>,
 }
 
 /// The calls of a transaction by client. One client may hand a transaction on to another.
@@ -31,9 +31,10 @@ pub(crate) struct Calls(BTreeMap<SessionId, ClientCalls>);
 impl Calls {
     /// Whether an earlier copy of the call was done. Always false for a call without a number.
     ///
-    /// Error: the client already has the answer of this call, so this is a late copy.
+    /// Errors: the client already has the answer of this call, so this is a late copy; or a different call had the number.
     pub(crate) fn is_done(&mut self, stamp: Option<SessionStamp>) -> Result<bool, CoordinatorError> {
-        let Some(SessionStamp { session, sequence, acknowledged_below }) = stamp else { return Ok(false) };
+        let Some(stamp) = stamp else { return Ok(false) };
+        let SessionStamp { session, sequence, acknowledged_below, .. } = stamp;
         let calls = self.0.entry(session).or_default();
         let bound = sequence.saturating_sub(SESSION_OUTCOMES_MAX);
         let below = calls.answered_below.max(acknowledged_below.min(sequence)).max(bound);
@@ -41,12 +42,16 @@ impl Calls {
             calls.answered_below = below;
             calls.done = calls.done.split_off(&below);
         }
-        if sequence < below { Err(CoordinatorError::OutcomeForgotten) } else { Ok(calls.done.contains(&sequence)) }
+        match calls.done.get(&sequence) {
+            _ if sequence < below => Err(CoordinatorError::OutcomeForgotten),
+            Some(fingerprint) if stamp.differs_from(*fingerprint) => Err(CoordinatorError::WriteIdReused),
+            done => Ok(done.is_some()),
+        }
     }
 
     pub(crate) fn mark_done(&mut self, stamp: Option<SessionStamp>) {
         if let Some(stamp) = stamp {
-            self.0.entry(stamp.session).or_default().done.insert(stamp.sequence);
+            self.0.entry(stamp.session).or_default().done.insert(stamp.sequence, stamp.fingerprint);
         }
     }
 }
@@ -56,7 +61,7 @@ mod tests {
     use super::*;
 
     fn call(sequence: u64, acknowledged_below: u64) -> Option<SessionStamp> {
-        Some(SessionStamp { session: SessionId(7), sequence, acknowledged_below })
+        Some(SessionStamp::new(SessionId(7), sequence, acknowledged_below))
     }
 
     #[test]
@@ -86,7 +91,7 @@ mod tests {
     fn each_client_has_its_own_numbers() {
         let mut calls = Calls::default();
         calls.mark_done(call(1, 1));
-        let other = SessionStamp { session: SessionId(8), sequence: 1, acknowledged_below: 1 };
+        let other = SessionStamp::new(SessionId(8), 1, 1);
         assert!(!calls.is_done(Some(other)).unwrap());
         calls.mark_done(None);
         assert!(!calls.is_done(None).unwrap(), "a call without a number is always new");

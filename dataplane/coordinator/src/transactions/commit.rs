@@ -7,14 +7,15 @@ use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
 use crate::shards::retry::MAY_STILL_HAPPEN;
 use crate::shards::transport::{ContentWanted, Read, ReadRequest};
-use crate::transactions::active::{ActiveTransaction, Committed, TransactionGuard, TransactionState};
+use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::two_phase::{CommitDriver, Findings};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::ReadSet;
-use phoenixmldb_shard::{Change, Outcome, SessionStamp, Written};
+use phoenixmldb_shard::{Change, Committed, Outcome, SessionStamp, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
+use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp, TxnHandle, TxnId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,7 +64,8 @@ impl Coordinator {
         let transaction = guard.transaction.clone();
         // Rights may have changed since the documents were written.
         self.check_changes(&*buffer.writes)?;
-        if buffer.writes.is_empty() {
+        // With a write id even an empty commit is recorded, or a later attempt could find something to change.
+        if buffer.writes.is_empty() && transaction.stamp.get().is_none() {
             let committed = Committed { commit_ts: transaction.read_ts(), documents: 0, shards: Vec::new() };
             guard.end(Ok(committed.clone()));
             return Ok(committed);
@@ -117,8 +119,12 @@ impl Coordinator {
             }
             by_shard(parts, &mut changes);
         }
-        let anchor = anchor.expect("a transaction with writes has a first one");
-        let reads = match is_serializable {
+        let commit_stamp = transaction.stamp.get().copied();
+        let anchor = match commit_stamp {
+            Some(stamp) => self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id,
+            None => anchor.expect("a transaction with writes has a first one"),
+        };
+        let reads = match is_serializable && !buffer.writes.is_empty() {
             true => self.reads_by_shard(&buffer.reads, &entries)?,
             false => BTreeMap::new(),
         };
@@ -138,6 +144,7 @@ impl Coordinator {
             expires: now.plus_ms(COMMIT_PHASE_MS),
             deadline,
             stamp: None,
+            commit_stamp,
             findings: Arc::default(),
         })
     }
@@ -259,6 +266,7 @@ impl Coordinator {
             expires: start_ts.plus_ms(COMMIT_PHASE_MS),
             deadline: deadline.min(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS)),
             stamp: stamp.map(|stamp| (anchor, stamp)),
+            commit_stamp: None,
             findings: findings.clone(),
         };
         let (sender, receiver) = oneshot::channel();

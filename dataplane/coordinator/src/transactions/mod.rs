@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `work` | begin, get, put, delete and roll back |
 //! | `commit` | plans which shard changes what, and starts the commit |
+//! | `idempotent` | transactions with a write id, of which at most one commits |
 //! | `outcome` | what became of a transaction, asked of the shards |
 //! | `two_phase` | drives a commit to its end, even if its client has gone |
 //! | `steps` | single steps of a transaction on one shard |
@@ -30,6 +31,7 @@ pub(crate) mod buffer;
 pub(crate) mod calls;
 pub(crate) mod commit;
 pub(crate) mod containers;
+pub(crate) mod idempotent;
 pub(crate) mod outcome;
 pub(crate) mod steps;
 pub(crate) mod table;

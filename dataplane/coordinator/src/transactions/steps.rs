@@ -29,9 +29,11 @@ impl Coordinator {
     ) -> Result<TxnStatus, CoordinatorError> {
         match self.step(shard, step, deadline).await? {
             Outcome::Transaction(status) => Ok(status),
-            outcome @ (Outcome::Written { .. } | Outcome::Refused(_) | Outcome::Done | Outcome::Prepared) => {
-                Err(unexpected_outcome(&outcome))
-            }
+            outcome @ (Outcome::Written { .. }
+            | Outcome::Refused(_)
+            | Outcome::Done
+            | Outcome::Prepared
+            | Outcome::Committed(_)) => Err(unexpected_outcome(&outcome)),
         }
     }
 

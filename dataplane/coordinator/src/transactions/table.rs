@@ -145,8 +145,7 @@ mod tests {
     use super::*;
     use crate::change::{DocumentKey, Write};
     use crate::shards::transport::Isolation;
-    use crate::transactions::active::Committed;
-    use phoenixmldb_shard::Change;
+    use phoenixmldb_shard::{Change, Committed};
     use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, Timestamp};
 
     fn begin(table: &Arc<TransactionTable>, start_ts: u64, timeout: Duration) -> Arc<ActiveTransaction> {

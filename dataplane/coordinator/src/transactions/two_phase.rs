@@ -16,7 +16,7 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
 use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, ReadSet, TxnCommand, TxnStatus, Verdict};
-use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp};
+use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
@@ -41,6 +41,8 @@ pub(crate) struct CommitDriver {
     pub(crate) deadline: Instant,
     /// For a single write: its session stamp, and the shard that stores the answer.
     pub(crate) stamp: Option<(ShardId, SessionStamp)>,
+    /// For a transaction with a write id: the stamp under which the anchor records the decision.
+    pub(crate) commit_stamp: Option<SessionStamp>,
     pub(crate) findings: Arc<Findings>,
 }
 
@@ -68,7 +70,7 @@ impl CommitDriver {
     pub(crate) async fn run(self, answer: impl FnOnce(Result<Timestamp, CoordinatorError>) + Send) {
         let writers: BTreeSet<ShardId> = self.changes.keys().copied().collect();
         let touched: BTreeSet<ShardId> = writers.iter().chain(self.reads.keys()).copied().collect();
-        if touched.len() == 1 {
+        if touched.len() == 1 && self.commit_stamp.is_none() {
             return answer(self.commit_on_one_shard().await);
         }
         let mut protocol = CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect());
@@ -143,6 +145,7 @@ impl CommitDriver {
             | Refusal::WriteTooOld(_)
             | Refusal::Epoch(_)
             | Refusal::Forgotten
+            | Refusal::Reused
             | Refusal::Moved(_)
             | Refusal::GivenUp { .. }) => unexpected_outcome(&Outcome::Refused(refusal)),
         }
@@ -183,11 +186,13 @@ impl CommitDriver {
         let is_answer = matches!(
             outcome,
             Outcome::Written { .. }
+                | Outcome::Committed(_)
                 | Outcome::Refused(
                     Refusal::Exists(_)
                         | Refusal::NotFound(_)
                         | Refusal::Version(..)
                         | Refusal::Forgotten
+                        | Refusal::Reused
                         | Refusal::GivenUp { .. }
                 )
         );
@@ -263,7 +268,13 @@ impl CommitDriver {
                 (self.refusal_error(refusal), doubt)
             }
             Ok(Outcome::Refused(refusal)) => return Err(self.refusal_error(refusal)),
-            Ok(outcome @ (Outcome::Written { .. } | Outcome::Done | Outcome::Prepared | Outcome::Transaction(_))) => {
+            Ok(
+                outcome @ (Outcome::Written { .. }
+                | Outcome::Done
+                | Outcome::Prepared
+                | Outcome::Committed(_)
+                | Outcome::Transaction(_)),
+            ) => {
                 return Err(unexpected_outcome(&outcome));
             }
             Err(error) => {
@@ -341,7 +352,7 @@ impl CommitDriver {
                 })
             }
             Action::Decide(commit_ts) => {
-                let decide = TxnCommand::Decide { txn, commit_ts };
+                let decide = self.decision(commit_ts);
                 let status = match self.coordinator.status_step(txn.anchor, decide, self.deadline).await {
                     Ok(TxnStatus::Aborted) => {
                         self.abort_unless_committed("the transaction record shows that it was aborted").await
@@ -378,6 +389,14 @@ impl CommitDriver {
         }
     }
 
+    fn decision(&self, commit_ts: Timestamp) -> TxnCommand {
+        let txn = self.txn;
+        let Some(stamp) = self.commit_stamp else { return TxnCommand::Decide { txn, commit_ts } };
+        let shards = self.changes.keys().copied().collect();
+        let commit = Committed { commit_ts, documents: self.writes.len() as u64, shards };
+        TxnCommand::DecideOnce { txn, commit, stamp }
+    }
+
     /// How long the work after the decision is tried. After that it is left to recovery.
     fn cleanup_deadline(&self) -> Instant {
         self.deadline.max(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS))
@@ -398,9 +417,9 @@ impl CommitDriver {
             Ok(outcome) if self.is_earlier_answer(&outcome) => Event::Refused(shard, Refusal::Ended),
             Ok(Outcome::Prepared) => Event::Prepared(shard),
             Ok(Outcome::Refused(refusal)) => Event::Refused(shard, refusal),
-            Ok(outcome @ (Outcome::Written { .. } | Outcome::Done | Outcome::Transaction(_))) => {
-                Event::Unreachable(unexpected_outcome(&outcome).to_string())
-            }
+            Ok(
+                outcome @ (Outcome::Written { .. } | Outcome::Done | Outcome::Committed(_) | Outcome::Transaction(_)),
+            ) => Event::Unreachable(unexpected_outcome(&outcome).to_string()),
             Err(error) => {
                 let reason = error.to_string();
                 self.findings.failure.lock().get_or_insert(error);

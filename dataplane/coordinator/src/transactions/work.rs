@@ -3,8 +3,9 @@
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::encode::{bounded_metadata, encode_document};
-use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
+use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::error::CoordinatorError;
+use crate::fingerprint::{Fingerprint, stamped};
 use crate::limits::{TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
 use crate::shards::transport::{ContentWanted, OpenTransaction, Read, Served, Stored};
 use crate::transactions::active::{ActiveTransaction, BeginRequest, TransactionGuard, TransactionState};
@@ -31,6 +32,27 @@ pub struct MetadataRequest<'a> {
     pub set: Metadata,
     /// Makes the call idempotent.
     pub stamp: Option<SessionStamp>,
+}
+
+impl MetadataRequest<'_> {
+    fn fingerprint(&self) -> u64 {
+        let mut fingerprint = Fingerprint::of("metadata");
+        fingerprint.field(self.container).field(self.name).flag(self.replace).metadata(Some(&self.set));
+        for key in &self.remove {
+            fingerprint.field(key);
+        }
+        fingerprint.finish()
+    }
+}
+
+/// Checks a version precondition. `actual` is the version that the transaction sees; `None` if it sees no document.
+fn check_version(document: DocumentRef<'_>, expected: u64, actual: Option<u64>) -> Result<(), CoordinatorError> {
+    // Version 0 asks for no document. A document that the transaction has written itself exists, and has version 0.
+    if actual == Some(expected).filter(|version| *version != 0) {
+        return Ok(());
+    }
+    let (container, document) = document.names();
+    Err(CoordinatorError::VersionConflict { container, document, actual: actual.unwrap_or(0), expected })
 }
 
 impl Coordinator {
@@ -204,27 +226,23 @@ impl Coordinator {
         let document = DocumentRef { container: &container, name: &name };
         let encoded = encode_document(document, request.content, request.metadata.as_ref())?;
         let info = self.uncommitted_info(document, &encoded)?;
+        let stamp = stamped(request.stamp, || request.fingerprint().content(request.content).finish());
         let mut guard = lock_for_write(&transaction).await?;
-        if guard.buffer().calls.is_done(request.stamp)? {
+        if guard.buffer().calls.is_done(stamp)? {
             return Ok(info);
         }
         if request.if_version.is_some() || !request.overwrite {
             let found = self.read_in(&mut guard, document, false, deadline).await?.document;
             let actual = found.map(|(info, _)| info.stored.version.0);
-            let (container, document) = document.names();
-            match (request.if_version, actual) {
-                // Version 0 asks for no document. A document that the transaction has written itself exists, and has
-                // version 0.
-                (Some(expected), actual) if actual != Some(expected).filter(|version| *version != 0) => {
-                    let actual = actual.unwrap_or(0);
-                    return Err(CoordinatorError::VersionConflict { container, document, actual, expected });
-                }
-                (None, Some(_)) => return Err(CoordinatorError::DocumentExists { container, document }),
-                (Some(_) | None, _) => {}
+            if let Some(expected) = request.if_version {
+                check_version(document, expected, actual)?;
+            } else if actual.is_some() {
+                let (container, document) = document.names();
+                return Err(CoordinatorError::DocumentExists { container, document });
             }
         }
         self.buffer_write(&mut guard, document, Change::Put(encoded))?;
-        guard.buffer().calls.mark_done(request.stamp);
+        guard.buffer().calls.mark_done(stamp);
         Ok(info)
     }
 
@@ -250,7 +268,8 @@ impl Coordinator {
             return Err(CoordinatorError::DocumentNotFound { container, document });
         };
         let before = content.metadata.clone().unwrap_or_default();
-        if guard.buffer().calls.is_done(request.stamp)? {
+        let stamp = stamped(request.stamp, || request.fingerprint());
+        if guard.buffer().calls.is_done(stamp)? {
             return Ok(before);
         }
         let before = if request.replace { Metadata::default() } else { before };
@@ -261,22 +280,21 @@ impl Coordinator {
             content = content.referring_to(info.stored.version).without_referred_blocks();
         }
         self.buffer_write(&mut guard, document, Change::Put(content))?;
-        guard.buffer().calls.mark_done(request.stamp);
+        guard.buffer().calls.mark_done(stamp);
         Ok(metadata)
     }
 
     /// Deletes a document when the transaction commits. Returns whether the document exists. With a stamp the call
     /// works once, as [`Coordinator::put_in`].
     #[boxed]
-    pub async fn delete_in(
-        &self,
+    pub async fn delete_in<'a>(
+        &'a self,
         handle: TxnHandle,
-        container: &str,
-        name: &str,
-        if_exists: bool,
-        stamp: Option<SessionStamp>,
+        request: DeleteRequest<'a>,
         limit: Duration,
     ) -> Result<bool, CoordinatorError> {
+        let DeleteRequest { container, name, if_version, if_exists, .. } = request;
+        let stamp = stamped(request.stamp, || request.fingerprint());
         let deadline = Instant::now() + limit;
         let transaction = self.active_transaction(handle)?;
         let container = ContainerName::parse(container)?;
@@ -287,10 +305,15 @@ impl Coordinator {
         if guard.buffer().calls.is_done(stamp)? {
             return Ok(true);
         }
-        if self.read_in(&mut guard, document, false, deadline).await?.document.is_none() {
+        let found = self.read_in(&mut guard, document, false, deadline).await?.document;
+        let actual = found.map(|(info, _)| info.stored.version.0);
+        if let Some(expected) = if_version {
+            check_version(document, expected, actual)?;
+        }
+        if actual.is_none() {
             let (container, document) = document.names();
             let missing = CoordinatorError::DocumentNotFound { container, document };
-            return if if_exists { Ok(false) } else { Err(missing) };
+            return if if_exists || if_version.is_some() { Ok(false) } else { Err(missing) };
         }
         self.buffer_write(&mut guard, document, Change::Delete)?;
         guard.buffer().calls.mark_done(stamp);

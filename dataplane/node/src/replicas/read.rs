@@ -16,8 +16,8 @@ use crate::repair::StoredVersion;
 use crate::snapshot::InstallGuard;
 use crate::transactions::locks::LockScope;
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, Read, Served, ShardPage, Stored,
-    TransportError,
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStream, PageRequest, Read, Served,
+    ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, snapshot};
@@ -25,6 +25,7 @@ use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
+use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -216,20 +217,14 @@ impl Replicas {
     }
 
     /// Lists one page of documents, in name order.
-    pub async fn list(
-        &self,
-        shard: ShardId,
-        container: ContainerId,
-        prefix: &str,
-        after: Option<&str>,
-        count: u32,
-        how: Read,
-    ) -> Result<ShardPage, TransportError> {
+    pub async fn list(&self, shard: ShardId, request: PageRequest<'_>) -> Result<ShardPage, TransportError> {
+        let PageRequest { container, prefix, delimiter, after, count, read } = request;
         let PreparedRead { at, served, guard } =
-            self.prepare_read(shard, how, LockScope::Names(container, prefix)).await?;
+            self.prepare_read(shard, read, LockScope::Names(container, prefix)).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), at)?;
-        let listed = mvcc::list(&*view, shard, container, prefix, after, count as usize, at);
+        let folders = Folders { prefix, delimiter };
+        let listed = mvcc::list_folders(&*view, shard, container, folders, after, count as usize, at);
         let (found, more) = listed.map_err(|error| failed(&error))?;
         let documents = found.into_iter().map(|(name, info)| stored(name, &info)).collect();
         Ok(ShardPage { documents, more, served })

@@ -82,6 +82,13 @@ impl Replicas {
                 let command = ShardCommand::GiveUp { container, name, at, session, outcome };
                 return self.propose(&group, token, &command).await;
             }
+            ShardCommand::Recall(_) => {
+                group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
+                let guard = self.state_changes(shard).guard();
+                let view = self.kv.snapshot();
+                guard.check()?;
+                return apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error));
+            }
             // Nobody sees these blocks, so they need neither a latch nor a timestamp.
             ShardCommand::Upload(UploadCommand::Add { .. } | UploadCommand::Cancel { .. }) => {
                 let task = tokio::spawn(async move { this.propose(&group, token, &command).await });

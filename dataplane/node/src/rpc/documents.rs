@@ -3,8 +3,8 @@
 use super::document_streams::{next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
-    consistency_from_wire, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, note_document,
-    read_info, session_stamp, text_as, text_format,
+    consistency_from_wire, document_to_wire, for_caller, format_from_wire, invalid, metadata_from_wire,
+    metadata_to_wire, note_document, read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
 use crate::limits::{UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
@@ -22,7 +22,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::document_service_server::DocumentService;
 use phoenixmldb_proto::v1::{
-    self, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, DocumentFormat,
+    self, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse,
     GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, ListDocumentsRequest, ListDocumentsResponse,
     PutDocumentPiece, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
 };
@@ -53,6 +53,11 @@ fn put_from_wire(request: &PutDocumentRequest) -> Result<PutRequest<'_>, Status>
         stamp: session_stamp(request.write_id.clone())?,
         metadata: request.metadata.clone().map(metadata_from_wire).transpose()?,
     })
+}
+
+fn put_response(info: DocumentInfo) -> Response<PutDocumentResponse> {
+    let created = info.stored.created == info.stored.version;
+    Response::new(PutDocumentResponse { document: Some(document_to_wire(info)), created })
 }
 
 impl DocumentRpc {
@@ -86,7 +91,7 @@ impl DocumentRpc {
             let pieces = futures::stream::iter((0..bytes).step_by(PIECE_BYTES).map(piece)).boxed();
             let uploader = coordinator.verbatim_if(request.verbatim);
             let info = uploader.put_document_stream(put_from_wire(&request)?, pieces, limit).await.map_err(status)?;
-            return Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }));
+            return Ok(put_response(info));
         }
         let _reservation = self.counters.reserve_put(bytes)?;
         let info = coordinator
@@ -94,7 +99,7 @@ impl DocumentRpc {
             .put_document(put_from_wire(&request)?, limit)
             .await
             .map_err(status)?;
-        Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
+        Ok(put_response(info))
     }
 
     async fn put_stream(
@@ -120,7 +125,7 @@ impl DocumentRpc {
             Box::pin(coordinator.verbatim_if(put.verbatim).put_document_stream(put_from_wire(&put)?, pieces, limit))
                 .await
                 .map_err(status)?;
-        Ok(Response::new(PutDocumentResponse { document: Some(document_to_wire(info)) }))
+        Ok(put_response(info))
     }
 
     async fn put_all(&self, request: Request<PutDocumentsRequest>) -> Result<Response<PutDocumentsResponse>, Status> {
@@ -189,9 +194,7 @@ impl DocumentRpc {
             let refusal = PublicError { message, ..refusal };
             return Err(refusal.with("consistency", "stale").with("age_ms", read.age_ms).into());
         };
-        let wanted = DocumentFormat::try_from(request.format).map_err(|_| {
-            invalid("format", format!("{} is not a valid format; expected XML or JSON", request.format))
-        })?;
+        let wanted = format_from_wire(request.format)?;
         let name = format!("{}/{}", request.container, request.name);
         let (format, metadata) = (text_format(&content, &name, wanted)?.into(), Some(metadata_to_wire(&content)));
         let (document, read) = (Some(document_to_wire(info.clone())), self.read_info(&answer.served));
@@ -245,6 +248,7 @@ impl DocumentRpc {
         let asked = ListRequest {
             container: &request.container,
             prefix: &request.prefix,
+            delimiter: &request.delimiter,
             count: request.page_size,
             token: page_token::unbind(&request.page_token, &map.incarnation)?,
             consistency: consistency_from_wire(request.consistency),
@@ -254,6 +258,7 @@ impl DocumentRpc {
         let listed = listed.map_err(status)?;
         Ok(Response::new(ListDocumentsResponse {
             documents: listed.documents.into_iter().map(document_to_wire).collect(),
+            folders: listed.folders,
             next_page_token: page_token::bind(listed.next, &map.incarnation),
             read: self.read_info(&listed.served),
         }))

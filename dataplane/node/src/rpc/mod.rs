@@ -11,7 +11,9 @@
 //! | `indexes` | `IndexService` | client |
 //! | `query` | `QueryService` | client |
 //! | `query_limits` | the configured timeout and result limit | |
-//! | `transactions` | `TransactionService` | client |
+//! | `forwarding` | `TransactionService`: serves each call here or forwards it | client |
+//! | `forwarded` | `ForwardService`: its calls from other nodes | peer |
+//! | `transactions` | the calls themselves | |
 //! | `transaction_id` | its ids, and whom a transaction belongs to | |
 //! | `restore` | `RestoreService` | client |
 //! | `seed` | `SeedService` | peer |
@@ -21,6 +23,8 @@ mod admission;
 mod containers;
 mod document_streams;
 mod documents;
+mod forwarded;
+mod forwarding;
 mod indexes;
 mod page_token;
 mod query;
@@ -35,6 +39,8 @@ mod wire;
 pub(crate) use admission::Admission;
 pub use containers::ContainerRpc;
 pub use documents::DocumentRpc;
+pub(crate) use forwarded::ForwardedRpc;
+pub(crate) use forwarding::ForwardingRpc;
 pub use indexes::IndexRpc;
 pub use query::QueryRpc;
 pub use query_limits::QueryLimits;

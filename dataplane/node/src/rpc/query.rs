@@ -6,21 +6,22 @@ use super::wire::{consistency_from_wire, for_caller, note_query, peer_address, r
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
-use phoenixmldb_coordinator::items::{Style, value_from_wire};
+use phoenixmldb_coordinator::items::Style;
 use phoenixmldb_coordinator::limits::VARIABLES_BYTES_MAX;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryInfo, QueryRequest, ResultPart, Summary};
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryInfo, QueryRequest, ResultPart, Summary, Value};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::{
-    ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse, ItemRun, KillQueryRequest, KillQueryResponse,
-    ListQueriesRequest, ListQueriesResponse, OutputForm, PackedItems, QueryOptions, QuerySummary, ResultItem,
-    RunningQuery, ShardStats, Variable,
+    CompileRequest, CompileResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse,
+    ExternalVariable, ItemRun, KillQueryRequest, KillQueryResponse, ListQueriesRequest, ListQueriesResponse,
+    OutputForm, PackedItems, QueryOptions, QuerySummary, ResultItem, RunningQuery, ShardStats, Variable,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_xdm::QName;
-use phoenixmldb_xdm::atomic::Atomic;
+use phoenixmldb_xdm::types::Occurrence;
+use phoenixmldb_xquery::interface::{self, Interface};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,9 +101,10 @@ pub(super) fn query_from_wire(
     if bytes > max {
         return Err(status(CoordinatorError::TooLarge { what: "the query's variables", bytes, max }));
     }
-    Ok(QueryRequest {
+    let mut request = QueryRequest {
         text,
-        variables: variables.into_iter().map(variable_from_wire).collect::<Result<_, _>>()?,
+        variables: Vec::new(),
+        structured_variables: Vec::new(),
         default_container: options.default_container,
         max_results: options.max_results,
         truncate: options.truncate,
@@ -113,22 +115,49 @@ pub(super) fn query_from_wire(
         style: Style { method: options.method, indent: options.indent },
         now_ms,
         peer_address: String::new(),
-    })
+    };
+    variables.iter().try_for_each(|variable| bind_variable(&mut request, variable))?;
+    Ok(request)
 }
 
 /// The name of a variable is `local` or `Q{uri}local`.
-fn variable_from_wire(variable: Variable) -> Result<(QName, Vec<Atomic>), Status> {
+fn bind_variable(request: &mut QueryRequest, variable: &Variable) -> Result<(), Status> {
     let name = match variable.name.strip_prefix("Q{").and_then(|rest| rest.split_once('}')) {
         Some((uri, local)) => QName::new("", uri, local),
         None => QName::new("", "", &*variable.name),
     };
-    let value = |value: phoenixmldb_proto::v1::TypedValue| value_from_wire(&value.r#type, &value.value);
-    let values = variable.values.into_iter().map(value).collect::<phoenixmldb_xdm::error::Result<_>>();
-    let values = values.map_err(|error| {
+    let values: Vec<Value<'_>> =
+        variable.values.iter().map(|value| Value { type_name: &value.r#type, text: &value.value }).collect();
+    request.bind(name, &values).map_err(|error| {
         let message = format!("variable ${}: {}", variable.name, error.message);
-        PublicError::new(Code::InvalidArgument, message).with("xquery_code", &error.code.local)
-    })?;
-    Ok((name, values))
+        PublicError::new(Code::InvalidArgument, message).with("xquery_code", &error.code.local).into()
+    })
+}
+
+fn external_variable_to_wire(variable: interface::ExternalVariable) -> ExternalVariable {
+    let QName { uri, local, .. } = &variable.name;
+    let occurrence = match variable.declared_type.occurrence {
+        Occurrence::One => "",
+        Occurrence::Empty | Occurrence::Optional => "?",
+        Occurrence::Any => "*",
+        Occurrence::AtLeastOne => "+",
+    };
+    ExternalVariable {
+        name: if uri.is_empty() { local.to_string() } else { format!("Q{{{uri}}}{local}") },
+        item_type: variable.declared_type.item.to_string(),
+        occurrence: occurrence.to_owned(),
+        has_default: variable.has_default,
+    }
+}
+
+fn interface_to_wire(interface: Interface) -> CompileResponse {
+    CompileResponse {
+        library_namespace: interface.library_namespace.unwrap_or_default().to_string(),
+        updating: interface.is_updating,
+        variables: interface.variables.into_iter().map(external_variable_to_wire).collect(),
+        output: interface.output.iter().map(|(name, value)| (name.local.to_string(), value.to_string())).collect(),
+        rest_paths: interface.rest_paths.iter().map(ToString::to_string).collect(),
+    }
 }
 
 fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
@@ -224,6 +253,16 @@ impl QueryService for QueryRpc {
             Ok(Response::new(ExplainResponse { plan }))
         };
         self.counters.observe(Method::Explain, explained).await
+    }
+
+    async fn compile(&self, request: Request<CompileRequest>) -> Result<Response<CompileResponse>, Status> {
+        let compiled = async {
+            let coordinator = for_caller(&self.coordinator, &request)?;
+            let limit = limit(&request);
+            let interface = coordinator.compile_module(request.into_inner().module, limit).await.map_err(status)?;
+            Ok(Response::new(interface_to_wire(interface)))
+        };
+        self.counters.observe(Method::Explain, compiled).await
     }
 
     async fn list_queries(

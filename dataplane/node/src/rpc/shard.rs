@@ -13,7 +13,7 @@ use crate::transport::{
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted};
+use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted, PageRequest};
 use phoenixmldb_coordinator::{Coordinator, TransportError, catch_panic_async};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::shard_service_server::ShardService;
@@ -191,7 +191,15 @@ impl ShardService for ShardRpc {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
             let how = read_from_wire(request.read_timestamp, request.stale);
             let after = Some(request.after.as_str()).filter(|after| !after.is_empty());
-            let page = self.replicas.list(shard, container, &request.prefix, after, request.limit, how).await?;
+            let wanted = PageRequest {
+                container,
+                prefix: &request.prefix,
+                delimiter: &request.delimiter,
+                after,
+                count: request.limit,
+                read: how,
+            };
+            let page = self.replicas.list(shard, wanted).await?;
             Ok(ShardListResponse {
                 documents: page.documents.iter().map(stored_to_wire).collect(),
                 more: page.more,

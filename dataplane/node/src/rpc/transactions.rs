@@ -1,39 +1,38 @@
-//! `TransactionService`.
+//! The calls of `TransactionService` for the transactions that this node coordinates.
 //!
-//! The node that began a transaction keeps it, and the transaction's id names that node after an `@`. Another node
-//! refuses the request and tells the client which node to ask.
+//! The node that began a transaction keeps it, and the transaction's id names that node after an `@`. `forwarding.rs`
+//! takes calls there.
 
 use super::query::{query_from_wire, result_to_wire};
 use super::query_limits::QueryLimits;
 use super::transaction_id::{TransactionId, id_for};
 use super::wire::{
-    document_text, document_to_wire, for_caller, invalid, metadata_from_wire, metadata_to_wire, note_document,
-    note_query, peer_address, read_info, session_stamp,
+    document_text, document_to_wire, for_caller, format_from_wire, invalid, metadata_from_wire, metadata_to_wire,
+    note_document, note_query, peer_address, read_info, session_stamp,
 };
 use crate::error::{public_error, status};
-use crate::metrics::counters::{Method, NodeCounters};
-use futures::{Stream, StreamExt};
+use crate::metrics::counters::NodeCounters;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
 use phoenixmldb_coordinator::transport::Unfinished;
 use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, Isolation, MetadataRequest, OpenTransaction, PutRequest, QueryRequest,
-    TransactionOutcome,
+    BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
+    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, TransactionOutcome,
 };
 use phoenixmldb_proto::deadline::limit;
-use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::{
     self, BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
-    DocumentFormat, ExecuteResponse, GetTransactionRequest, GetTransactionResponse, ListTransactionsRequest,
-    ListTransactionsResponse, RollbackTransactionRequest, RollbackTransactionResponse, TransactionDeleteRequest,
-    TransactionDeleteResponse, TransactionExecuteRequest, TransactionExecuteResponse, TransactionGetRequest,
-    TransactionGetResponse, TransactionInfo, TransactionPutRequest, TransactionPutResponse,
-    TransactionSetMetadataRequest, TransactionSetMetadataResponse,
+    ExecuteResponse, GetTransactionRequest, GetTransactionResponse, ListTransactionsRequest, ListTransactionsResponse,
+    RollbackTransactionRequest, RollbackTransactionResponse, TransactionDeleteRequest, TransactionDeleteResponse,
+    TransactionExecuteRequest, TransactionExecuteResponse, TransactionGetRequest, TransactionGetResponse,
+    TransactionInfo, TransactionPutRequest, TransactionPutResponse, TransactionSetMetadataRequest,
+    TransactionSetMetadataResponse,
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{Access, NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,15 +42,27 @@ use tonic::{Request, Response, Status};
 const TIMEOUT_DEFAULT: Duration =
     Duration::from_millis(phoenixmldb_coordinator::limits::TRANSACTION_TIMEOUT_MS_DEFAULT);
 
+pub(super) type ExecuteStream = BoxStream<'static, Result<TransactionExecuteResponse, Status>>;
+
+#[derive(Clone)]
 pub struct TransactionRpc {
-    coordinator: Coordinator,
+    pub(super) coordinator: Coordinator,
     limits: QueryLimits,
     clock: Arc<dyn Clock>,
-    counters: Arc<NodeCounters>,
+    pub(super) counters: Arc<NodeCounters>,
 }
 
 fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionResponse {
+    CommitTransactionResponse {
+        commit_timestamp: commit.commit_ts.0,
+        documents: commit.documents,
+        shards: commit.shards.len() as u32,
+        replayed,
+    }
 }
 
 impl TransactionRpc {
@@ -81,7 +92,7 @@ impl TransactionRpc {
         map.and_then(|map| Some(map.node(node)?.client_address.clone())).unwrap_or_default()
     }
 
-    fn elsewhere(&self, txn: TxnHandle, node: &NodeName) -> Status {
+    pub(super) fn elsewhere(&self, txn: TxnHandle, node: &NodeName) -> Status {
         let address = self.client_address(node);
         let node = node.to_string();
         status(match address.is_empty() {
@@ -121,7 +132,7 @@ impl TransactionRpc {
         }
     }
 
-    async fn begin(
+    pub(super) async fn begin(
         &self,
         request: Request<BeginTransactionRequest>,
     ) -> Result<Response<BeginTransactionResponse>, Status> {
@@ -138,11 +149,25 @@ impl TransactionRpc {
         };
         let timeout = request.timeout_ms.map_or(TIMEOUT_DEFAULT, Duration::from_millis);
         let begin = BeginRequest { isolation, timeout, read_only: request.read_only };
-        let open = coordinator.begin(begin, limit).await.map_err(status)?;
-        Ok(Response::new(BeginTransactionResponse { transaction: Some(self.open_info(&open, &coordinator)) }))
+        let begun = match session_stamp(request.write_id)? {
+            Some(stamp) => coordinator.begin_once(begin, stamp, &request.request_digest, limit).await,
+            None => coordinator.begin(begin, limit).await.map(Begun::Open),
+        };
+        Ok(Response::new(match begun.map_err(status)? {
+            Begun::Open(open) => BeginTransactionResponse {
+                transaction: Some(self.open_info(&open, &coordinator)),
+                earlier_commit: None,
+            },
+            Begun::AlreadyCommitted(commit) => {
+                BeginTransactionResponse { transaction: None, earlier_commit: Some(commit_to_wire(&commit, true)) }
+            }
+        }))
     }
 
-    async fn get(&self, request: Request<TransactionGetRequest>) -> Result<Response<TransactionGetResponse>, Status> {
+    pub(super) async fn get(
+        &self,
+        request: Request<TransactionGetRequest>,
+    ) -> Result<Response<TransactionGetResponse>, Status> {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
@@ -153,16 +178,23 @@ impl TransactionRpc {
             return Err(public_error(&CoordinatorError::DocumentNotFound { container, document }).into());
         };
         let metadata = content.as_ref().map(metadata_to_wire);
-        let content = content.map(|content| document_text(&content, "", DocumentFormat::Unspecified)).transpose()?;
+        let name = format!("{}/{}", request.container, request.name);
+        let wanted = format_from_wire(request.format)?;
+        let (text, format) =
+            content.map(|content| document_text(&content, &name, wanted)).transpose()?.unwrap_or_default();
         Ok(Response::new(TransactionGetResponse {
             document: Some(document_to_wire(info)),
-            content: content.unwrap_or_default().0.into(),
+            content: text.into(),
+            format: format.into(),
             read: Some(read_info(&answer.served, self.clock.wall_ms())),
             metadata,
         }))
     }
 
-    async fn put(&self, request: Request<TransactionPutRequest>) -> Result<Response<TransactionPutResponse>, Status> {
+    pub(super) async fn put(
+        &self,
+        request: Request<TransactionPutRequest>,
+    ) -> Result<Response<TransactionPutResponse>, Status> {
         note_document(&request, |asked| (&asked.container, &asked.name));
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
@@ -181,7 +213,7 @@ impl TransactionRpc {
         Ok(Response::new(TransactionPutResponse { document: Some(document_to_wire(info)) }))
     }
 
-    async fn set_metadata(
+    pub(super) async fn set_metadata(
         &self,
         request: Request<TransactionSetMetadataRequest>,
     ) -> Result<Response<TransactionSetMetadataResponse>, Status> {
@@ -202,7 +234,7 @@ impl TransactionRpc {
         Ok(Response::new(TransactionSetMetadataResponse { metadata }))
     }
 
-    async fn delete(
+    pub(super) async fn delete(
         &self,
         request: Request<TransactionDeleteRequest>,
     ) -> Result<Response<TransactionDeleteResponse>, Status> {
@@ -210,15 +242,18 @@ impl TransactionRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
-        let (container, name, stamp) = (&request.container, &request.name, session_stamp(request.write_id)?);
-        let deleted = coordinator.delete_in(txn, container, name, request.if_exists, stamp, limit).await;
+        let delete = DeleteRequest {
+            container: &request.container,
+            name: &request.name,
+            if_version: request.if_version,
+            if_exists: request.if_exists,
+            stamp: session_stamp(request.write_id)?,
+        };
+        let deleted = coordinator.delete_in(txn, delete, limit).await;
         Ok(Response::new(TransactionDeleteResponse { deleted: deleted.map_err(status)? }))
     }
 
-    async fn execute(
-        &self,
-        request: Request<TransactionExecuteRequest>,
-    ) -> Result<<Self as TransactionService>::TransactionExecuteStream, Status> {
+    pub(super) async fn execute(&self, request: Request<TransactionExecuteRequest>) -> Result<ExecuteStream, Status> {
         let limits = self.limits;
         let limit = limits.time_for(&request);
         let peer_address = peer_address(&request);
@@ -241,41 +276,37 @@ impl TransactionRpc {
         Ok(Box::pin(messages))
     }
 
-    async fn commit(
+    pub(super) async fn commit(
         &self,
         request: Request<CommitTransactionRequest>,
     ) -> Result<Response<CommitTransactionResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let txn = self.own_transaction(&request.into_inner().transaction_id)?;
-        let done = coordinator.commit(txn, limit).await.map_err(status)?;
-        Ok(Response::new(CommitTransactionResponse {
-            commit_timestamp: done.commit_ts.0,
-            documents: done.documents,
-            shards: done.shards.len() as u32,
-        }))
+        let CommitAnswer { commit, is_replayed } = coordinator.commit_or_replay(txn, limit).await.map_err(status)?;
+        Ok(Response::new(commit_to_wire(&commit, is_replayed)))
     }
 
-    async fn rollback(
+    pub(super) async fn rollback(
         &self,
         request: Request<RollbackTransactionRequest>,
     ) -> Result<Response<RollbackTransactionResponse>, Status> {
         let coordinator = for_caller(&self.coordinator, &request)?;
-        let txn = self.own_transaction(&request.into_inner().transaction_id)?;
+        let txn = self.own_transaction(&request.get_ref().transaction_id)?;
         let rolled_back = coordinator.rollback(txn).await.map_err(status)?;
-        Ok(Response::new(RollbackTransactionResponse { rolled_back }))
+        let earlier = coordinator.earlier_commit(txn, limit(&request)).await.map_err(status)?;
+        let earlier_commit = earlier.map(|commit| commit_to_wire(&commit, true));
+        Ok(Response::new(RollbackTransactionResponse { rolled_back, earlier_commit }))
     }
 
-    async fn show(&self, request: Request<GetTransactionRequest>) -> Result<Response<GetTransactionResponse>, Status> {
+    /// Any node can answer: if it does not coordinate the transaction, it asks the shards.
+    pub(super) async fn show(
+        &self,
+        request: Request<GetTransactionRequest>,
+    ) -> Result<Response<GetTransactionResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let id = TransactionId::parse(&request.transaction_id)?;
-        let (handle, node) = (id.handle, id.node.clone());
-        // If the transaction's node has left the cluster, the shards know what became of it.
-        let is_elsewhere =
-            |node: &NodeName| node != self.coordinator.router().own() && !self.client_address(node).is_empty();
-        if let Some(node) = node.filter(is_elsewhere) {
-            return Err(self.elsewhere(handle, &node));
-        }
+        let handle = id.handle;
         let needed = if request.settle { Permission::Operate } else { Permission::Monitor };
         let is_own = coordinator.has_begun(handle) || id.proves(&self.access(), coordinator.user());
         if !is_own && !coordinator.may(needed) {
@@ -311,7 +342,7 @@ impl TransactionRpc {
         Ok(Response::new(GetTransactionResponse { transaction: Some(transaction) }))
     }
 
-    async fn list(
+    pub(super) async fn list(
         &self,
         request: Request<ListTransactionsRequest>,
     ) -> Result<Response<ListTransactionsResponse>, Status> {
@@ -361,68 +392,4 @@ fn add_shard(info: &mut TransactionInfo, part: &Unfinished, now: Timestamp) {
     info.shards.push(part.shard.0);
     info.locks += part.locks;
     info.stuck |= part.locks > 0 && part.deadline.is_some_and(|deadline| deadline < now);
-}
-
-type Answer<T> = Result<Response<T>, Status>;
-
-#[tonic::async_trait]
-impl TransactionService for TransactionRpc {
-    type TransactionExecuteStream = Pin<Box<dyn Stream<Item = Result<TransactionExecuteResponse, Status>> + Send>>;
-
-    async fn begin_transaction(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
-        self.counters.observe(Method::Transaction, self.begin(request)).await
-    }
-
-    async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
-        self.counters.observe(Method::Get, self.get(request)).await
-    }
-
-    async fn transaction_put(&self, request: Request<TransactionPutRequest>) -> Answer<TransactionPutResponse> {
-        self.counters.observe(Method::Put, self.put(request)).await
-    }
-
-    async fn transaction_set_metadata(
-        &self,
-        request: Request<TransactionSetMetadataRequest>,
-    ) -> Answer<TransactionSetMetadataResponse> {
-        self.counters.observe(Method::Put, self.set_metadata(request)).await
-    }
-
-    async fn transaction_delete(
-        &self,
-        request: Request<TransactionDeleteRequest>,
-    ) -> Answer<TransactionDeleteResponse> {
-        self.counters.observe(Method::Delete, self.delete(request)).await
-    }
-
-    async fn transaction_execute(
-        &self,
-        request: Request<TransactionExecuteRequest>,
-    ) -> Answer<Self::TransactionExecuteStream> {
-        // Counts the time until the stream starts. The rest depends on how fast the client reads.
-        let started = async { self.execute(request).await.map(Response::new) };
-        self.counters.observe(Method::Query, started).await
-    }
-
-    async fn commit_transaction(
-        &self,
-        request: Request<CommitTransactionRequest>,
-    ) -> Answer<CommitTransactionResponse> {
-        self.counters.observe(Method::Commit, self.commit(request)).await
-    }
-
-    async fn rollback_transaction(
-        &self,
-        request: Request<RollbackTransactionRequest>,
-    ) -> Answer<RollbackTransactionResponse> {
-        self.counters.observe(Method::Transaction, self.rollback(request)).await
-    }
-
-    async fn get_transaction(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
-        self.counters.observe(Method::Transaction, self.show(request)).await
-    }
-
-    async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Answer<ListTransactionsResponse> {
-        self.counters.observe(Method::Transaction, self.list(request)).await
-    }
 }

@@ -45,8 +45,15 @@ pub(super) fn note_query<T>(request: &Request<T>, text: &str) {
     }
 }
 
+/// A request extension: the address of the client whose call another node has forwarded.
+#[derive(Clone)]
+pub(super) struct ForwardedFor(pub(super) String);
+
 /// The address from which a request came, as `host:port`; empty if it is not known.
 pub(super) fn peer_address<T>(request: &Request<T>) -> String {
+    if let Some(ForwardedFor(address)) = request.extensions().get() {
+        return address.clone();
+    }
     // A port that takes IPv6 and IPv4 sees addresses of the latter as ::ffff:10.0.0.9.
     let address = request.remote_addr().map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
     address.map(|address| address.to_string()).unwrap_or_default()
@@ -68,11 +75,7 @@ pub(super) fn session_stamp(id: Option<v1::WriteId>) -> Result<Option<SessionSta
             .help("read the document before retrying the write")
             .into());
     }
-    Ok(Some(SessionStamp {
-        session: SessionId(u128::from_be_bytes(session)),
-        sequence: id.sequence,
-        acknowledged_below: id.acknowledged_below,
-    }))
+    Ok(Some(SessionStamp::new(SessionId(u128::from_be_bytes(session)), id.sequence, id.acknowledged_below)))
 }
 
 /// Error: a key breaks a rule.
@@ -91,6 +94,11 @@ pub(super) fn consistency_from_wire(wire: i32) -> ReadConsistency {
         Ok(Consistency::Stale) => ReadConsistency::Stale,
         Ok(Consistency::Unspecified) | Err(_) => ReadConsistency::Auto,
     }
+}
+
+pub(super) fn format_from_wire(wire: i32) -> Result<DocumentFormat, Status> {
+    DocumentFormat::try_from(wire)
+        .map_err(|_| invalid("format", format!("{wire} is not a valid format; expected XML or JSON")))
 }
 
 /// The text of a document in the wanted format, and that format. Unspecified: the format in which the document was put.

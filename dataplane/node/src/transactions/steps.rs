@@ -81,6 +81,7 @@ impl Replicas {
                 self.propose_guarded(shard, group, token, step, (ticket, latches)).await
             }
             TxnCommand::Decide { .. }
+            | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
             | TxnCommand::Push { .. }
             | TxnCommand::Resolve { .. } => self.propose_guarded(shard, group, token, step, ()).await,

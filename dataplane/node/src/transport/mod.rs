@@ -3,16 +3,19 @@
 //! | file | what |
 //! |---|---|
 //! | `peers` | connections to other nodes |
+//! | `forward` | forwards the calls of a transaction to its coordinator |
 //! | `wire` | turns requests, answers and errors into messages and back |
 //! | `clock_group` | finds the leader of the clock group, which gives out timestamps |
 //!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
 mod clock_group;
+mod forward;
 mod peers;
 mod wire;
 
 pub use clock_group::ClockGroup;
+pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
 pub(crate) use wire::{
@@ -205,9 +208,9 @@ impl ShardTransport for NodeTransport {
         request: PageRequest<'_>,
         limit: Duration,
     ) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, after, count, read } = request;
+        let PageRequest { container, prefix, delimiter, after, count, read } = request;
         if node.name == self.own {
-            return with_limit(limit, self.replicas.list(shard, container, prefix, after, count, read)).await;
+            return with_limit(limit, self.replicas.list(shard, request)).await;
         }
         let limit = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
@@ -216,6 +219,7 @@ impl ShardTransport for NodeTransport {
             shard: shard.0,
             container: container.0,
             prefix: prefix.to_owned(),
+            delimiter: delimiter.to_owned(),
             after: after.unwrap_or_default().to_owned(),
             limit: count,
             read_timestamp,

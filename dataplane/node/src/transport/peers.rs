@@ -12,6 +12,7 @@ use crate::limits::{
 };
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_proto::internal::forward_service_client::ForwardServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_connection::connect_lazily;
@@ -43,11 +44,32 @@ impl Peers {
 
     /// For fragments and scans, which are spread over their connections in turn.
     pub(super) fn query_client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
-        let number = self.next_query.fetch_add(1, Ordering::Relaxed) % QUERY_CONNECTIONS_MAX;
-        self.connection(address, 2 + number)
+        self.connection(address, self.next_query_connection())
+    }
+
+    /// For forwarded calls of clients. Like fragments, they are cancelled whenever their clients go away.
+    pub(super) fn forward_client(&self, address: &str) -> Result<ForwardServiceClient<Channel>, TransportError> {
+        Ok(ForwardServiceClient::new(self.channel(address, self.next_query_connection())?)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// For pings, which must not queue behind the calls that they watch.
+    pub(super) fn ping_client(&self, address: &str) -> Result<ForwardServiceClient<Channel>, TransportError> {
+        self.channel(address, 1).map(ForwardServiceClient::new)
+    }
+
+    fn next_query_connection(&self) -> usize {
+        2 + self.next_query.fetch_add(1, Ordering::Relaxed) % QUERY_CONNECTIONS_MAX
     }
 
     fn connection(&self, address: &str, number: usize) -> Result<ShardServiceClient<Channel>, TransportError> {
+        Ok(ShardServiceClient::new(self.channel(address, number)?)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    fn channel(&self, address: &str, number: usize) -> Result<Channel, TransportError> {
         let mut channels = self.channels.lock();
         let key = (address.to_owned(), number);
         let encryption = *encryption::generation().borrow();
@@ -69,9 +91,7 @@ impl Peers {
                 channel
             }
         };
-        Ok(ShardServiceClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+        Ok(channel)
     }
 }
 

@@ -4,6 +4,7 @@ use crate::change::{Change, SessionStamp};
 use crate::encoding::{
     ENCODING, read_document, read_list, read_txn, write_document, write_documents, write_shards, write_txn,
 };
+use crate::outcome::Committed;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, ShardId, Timestamp, TxnId};
@@ -62,6 +63,10 @@ pub enum TxnCommand {
         /// Taken after every participant had prepared.
         commit_ts: Timestamp,
     },
+    /// [`Self::Decide`] for a transaction with a write id, whose anchor is the shard of that id. The entry that commits
+    /// the record also stores the answer. If the id already has an answer, the record is aborted instead, so at most one
+    /// of the transactions that share an id commits.
+    DecideOnce { txn: TxnId, commit: Committed, stamp: SessionStamp },
     /// On the anchor: aborts the record if it is pending and its deadline has passed at `now`, or if there is none. On
     /// another shard: a prepare that arrives later is refused, unless the transaction has prepared or ended there
     /// already.
@@ -138,6 +143,7 @@ impl TxnCommand {
             Self::Prepare { txn, .. }
             | Self::CommitOnePhase { txn, .. }
             | Self::Decide { txn, .. }
+            | Self::DecideOnce { txn, .. }
             | Self::Abort { txn, .. }
             | Self::Push { txn, .. }
             | Self::Resolve { txn, .. } => Some(*txn),
@@ -151,7 +157,7 @@ impl TxnCommand {
         match self {
             Self::Prepare { .. } => "prepare",
             Self::CommitOnePhase { .. } => "commit",
-            Self::Decide { .. } => "decide",
+            Self::Decide { .. } | Self::DecideOnce { .. } => "decide",
             Self::Abort { .. } => "abort",
             Self::Push { .. } => "push",
             Self::Resolve { .. } => "resolve",
@@ -177,6 +183,9 @@ impl TxnCommand {
                 write_txn(writer.u8(6), *txn).u64(commit_ts.map_or(0, |commit_ts| commit_ts.0)).u8(u8::from(*last))
             }
             Self::Forget { below } => writer.u8(7).u64(below.0),
+            Self::DecideOnce { txn, commit, stamp } => {
+                SessionStamp::write_last(Some(*stamp), commit.write(write_txn(writer.u8(8), *txn)))
+            }
         }
     }
 
@@ -207,6 +216,11 @@ impl TxnCommand {
                 Self::Resolve { txn, commit_ts: (at != 0).then_some(Timestamp(at)), last: reader.u8()? != 0 }
             }
             7 => Self::Forget { below: Timestamp(reader.u64()?) },
+            8 => Self::DecideOnce {
+                txn: read_txn(reader)?,
+                commit: Committed::read(reader)?,
+                stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
+            },
             kind => return Err(KvError::damaged("command", format!("unknown transaction step {kind}"))),
         })
     }

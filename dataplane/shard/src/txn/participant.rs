@@ -6,7 +6,7 @@
 
 use crate::change::{Change, SessionStamp};
 use crate::meta::raise_last_commit;
-use crate::outcome::{Outcome, Refusal, Written};
+use crate::outcome::{Committed, Outcome, Refusal, Written};
 use crate::session;
 use crate::txn::command::{Intent, ReadSet, TxnCommand};
 use crate::txn::lock::{self, Lock};
@@ -37,6 +37,9 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
         TxnCommand::Decide { txn, commit_ts } => {
             let status = record::change(overlay, shard, *txn, RecordChange::Commit(*commit_ts))?;
             Ok(Outcome::Transaction(status))
+        }
+        TxnCommand::DecideOnce { txn, commit, stamp } => {
+            decide_once(overlay, shard, *txn, commit, stamp).map(Outcome::Transaction)
         }
         TxnCommand::Abort { txn, now } => abort(overlay, shard, *txn, *now),
         TxnCommand::Push { txn, min_commit_ts } => {
@@ -207,6 +210,27 @@ fn commit_one_phase(
     store_answer(overlay, shard, stamp, commit_ts, written)?;
     ParticipantState::Finished { commit_ts: Some(commit_ts) }.store(overlay, shard, txn);
     Ok(Outcome::Transaction(TxnStatus::Committed { commit_ts }))
+}
+
+fn decide_once(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    txn: TxnId,
+    commit: &Committed,
+    stamp: &SessionStamp,
+) -> Result<TxnStatus, KvError> {
+    let (before, _) = record::status(overlay, shard, txn)?;
+    if !matches!(before, TxnStatus::Pending { .. }) {
+        return Ok(before);
+    }
+    if session::earlier_answer(overlay, shard, stamp)?.is_some() {
+        return record::change(overlay, shard, txn, RecordChange::Abort { now: Timestamp::MAX });
+    }
+    let after = record::change(overlay, shard, txn, RecordChange::Commit(commit.commit_ts))?;
+    if matches!(after, TxnStatus::Committed { .. }) {
+        session::store_answer(overlay, shard, stamp, commit.commit_ts, &Outcome::Committed(commit.clone()))?;
+    }
+    Ok(after)
 }
 
 fn abort(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId, now: Timestamp) -> Result<Outcome, KvError> {

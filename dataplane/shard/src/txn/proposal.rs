@@ -46,9 +46,11 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
             Ok(refusal.map(|refusal| format!("its locks have changed: {refusal:?}")))
         }
         // These steps are checked against the record while they are applied.
-        TxnCommand::Decide { .. } | TxnCommand::Abort { .. } | TxnCommand::Push { .. } | TxnCommand::Forget { .. } => {
-            Ok(None)
-        }
+        TxnCommand::Decide { .. }
+        | TxnCommand::DecideOnce { .. }
+        | TxnCommand::Abort { .. }
+        | TxnCommand::Push { .. }
+        | TxnCommand::Forget { .. } => Ok(None),
     }
 }
 

@@ -453,6 +453,7 @@ impl World {
             Outcome::Written { commit_ts, .. } => format!("written at {}", commit_ts.0),
             Outcome::Refused(refusal) => self.show_refusal(refusal),
             Outcome::Transaction(status) => show_status(*status),
+            Outcome::Committed(commit) => format!("recorded commit at {}", commit.commit_ts.0),
             Outcome::Done => "done".to_owned(),
         }
     }

@@ -9,12 +9,15 @@ use crate::function::Function;
 use crate::item::Item;
 use crate::limits::INDENTED_LEVELS_MAX;
 use crate::sequence::Sequence;
+use crate::tree::NodeKind;
 use hashbrown::HashSet;
 
 /// Parts of a nested value that still have to be written. A stack of them replaces recursion.
 enum Todo {
     /// A value, and the number of arrays and maps around it.
     Value(Sequence, usize),
+    /// The remaining items of a sequence that is written as an array. One at a time, because a range can be very long.
+    Items { all: Sequence, next: usize, depth: usize },
     /// The beginning of a member: a comma unless it is the first, and a new line.
     Member { is_first: bool, depth: usize },
     /// The name of a member, with its colon.
@@ -42,6 +45,11 @@ pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &Query
             Todo::Value(value, depth) => match value.len() {
                 0 => writer.out.push_str("null"),
                 1 => writer.item(&value.first().unwrap_or(Item::integer(0)), depth)?,
+                _ if parameters.is_auto => {
+                    writer.out.push('[');
+                    writer.todo.push(Todo::End { bracket: ']', is_empty: false, depth });
+                    writer.todo.push(Todo::Items { all: value, next: 0, depth: depth + 1 });
+                }
                 _ => {
                     return Err(fail(
                         "SERE0023",
@@ -49,6 +57,13 @@ pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &Query
                     ));
                 }
             },
+            Todo::Items { all, next, depth } => {
+                if let Some(item) = all.get(next) {
+                    writer.todo.push(Todo::Items { all, next: next + 1, depth });
+                    writer.todo.push(Todo::Value(Sequence::One(item), depth));
+                    writer.todo.push(Todo::Member { is_first: next == 0, depth });
+                }
+            }
             Todo::Member { is_first, depth } => {
                 if !is_first {
                     writer.out.push(',');
@@ -120,6 +135,11 @@ impl Writer<'_> {
                 self.budget.write_text(value, &mut self.out)?;
             }
             Item::Atomic(value) => self.string(&value.to_str())?,
+            Item::Node(node)
+                if self.parameters.is_auto && matches!(node.kind(), NodeKind::Attribute | NodeKind::Text) =>
+            {
+                self.string(node.string_value())?;
+            }
             Item::Node(node) => {
                 let method = self.parameters.json_node_output_method;
                 let method = if matches!(method, Method::Json | Method::Adaptive) { Method::Xml } else { method };

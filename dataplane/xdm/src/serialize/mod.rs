@@ -7,9 +7,11 @@
 //!                                     └─► adaptive.rs
 //! ```
 //!
-//! `xml.rs` writes events without any parameters, for documents that the store returns.
+//! `xml.rs` writes events without any parameters, for documents that the store returns. `auto.rs` chooses a method
+//! for each item.
 
 mod adaptive;
+pub mod auto;
 mod encoding;
 mod html;
 mod json;

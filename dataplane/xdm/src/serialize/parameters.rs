@@ -59,6 +59,8 @@ pub struct Parameters {
     pub character_map: HashMap<char, Str>,
     pub allow_duplicate_names: bool,
     pub json_node_output_method: Method,
+    /// Not a standard parameter, and no query can set it: the host writes each item with [`super::auto::item`].
+    pub is_auto: bool,
 }
 
 impl Default for Parameters {
@@ -85,6 +87,7 @@ impl Default for Parameters {
             character_map: HashMap::new(),
             allow_duplicate_names: false,
             json_node_output_method: Method::Xml,
+            is_auto: false,
         }
     }
 }

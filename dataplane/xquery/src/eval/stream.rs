@@ -23,6 +23,8 @@ pub(super) struct Output<'a> {
     after_atomic: bool,
     /// Set if the reader wants each item by itself. Then the writer has one item at most.
     receiver: Option<Receiver<'a>>,
+    /// The receiver writes atomic values and text nodes itself, because it does not want them escaped.
+    is_auto: bool,
 }
 
 /// Whether the parameters need nothing but the markup itself.
@@ -59,7 +61,8 @@ pub(crate) fn produce(
     receiver: Receiver<'_>,
 ) -> Result<()> {
     if is_plain(parameters) && parameters.check().is_ok() {
-        return write(program, dynamic, Output { receiver: Some(receiver), ..Output::default() }).map(drop);
+        let output = Output { receiver: Some(receiver), is_auto: parameters.is_auto, ..Output::default() };
+        return write(program, dynamic, output).map(drop);
     }
     for item in &super::run(program, dynamic)?.0 {
         dynamic.budget.charge(1)?;
@@ -153,7 +156,8 @@ impl Output<'_> {
         for item in value {
             budget.charge(1)?;
             let is_simple = match &item {
-                Item::Atomic(_) => true,
+                Item::Atomic(_) => !self.is_auto,
+                Item::Node(node) if node.kind() == NodeKind::Text => !self.is_auto,
                 Item::Node(node) => !matches!(node.kind(), NodeKind::Document | NodeKind::Attribute),
                 Item::Function(_) => false,
             };

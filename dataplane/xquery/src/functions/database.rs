@@ -1,11 +1,12 @@
-//! `dbxml:metadata`: metadata that the database has for a document, as in Berkeley DB XML.
+//! `dbxml:metadata`: metadata that the database has for a document, as in Berkeley DB XML. `dbxml:http`: error codes
+//! that stand for HTTP statuses.
 
 use super::args::{Args, node_or_context};
 use super::signature::{Depends, FunctionEntry, fun, function};
 use crate::context::{DATABASE_NAMESPACE, SLEEPYCAT_NAMESPACE};
 use crate::eval::CallContext;
-use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Atomic, Function, Item, Map, Sequence};
+use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::{Atomic, Function, Item, Map, QName, Sequence};
 
 pub(super) const TABLE: &[FunctionEntry] = &[
     function(DATABASE_NAMESPACE, "metadata", VALUE, "xs:anyAtomicType?", value),
@@ -13,6 +14,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     function(SLEEPYCAT_NAMESPACE, "metadata", VALUE, "xs:anyAtomicType?", value),
     function(SLEEPYCAT_NAMESPACE, "metadata", &["item()"], "item()?", value_or_all).depends(Depends::Focus),
     fun("doc-metadata", VALUE, "xs:anyAtomicType?", value),
+    function(DATABASE_NAMESPACE, "http", &["xs:integer"], "xs:QName", http),
 ];
 
 const VALUE: &[&str] = &["node()?", "xs:string"];
@@ -36,4 +38,11 @@ fn value_or_all(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
     }
     let (node, key) = (node_or_context(ctx, &args, 1)?, args.text_or_empty(0)?);
     Ok(node.and_then(|node| node.tree.facts()?.get(&key)).into())
+}
+
+/// The error code with which a stored endpoint responds with a status, such as `dbxml:HTTP404`.
+fn http(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let status = Args::new(args).integer(0)?.filter(|status| (400..600).contains(status));
+    let status = status.ok_or_else(|| fail("FORG0001", "dbxml:http expects a status from 400 to 599"))?;
+    Ok(Atomic::from(QName::new("dbxml", DATABASE_NAMESPACE, format!("HTTP{status}"))).into())
 }

@@ -118,7 +118,7 @@ impl Clients {
             for key in 0..KEYS_PER_WRITER {
                 sequence += 1;
                 let name = register_name(writer, key);
-                let stamp = SessionStamp { session, sequence, acknowledged_below: sequence };
+                let stamp = SessionStamp::new(session, sequence, sequence);
                 self.registers.begun(&name, value);
                 let invoked = self.calls.begin();
                 match self.put(&mut dice, &name, value, None, stamp).await {
@@ -162,7 +162,7 @@ impl Clients {
             };
             let value = value.unwrap_or(0);
             self.calls.answered(&name, invoked, Op::Read(value));
-            let stamp = SessionStamp { session, sequence, acknowledged_below: sequence };
+            let stamp = SessionStamp::new(session, sequence, sequence);
             self.counters.begun(number);
             let (invoked, added) = (self.calls.begin(), Op::Cas(value, value + 1, true));
             match self.put(&mut dice, &name, value + 1, Some(version), stamp).await {

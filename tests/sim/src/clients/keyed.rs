@@ -80,7 +80,7 @@ impl Clients {
                 self.pause(dice).await;
                 continue;
             };
-            let stamp = SessionStamp { session, sequence: *sequence, acknowledged_below: *sequence };
+            let stamp = SessionStamp::new(session, *sequence, *sequence);
             let write = async {
                 let Some(xml) = &xml else {
                     let (_, version) =

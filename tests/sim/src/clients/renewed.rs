@@ -81,7 +81,7 @@ impl Clients {
             }
             for number in 0..DOCUMENTS {
                 sequence += 1;
-                let stamp = SessionStamp { session, sequence, acknowledged_below: sequence };
+                let stamp = SessionStamp::new(session, sequence, sequence);
                 let put = |coordinator: Coordinator| async move {
                     let (name, content) = (name(number), format!("<v>{life}</v>"));
                     let request = PutRequest {

@@ -177,10 +177,14 @@ impl ShardTransport for Links {
         request: PageRequest<'_>,
         limit: Duration,
     ) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, after, count, read } = request;
+        let PageRequest { container, prefix, delimiter, after, count, read } = request;
+        let delimiter = delimiter.to_owned();
         let (prefix, after) = (prefix.to_owned(), after.map(str::to_owned));
         let list = move |replicas: Arc<Replicas>, _| async move {
-            replicas.list(shard, container, &prefix, after.as_deref(), count, read).await
+            let after = after.as_deref();
+            replicas
+                .list(shard, PageRequest { container, prefix: &prefix, delimiter: &delimiter, after, count, read })
+                .await
         };
         self.ask(&node.name, limit, list).await
     }

@@ -62,7 +62,7 @@ fn a_late_message_cannot_commit_a_refused_transaction() {
 fn a_late_message_cannot_apply_a_refused_put() {
     with_cluster(|world| async move {
         let write = |node: usize, content: &'static str, sequence| {
-            let stamp = SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 };
+            let stamp = SessionStamp::new(SessionId(7), sequence, 1);
             let (coordinator, put) = (coordinator(&world, node), put(CONTAINER, "a.xml", content, true));
             async move { coordinator.put_document(PutRequest { stamp: Some(stamp), ..put }, SHORT).await }
         };
@@ -88,7 +88,7 @@ fn retries_of_a_write_in_flight_are_not_logged_again() {
         const ATTEMPTS: u64 = 20;
         let here = &coordinator(&world, 1);
         let write = |sequence| {
-            let stamp = Some(SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 });
+            let stamp = Some(SessionStamp::new(SessionId(7), sequence, 1));
             here.put_document(PutRequest { stamp, ..put(CONTAINER, "a.xml", "<a/>", true) }, LIMIT)
         };
         eventually(|| async { write(1).await.ok() }).await;
@@ -133,7 +133,7 @@ fn a_partitioned_node_rejects_writes_to_every_shard_within_a_second() {
 fn a_put_waits_for_a_lock_and_happens_once() {
     with_cluster(|world| async move {
         let write = |node: usize, sequence| {
-            let stamp = SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 };
+            let stamp = SessionStamp::new(SessionId(7), sequence, 1);
             let (coordinator, put) = (coordinator(&world, node), put(CONTAINER, "a.xml", "<a/>", true));
             async move { coordinator.put_document(PutRequest { stamp: Some(stamp), ..put }, LIMIT).await }
         };
@@ -196,7 +196,7 @@ fn a_keyed_put_is_not_called_refused_when_quorums_are_lost() {
         let (here, map) = (coordinator(&world, 1), world.map());
         let keyed = map.containers.iter().find(|known| known.is_keyed()).unwrap();
         let write = |sequence| {
-            let stamp = Some(SessionStamp { session: SessionId(7), sequence, acknowledged_below: 1 });
+            let stamp = Some(SessionStamp::new(SessionId(7), sequence, 1));
             let put = put(keyed.name.as_str(), "a.xml", "<d key='k'>1</d>", true);
             here.put_document(PutRequest { stamp, ..put }, LIMIT)
         };

@@ -1,7 +1,7 @@
 //! Containers that are deleted and created again, while some nodes still have an old map.
 
 use super::{LIMIT, ask, coordinator, eventually, put, text, with_cluster};
-use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, DeleteRequest, Isolation, ReadConsistency};
 use phoenixmldb_sim::world::MAP_DELAY_MS_MAX;
 use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, ShardId};
 use std::time::Duration;
@@ -90,7 +90,8 @@ fn a_transaction_never_mixes_containers_of_the_same_name() {
         create("later").await.unwrap();
         assert_container_not_found(here.get_in(txn, "c", "a.xml", LIMIT).await);
         assert_container_not_found(here.put_in(txn, put("c", "a.xml", "<old/>", true), LIMIT).await);
-        assert_container_not_found(here.delete_in(txn, "c", "a.xml", true, None, LIMIT).await);
+        let delete = DeleteRequest { container: "c", name: "a.xml", if_version: None, if_exists: true, stamp: None };
+        assert_container_not_found(here.delete_in(txn, delete, LIMIT).await);
         assert_container_not_found(ask(&here, txn, "count(collection('c'))").await);
         assert_container_not_found(ask(&here, txn, "doc('c/a.xml')").await);
         // Containers that were created later had no documents when the transaction began.

@@ -1,0 +1,30 @@
+//! Compiles a module without running it, for clients that store modules and endpoints.
+
+use crate::coordinator::Coordinator;
+use crate::error::{CoordinatorError, engine_error};
+use crate::limits::QUERY_BYTES_MAX;
+use crate::query::evaluate::run_engine;
+use crate::query::plan::with_line_ends;
+use crate::query::request::QueryRequest;
+use phoenixmldb_types::boxed;
+use phoenixmldb_xquery::interface::Interface;
+use std::time::Duration;
+use tokio::time::Instant;
+
+impl Coordinator {
+    /// Describes a main or library module. Errors: its static errors, and those of the stored modules that it imports.
+    #[boxed]
+    pub async fn compile_module(&self, text: String, limit: Duration) -> Result<Interface, CoordinatorError> {
+        if text.len() > QUERY_BYTES_MAX {
+            return Err(CoordinatorError::TooLarge { what: "the module", bytes: text.len(), max: QUERY_BYTES_MAX });
+        }
+        let slot = self.queries().admit()?;
+        let request = with_line_ends(QueryRequest { text, ..QueryRequest::default() });
+        let modules = self.modules(&request, Instant::now() + limit);
+        run_engine(move || {
+            let _slot = slot;
+            Interface::of(&request.text, &modules).map_err(|error| engine_error(&error, &request.text, None))
+        })
+        .await?
+    }
+}

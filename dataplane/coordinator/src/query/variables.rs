@@ -1,0 +1,48 @@
+//! The values of external variables, from the types and texts that clients send.
+
+use crate::blocking::run_blocking;
+use crate::query::request::QueryRequest;
+use crate::shards::items::value_from_wire;
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Item, QName, Sequence};
+use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
+use std::sync::Arc;
+
+/// One item of a variable as a client sends it.
+#[derive(Clone, Copy, Debug)]
+pub struct Value<'a> {
+    /// An atomic type, `document-node()`, `element()` or `json`. Empty for a string.
+    pub type_name: &'a str,
+    pub text: &'a str,
+}
+
+impl Value<'_> {
+    fn parse(self) -> Result<Sequence> {
+        // The standard functions define the conversions, and already limit nesting and entity expansion.
+        let conversion = match self.type_name {
+            "document-node()" => "parse-xml(.)",
+            "element()" => "parse-xml(.)/*",
+            "json" => "parse-json(.)",
+            atomic => return Ok(value_from_wire(atomic, self.text)?.into()),
+        };
+        let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));
+        context.context_item = Some(Item::string(self.text.trim_start_matches('\u{feff}')));
+        Query::compile(conversion, &Options::default(), &NoResolver)?.run(&context)
+    }
+}
+
+impl QueryRequest {
+    /// Binds an external variable. Error: a type is unknown, or a text is not valid for its type.
+    pub fn bind(&mut self, name: QName, values: &[Value<'_>]) -> Result<()> {
+        let bytes = values.iter().map(|value| value.text.len()).sum();
+        let parsed: Vec<Sequence> =
+            run_blocking(bytes, || values.iter().map(|value| value.parse()).collect::<Result<_>>())?;
+        let items: Vec<Item> = parsed.iter().flat_map(Sequence::iter).collect();
+        match items.iter().map(|item| item.as_atomic().cloned()).collect() {
+            Some(atomic) => self.variables.push((name, atomic)),
+            None => self.structured_variables.push((name, Sequence::from(items))),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,278 @@
+//! `TransactionService` on the client port. A call for a transaction of another node is forwarded there, so clients
+//! need no affinity behind a load balancer.
+//!
+//! | call | if that node is unreachable |
+//! |---|---|
+//! | `GetTransaction` | the shards are asked |
+//! | `CommitTransaction` | the transaction is settled on the shards: it has committed, or it is aborted now |
+//! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
+//! | all others | `NOT_LEADER` with that node's address, which the client may be able to reach |
+//!
+//! A node of an earlier release accepts no forwarded calls, so its clients always get `NOT_LEADER`.
+
+use super::transaction_id::TransactionId;
+use super::transactions::{ExecuteStream, TransactionRpc};
+use super::wire::{for_caller, peer_address};
+use crate::error::status;
+use crate::metrics::counters::Method;
+use crate::transport::{ForwardFailure, Forwarder};
+use futures::StreamExt;
+use phoenixmldb_access::Call;
+use phoenixmldb_coordinator::CoordinatorError;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse};
+use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
+use phoenixmldb_proto::v1::{
+    BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
+    GetTransactionRequest, GetTransactionResponse, ListTransactionsRequest, ListTransactionsResponse,
+    RollbackTransactionRequest, RollbackTransactionResponse, TransactionDeleteRequest, TransactionDeleteResponse,
+    TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
+    TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
+};
+use phoenixmldb_types::{Code, MapNode, TxnHandle};
+use prost::Message;
+use tonic::{Request, Response, Status};
+
+type Answer<T> = Result<Response<T>, Status>;
+
+pub(crate) struct ForwardingRpc {
+    local: TransactionRpc,
+    forwarder: Forwarder,
+}
+
+/// A transaction that another member of the cluster coordinates.
+struct Remote {
+    handle: TxnHandle,
+    node: MapNode,
+}
+
+fn envelope<T: Message>(method: &str, request: &Request<T>, call: &Call) -> ForwardedRequest {
+    let timeout = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok());
+    ForwardedRequest {
+        context: None,
+        method: method.to_owned(),
+        request: request.get_ref().encode_to_vec().into(),
+        user: call.caller.user.clone(),
+        timeout: timeout.unwrap_or_default().to_owned(),
+        client_address: peer_address(request),
+    }
+}
+
+/// The coordinator's response or error.
+fn unpack<T: Message + Default>(response: ForwardedResponse, call: &Call) -> Result<T, Status> {
+    response.audited_names.iter().for_each(|name| call.note(name));
+    if let Some(error) = response.error {
+        return Err(Status::with_details(error.code.into(), error.message, error.details));
+    }
+    T::decode(response.response).map_err(|error| {
+        status(CoordinatorError::Internal { what: "decoding a forwarded response", reason: error.to_string() })
+    })
+}
+
+impl ForwardingRpc {
+    pub(crate) fn new(local: TransactionRpc, forwarder: Forwarder) -> Self {
+        Self { local, forwarder }
+    }
+
+    /// `None` if this node has to answer, which includes malformed ids and those of removed nodes.
+    fn remote(&self, transaction_id: &str) -> Option<Remote> {
+        let id = TransactionId::parse(transaction_id).ok()?;
+        let router = self.local.coordinator.router();
+        let name = id.node.filter(|node| node != router.own())?;
+        Some(Remote { handle: id.handle, node: router.map().ok()?.node(&name)?.clone() })
+    }
+
+    fn redirect(&self, remote: &Remote) -> Status {
+        self.local.elsewhere(remote.handle, &remote.node.name)
+    }
+
+    /// The authenticated call. A request that has not passed the gate is never forwarded.
+    fn call_of<T>(&self, request: &Request<T>) -> Result<Call, Status> {
+        Ok(for_caller(&self.local.coordinator, request)?.call().clone())
+    }
+
+    /// The outer error means that the coordinator did not answer.
+    async fn forward<T: Message, U: Message + Default>(
+        &self,
+        remote: &Remote,
+        method: &str,
+        request: &Request<T>,
+    ) -> Result<Answer<U>, ForwardFailure> {
+        let call = match self.call_of(request) {
+            Ok(call) => call,
+            Err(error) => return Ok(Err(error)),
+        };
+        let response = Box::pin(self.forwarder.call(&remote.node, envelope(method, request, &call))).await?;
+        Ok(unpack(response, &call).map(Response::new))
+    }
+
+    async fn forward_or_redirect<T: Message, U: Message + Default>(
+        &self,
+        remote: &Remote,
+        method: &str,
+        request: &Request<T>,
+    ) -> Answer<U> {
+        self.forward(remote, method, request).await.unwrap_or_else(|_| Err(self.redirect(remote)))
+    }
+
+    async fn forward_put(
+        &self,
+        remote: &Remote,
+        request: &Request<TransactionPutRequest>,
+    ) -> Answer<TransactionPutResponse> {
+        // The request, and its copies in the envelope and in the send buffer.
+        let _reservation = self.local.counters.reserve_put_memory(3 * request.get_ref().content.len() as u64)?;
+        self.forward_or_redirect(remote, "TransactionPut", request).await
+    }
+
+    async fn execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
+        let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
+            return self.local.execute(request).await.map(Response::new);
+        };
+        let call = self.call_of(&request)?;
+        let redirect = self.redirect(&remote);
+        let is_repeatable = request.get_ref().write_id.is_some();
+        let name = remote.node.name.clone();
+        let failed = move |failure: ForwardFailure| match failure {
+            ForwardFailure::Lost(reason) if !is_repeatable => {
+                let message = format!("the query may have run on {name}, which coordinates the transaction: {reason}");
+                PublicError::new(Code::OutcomeUnknown, message).help("roll back and retry the transaction").into()
+            }
+            ForwardFailure::Lost(_) | ForwardFailure::Unreachable | ForwardFailure::Unsupported => redirect.clone(),
+        };
+        let envelope = envelope("TransactionExecute", &request, &call);
+        let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
+        // The first message says whether the query has started, so that a rejection is not reported in the stream.
+        let started = responses.next().await.unwrap_or_else(|| Err(ForwardFailure::Lost("no response".to_owned())));
+        unpack::<()>(started.map_err(&failed)?, &call)?;
+        Ok(Response::new(responses.map(move |response| unpack(response.map_err(&failed)?, &call)).boxed()))
+    }
+
+    async fn commit(&self, request: Request<CommitTransactionRequest>) -> Answer<CommitTransactionResponse> {
+        let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
+            return self.local.commit(request).await;
+        };
+        let unsettled = match self.forward(&remote, "CommitTransaction", &request).await {
+            Ok(answer) => return answer,
+            Err(ForwardFailure::Unsupported) => return Err(self.redirect(&remote)),
+            Err(ForwardFailure::Unreachable) => self.redirect(&remote),
+            Err(ForwardFailure::Lost(reason)) => {
+                let reason = format!("its coordinator {} did not respond: {reason}", remote.node.name);
+                status(CoordinatorError::TransactionUnknown { txn: remote.handle, reason })
+            }
+        };
+        let settle =
+            request.map(|commit| GetTransactionRequest { transaction_id: commit.transaction_id, settle: true });
+        match self.local.show(settle).await.ok().and_then(|settled| settled.into_inner().transaction) {
+            Some(info) if info.state == "committed" => Ok(Response::new(CommitTransactionResponse {
+                commit_timestamp: info.commit_timestamp,
+                shards: info.shards.len() as u32,
+                ..CommitTransactionResponse::default()
+            })),
+            Some(info) if info.state == "aborted" => {
+                let reason = format!("its coordinator {} is unreachable", remote.node.name);
+                Err(status(CoordinatorError::TransactionAborted { txn: remote.handle, reason }))
+            }
+            Some(_) | None => Err(unsettled),
+        }
+    }
+
+    async fn show(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
+        if let Some(remote) = self.remote(&request.get_ref().transaction_id) {
+            match self.forward(&remote, "GetTransaction", &request).await {
+                Ok(answer) => return answer,
+                Err(ForwardFailure::Unsupported) => return Err(self.redirect(&remote)),
+                Err(ForwardFailure::Unreachable | ForwardFailure::Lost(_)) => {}
+            }
+        }
+        self.local.show(request).await
+    }
+}
+
+#[tonic::async_trait]
+impl TransactionService for ForwardingRpc {
+    type TransactionExecuteStream = ExecuteStream;
+
+    async fn begin_transaction(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
+        self.local.counters.observe(Method::Transaction, self.local.begin(request)).await
+    }
+
+    async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
+        let answer = async {
+            match self.remote(&request.get_ref().transaction_id) {
+                Some(remote) => self.forward_or_redirect(&remote, "TransactionGet", &request).await,
+                None => self.local.get(request).await,
+            }
+        };
+        self.local.counters.observe(Method::Get, answer).await
+    }
+
+    async fn transaction_put(&self, request: Request<TransactionPutRequest>) -> Answer<TransactionPutResponse> {
+        let answer = async {
+            match self.remote(&request.get_ref().transaction_id) {
+                Some(remote) => self.forward_put(&remote, &request).await,
+                None => self.local.put(request).await,
+            }
+        };
+        self.local.counters.observe(Method::Put, answer).await
+    }
+
+    async fn transaction_set_metadata(
+        &self,
+        request: Request<TransactionSetMetadataRequest>,
+    ) -> Answer<TransactionSetMetadataResponse> {
+        let answer = async {
+            match self.remote(&request.get_ref().transaction_id) {
+                Some(remote) => self.forward_or_redirect(&remote, "TransactionSetMetadata", &request).await,
+                None => self.local.set_metadata(request).await,
+            }
+        };
+        self.local.counters.observe(Method::Put, answer).await
+    }
+
+    async fn transaction_delete(
+        &self,
+        request: Request<TransactionDeleteRequest>,
+    ) -> Answer<TransactionDeleteResponse> {
+        let answer = async {
+            match self.remote(&request.get_ref().transaction_id) {
+                Some(remote) => self.forward_or_redirect(&remote, "TransactionDelete", &request).await,
+                None => self.local.delete(request).await,
+            }
+        };
+        self.local.counters.observe(Method::Delete, answer).await
+    }
+
+    async fn rollback_transaction(
+        &self,
+        request: Request<RollbackTransactionRequest>,
+    ) -> Answer<RollbackTransactionResponse> {
+        let answer = async {
+            match self.remote(&request.get_ref().transaction_id) {
+                Some(remote) => self.forward_or_redirect(&remote, "RollbackTransaction", &request).await,
+                None => self.local.rollback(request).await,
+            }
+        };
+        self.local.counters.observe(Method::Transaction, answer).await
+    }
+
+    async fn transaction_execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
+        // Counts the time until the stream starts. The rest depends on how fast the client reads.
+        self.local.counters.observe(Method::Query, self.execute(request)).await
+    }
+
+    async fn commit_transaction(
+        &self,
+        request: Request<CommitTransactionRequest>,
+    ) -> Answer<CommitTransactionResponse> {
+        self.local.counters.observe(Method::Commit, self.commit(request)).await
+    }
+
+    async fn get_transaction(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
+        self.local.counters.observe(Method::Transaction, self.show(request)).await
+    }
+
+    async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Answer<ListTransactionsResponse> {
+        self.local.counters.observe(Method::Transaction, self.local.list(request)).await
+    }
+}
