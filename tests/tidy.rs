@@ -49,7 +49,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("client", &["proto", "tls", "types"]),
     ("backup", &["types"]),
     ("drills", &["client", "types"]),
-    ("server", &["node", "process", "proto", "types", "usage"]),
+    ("http", &["proto", "status", "types", "xdm"]),
+    ("server", &["http", "node", "process", "proto", "types", "usage"]),
     ("status", &["client", "drills"]),
     ("local", &["client", "status"]),
     ("tui", &["client", "status", "types", "usage"]),
@@ -63,7 +64,7 @@ const BORDERS: &[(&str, &[&str])] = &[
     ("ratatui", &["tui"]),
     ("crossterm", &["tui"]),
     ("rustls", &["tls"]),
-    ("tonic", &["proto", "raft", "controller", "process", "node", "server", "client", "cli", "tui"]),
+    ("tonic", &["proto", "raft", "controller", "process", "node", "http", "server", "client", "cli", "tui"]),
 ];
 
 /// Circles of imports between the files of a crate that may stay, each with its reason. A name stands for a file or a whole

@@ -10,6 +10,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | [`status`] | errors as a gRPC status, and back |
+//! | [`problem`] | errors as an HTTP problem document |
 //! | [`call_outcome`] | whether a failed call may have been carried out |
 //! | [`deadline`] | how long a caller waits |
 //! | `json` | 64-bit timestamps in JSON |
@@ -44,6 +45,7 @@ pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 pub mod call_outcome;
 pub mod deadline;
 mod json;
+pub mod problem;
 pub mod status;
 
 #[doc(hidden)] // the old path

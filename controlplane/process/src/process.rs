@@ -21,8 +21,10 @@ use crate::hand_over::hand_over_in_maintenance;
 use crate::limits::{FINISH_MS_MAX, FINISH_PEERS_MS_MIN, HAND_OVER_MS_MAX, SHUTDOWN_RESERVE_MS_MAX};
 use crate::metrics;
 use crate::ports::advertise::{advertised, is_loopback};
-use crate::ports::health;
-use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, listing, routes, wrong_port};
+use crate::ports::browsers::{BrowserGuard, host_of};
+use crate::ports::dispatch::{Dispatcher, GrpcServices, HttpHandler, dispatch};
+use crate::ports::health::{self, DataNodes};
+use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
 use crate::ports::port::{Port, Users};
 use crate::raft_settings::{follow_settings, tuning};
 use crate::readiness::Readiness;
@@ -39,6 +41,7 @@ use crate::security::user_reset;
 use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
+use phoenixmldb_access::Call;
 use phoenixmldb_controller::membership::{Member, Membership};
 use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
@@ -59,6 +62,23 @@ use tonic::service::RoutesBuilder;
 
 /// Why a stopping node is not ready.
 const STOPPING: &str = "shutting down";
+
+/// What the data role adds to a process. These are trait objects because a generic function would be compiled again, with
+/// every service, in each binary.
+pub struct DataRole<'a> {
+    pub metrics: MoreMetrics,
+    pub add_client_services: &'a dyn Fn(&mut RoutesBuilder),
+    pub add_peer_services: &'a dyn Fn(&mut RoutesBuilder),
+    pub http_api: Option<fn(GrpcServices) -> HttpHandler>,
+}
+
+impl DataRole<'_> {
+    /// For a node that is only a controller.
+    #[must_use]
+    pub fn absent() -> Self {
+        Self { metrics: Arc::new(Vec::new), add_client_services: &|_| {}, add_peer_services: &|_| {}, http_api: None }
+    }
+}
 
 /// A node whose ports are open.
 pub struct Process {
@@ -318,16 +338,13 @@ impl Process {
         Ok(link.with_security(self.security.clone()))
     }
 
-    /// Serves everything on both ports. The last three parameters are the metrics and the services of the data role.
-    /// They are trait objects because a generic function would be compiled again, with every service, in each binary.
+    /// Serves everything on both ports.
     pub fn serve(
         &self,
         groups: &Arc<Groups>,
         controller: OwnController,
         link: &Link,
-        more: MoreMetrics,
-        add_client: &dyn Fn(&mut RoutesBuilder),
-        add_peer: &dyn Fn(&mut RoutesBuilder),
+        data_role: DataRole<'_>,
     ) -> Result<View, StartError> {
         let mut peer = RoutesBuilder::default();
         peer.add_service(rpc::raft_service(groups.clone()));
@@ -350,7 +367,7 @@ impl Process {
         peer.add_service(ControlServiceServer::new(control));
         let relayed_metrics = MetricsRpc::new(self.own.raft_id);
         peer.add_service(relayed_metrics.service());
-        add_peer(&mut peer);
+        (data_role.add_peer_services)(&mut peer);
         self.peer_port.serve(peer.routes().prepare().into_axum_router().fallback(wrong_port));
 
         let view = View::new(self.own.name.clone(), link.client().clone(), link.map(), self.config.clock.clone());
@@ -359,7 +376,7 @@ impl Process {
         client.add_service(ClusterServiceServer::new(AdminRpc::new(view.clone())));
         client.add_service(AccessServiceServer::new(AccessRpc::new(view.clone(), self.config.clock.clone())));
         health::add(&mut client, self.config.data_role, &self.readiness)?;
-        add_client(&mut client);
+        (data_role.add_client_services)(&mut client);
         let (security, given) = (self.security.clone(), self.config.access.clone());
         let gate = Gate::new(&self.config, link.map(), self.dir.path(), security.clone());
         if let Some(given) = given {
@@ -369,6 +386,7 @@ impl Process {
         let (counted, control) = (gate.clone(), link.client().clone());
         let (own, readiness, scraped) = (self.own.name.clone(), self.readiness.clone(), groups.clone());
         let (rejections, descriptors) = (self.rejections.clone(), self.descriptors);
+        let more = data_role.metrics;
         let process: Scrape = Arc::new(move || {
             let groups = scraped.all();
             let mut families = metrics::process::families(&metrics::process::ProcessView {
@@ -405,10 +423,24 @@ impl Process {
         if !self.config.data_role {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));
         }
+        let unrestricted = served.clone().layer(axum::Extension(Call::unrestricted()));
         let all = http.merge(served).layer(axum::middleware::map_response(crate::ports::oversized::explain));
         let guarded = all.layer(axum::middleware::from_fn_with_state(gate, gate::check));
-        self.client_port.serve(guarded.layer(axum::middleware::from_fn(listing)));
+        let dispatcher = Dispatcher {
+            guard: self.browser_guard(),
+            map: link.map(),
+            api: data_role.http_api.map(|build| build(GrpcServices { guarded: guarded.clone(), unrestricted })),
+            data_nodes: DataNodes::new(link.map()),
+        };
+        self.client_port.serve(guarded.layer(axum::middleware::from_fn_with_state(Arc::new(dispatcher), dispatch)));
         Ok(view)
+    }
+
+    fn browser_guard(&self) -> BrowserGuard {
+        let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let names = [self.own.name.as_str(), &self.client_address, &self.config.bind, machine.trim()];
+        let names = names.into_iter().map(host_of).filter(|name| !name.is_empty()).collect();
+        BrowserGuard::new(self.config.callers.http.clone(), names, self.config.callers.require_auth)
     }
 
     /// The time at which a stopping node no longer waits for leadership transfers, transactions or calls. The first call

@@ -3,8 +3,7 @@
 use crate::config::ProcessConfig;
 use crate::control_plane::link::no_load;
 use crate::error::StartError;
-use crate::ports::http::no_more_metrics;
-use crate::process::Process;
+use crate::process::{DataRole, Process};
 use crate::program::end_on_fatal;
 use crate::signals::Signals;
 use phoenixmldb_types::boxed;
@@ -22,7 +21,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         let groups = process.open_groups(&membership, end_on_fatal())?;
         let controller = process.start_controller(&groups, &membership).await?;
         let link = process.link(&membership, controller.get().is_some())?;
-        process.serve(&groups, controller, &link, no_more_metrics(), &|_| {}, &|_| {})?;
+        process.serve(&groups, controller, &link, DataRole::absent())?;
         Ok::<_, StartError>((groups, link, membership))
     };
     let served = tokio::select! { served = serving => Some(served?), none = stop => none };

@@ -7,7 +7,10 @@ mod control_plane;
 
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
+use phoenixmldb_http::HttpApi;
 use phoenixmldb_node::{DataNode, DataNodeConfig, raise_priority};
+use phoenixmldb_process::ports::dispatch::{GrpcServices, HttpHandler};
+use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::{Process, StartError, config, standalone};
@@ -83,6 +86,11 @@ async fn drain_transactions(node: &DataNode, process: &Process) {
     }
 }
 
+fn http_api(services: GrpcServices) -> HttpHandler {
+    let api = Arc::new(HttpApi::new(services.guarded, services.unrestricted));
+    Arc::new(move |request| api.clone().handle(request))
+}
+
 async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError> {
     let mut process = Process::start(config.process).await?;
     let membership = tokio::select! {
@@ -114,14 +122,13 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     })
     .map_err(|fault| StartError::Fault(fault.to_string()))?;
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
-    process.serve(
-        &groups,
-        controller,
-        &link,
-        Arc::new(move || metrics.families()),
-        &|routes| node.add_client_services(routes),
-        &|routes| node.add_peer_services(routes),
-    )?;
+    let data_role = DataRole {
+        metrics: Arc::new(move || metrics.families()),
+        add_client_services: &|routes| node.add_client_services(routes),
+        add_peer_services: &|routes| node.add_peer_services(routes),
+        http_api: Some(http_api),
+    };
+    process.serve(&groups, controller, &link, data_role)?;
     let (readiness, mut map) = (process.readiness().clone(), link.map());
     let serving = async {
         readiness.set_waiting("waiting for the control plane");

@@ -1,6 +1,7 @@
 //! What a node asks of the callers of its client port, beyond what the cluster asks, and what it writes down about them.
 
 use super::error::{ConfigError, wrong};
+use super::http::HttpRules;
 use super::section::Section;
 use clap::builder::BoolishValueParser;
 use serde_json::Value;
@@ -29,6 +30,8 @@ pub struct CallerRules {
     /// Maximum number of concurrent client connections [default and maximum: a third of the file descriptor limit]
     #[arg(long, env = "PHOENIXMLDB_MAX_CONNECTIONS", hide_env_values = true, value_parser = clap::value_parser!(u64).range(1..))]
     pub max_connections: Option<u64>,
+    #[command(flatten)]
+    pub http: HttpRules,
 }
 
 pub(super) fn switch(section: &mut Section<'_>, key: &'static str) -> Result<bool, ConfigError> {
@@ -64,12 +67,13 @@ impl CallerRules {
             audit_reads: self.audit_reads || file.audit_reads,
             audit_writes: self.audit_writes || file.audit_writes,
             max_connections: self.max_connections.or(file.max_connections),
+            http: self.http.over(&file.http),
         }
     }
 
     /// Each rule with its key, its flag and its value, for `config show`.
     #[must_use]
-    pub fn shown(&self) -> [(&'static str, &'static str, String); 7] {
+    pub fn shown(&self) -> [(&'static str, &'static str, String); 10] {
         [
             ("server.tls.clientCertificates", "require_client_cert", self.require_client_cert.to_string()),
             ("server.requireAuth", "require_auth", self.require_auth.to_string()),
@@ -82,6 +86,9 @@ impl CallerRules {
             ),
             ("audit.reads", "audit_reads", self.audit_reads.to_string()),
             ("audit.writes", "audit_writes", self.audit_writes.to_string()),
+            ("http.hosts", "http_hosts", self.http.http_hosts.join(",")),
+            ("http.corsOrigins", "http_cors_origins", self.http.http_cors_origins.join(",")),
+            ("http.appHosts", "http_app_hosts", self.http.http_app_hosts.join(",")),
         ]
     }
 }

@@ -6,6 +6,7 @@
 use super::addresses::{address, read_peers};
 use super::callers::{CallerRules, switch};
 use super::error::{ConfigError, wrong};
+use super::http::HttpRules;
 use super::section::{Section, both, is_off, port, small};
 use super::settings::check_settings;
 use super::tls::TlsConfig;
@@ -160,6 +161,12 @@ impl FileConfig {
         if let Some(audit) = audit {
             let mut section = Section::new(&path, audit)?;
             config.callers.read_audit(&mut section)?;
+            config.finish(section)?;
+        }
+        let (path, http) = root.key("http");
+        if let Some(http) = http {
+            let mut section = Section::new(&path, http)?;
+            config.callers.http = HttpRules::read(&mut section)?;
             config.finish(section)?;
         }
         config.read_dotnet_sections(&mut root);

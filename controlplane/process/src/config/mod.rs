@@ -10,6 +10,7 @@
 //! | `log` | the level and destination of the log |
 //! | `sources` | where each value comes from |
 //! | `users` | users and roles in that file |
+//! | `http` | the host names and web origins that may use the HTTP API |
 //! | `callers` | what a node asks of its callers beyond what the cluster asks |
 //! | `node`, `tls` | the result: what a node is started with |
 //! | `show` | `config show` and `config validate` |
@@ -21,6 +22,7 @@ mod dotnet;
 mod error;
 mod file;
 mod flags;
+mod http;
 mod log;
 mod node;
 mod section;
@@ -36,6 +38,7 @@ pub use callers::CallerRules;
 pub use error::ConfigError;
 pub use file::{FileConfig, NodeRole, slow_query_ms, txn_max_bytes};
 pub use flags::NodeFlags;
+pub use http::HttpRules;
 pub use log::LogConfig;
 pub use node::ProcessConfig;
 pub use settings::check_settings;

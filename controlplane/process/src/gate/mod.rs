@@ -40,6 +40,7 @@ use phoenixmldb_access::audit::Entry;
 use phoenixmldb_access::{Call, Caller, Denied, Need, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;
+use phoenixmldb_proto::problem::http_help;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::Connection;
 use phoenixmldb_types::exposition::Family;
@@ -53,10 +54,6 @@ use tokio::sync::watch;
 
 /// Longest name of a call in the audit log, in characters: the longest that exists has 70, and strangers choose the rest.
 const CALL_CHARS_MAX: usize = 128;
-
-/// Replaces the advice to log in with the command line, which is of no use to curl or Prometheus.
-const HTTP_LOGIN_HELP: &str = "use HTTP Basic authentication (curl -u NAME; basic_auth in Prometheus), or send an API key \
-                               in the header \"Authorization: Bearer KEY\"";
 
 /// The names that a call is about, as the services note them.
 type About = Arc<Mutex<Vec<String>>>;
@@ -99,8 +96,7 @@ fn refuse(error: PublicError, is_grpc: bool) -> Response {
     if is_grpc {
         return tonic::Status::from(error).into_http();
     }
-    let help = if error.help.starts_with("phoenixmldb-cluster login") { HTTP_LOGIN_HELP } else { error.help.as_str() };
-    let text = format!("{}\n{help}\n", error.message);
+    let text = format!("{}\n{}\n", error.message, http_help(&error));
     match error.code {
         Code::Unauthenticated => {
             let ask = [(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"phoenixmldb\""))];

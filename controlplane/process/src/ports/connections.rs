@@ -5,6 +5,7 @@
 //! connections.
 
 use super::encryption::{Encryption, Users};
+use super::http::is_api_path;
 use crate::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
     LOGGED_AGAIN_AFTER_MS, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
@@ -87,7 +88,8 @@ impl Drop for Call {
 /// Whether a call ends by itself. Watches, and the streams between Raft groups, last as long as both sides run: a
 /// stopping port does not wait for them.
 fn ends_by_itself(path: &str) -> bool {
-    let method = path.rsplit('/').next().unwrap_or_default();
+    // The last segment of an HTTP resource is a name that a user chose.
+    let method = path.rsplit('/').next().filter(|_| !is_api_path(path)).unwrap_or_default();
     !(method.starts_with("Watch") || method == "Exchange" || method == "ServerReflectionInfo")
 }
 

@@ -208,4 +208,5 @@ fn watches_do_not_end_by_themselves() {
         assert!(!ends_by_itself(path), "{path}");
     }
     assert!(ends_by_itself("/phoenixmldb.v1.DocumentService/PutDocument") && ends_by_itself("/metrics"));
+    assert!(ends_by_itself("/v1/containers/films/documents/Watchlist.xml"));
 }

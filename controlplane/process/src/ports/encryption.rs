@@ -9,10 +9,12 @@
 //! | a node of the cluster | everything | everything |
 //! | a node that was removed | | nothing |
 
+use super::http::is_api_path;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_tls::Acceptor;
 use phoenixmldb_types::{Code, Connection, Identity, RaftId, is_near};
 use std::collections::BTreeSet;
@@ -115,6 +117,15 @@ impl Encryption {
             return Some(tonic::Status::from(error).into_http());
         }
         let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
+        if is_api_path(path) {
+            let error = match error.code {
+                Code::TlsRequired => {
+                    error.help("use https:// and trust the cluster's CA, for example with curl --cacert")
+                }
+                _ => error,
+            };
+            return Some(Problem::from(error).into_response().map(Body::from));
+        }
         if error.code == Code::PermissionDenied {
             return Some((StatusCode::FORBIDDEN, format!("{}\n{}\n", error.message, error.help)).into_response());
         }

@@ -50,21 +50,37 @@ fn not_a_data_node(data_address: Option<&str>) -> PublicError {
     }
 }
 
-/// Answers calls for services that a node without the data role does not have. A call for documents gets the address of
-/// a data node, which clients follow as they follow that of a leader. The addresses take turns, because one of the
-/// nodes may be down.
+/// Sends the clients of a controller to the data nodes. The addresses take turns, because one of the nodes may be down.
+#[derive(Clone)]
+pub(crate) struct DataNodes {
+    map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    turn: Arc<AtomicUsize>,
+}
+
+impl DataNodes {
+    pub(crate) fn new(map: watch::Receiver<Option<Arc<ClusterMap>>>) -> Self {
+        Self { map, turn: Arc::default() }
+    }
+
+    /// An error with the address of a data node, which clients follow as they follow that of a leader.
+    pub(super) fn redirect(&self) -> PublicError {
+        let map = self.map.borrow();
+        let nodes = map.iter().flat_map(|map| &map.nodes).filter(|node| node.data);
+        let addresses: Vec<&String> = nodes.map(|node| &node.client_address).collect();
+        let next = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len());
+        not_a_data_node(next.map(|next| addresses[next].as_str()))
+    }
+}
+
+/// Answers calls for services that a node without the data role does not have.
 pub(crate) fn redirect_to_data_nodes(
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
 ) -> impl Fn(Request) -> Ready<Response> + Clone + Send + Sync + 'static {
-    let turn = Arc::new(AtomicUsize::new(0));
+    let data_nodes = DataNodes::new(map);
     move |request| {
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
         let error = if DATA_SERVICES.contains(&service) {
-            let map = map.borrow();
-            let nodes = map.iter().flat_map(|map| &map.nodes).filter(|node| node.data);
-            let addresses: Vec<&String> = nodes.map(|node| &node.client_address).collect();
-            let next = turn.fetch_add(1, Ordering::Relaxed).checked_rem(addresses.len());
-            not_a_data_node(next.map(|next| addresses[next].as_str()))
+            data_nodes.redirect()
         } else {
             PublicError::new(Code::Unsupported, format!("this node has no service {service:?}"))
         };

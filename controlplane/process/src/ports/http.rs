@@ -4,11 +4,11 @@ use crate::readiness::{NOT_INITIALISED, Readiness};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use phoenixmldb_controller::time_span::span;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::exposition::{self, Family};
 use std::fmt::Write;
@@ -26,12 +26,6 @@ pub type Scrape = Arc<dyn Fn() -> futures::future::BoxFuture<'static, Scraped> +
 
 /// Collects the metrics that the data role adds to those of the process.
 pub type MoreMetrics = Arc<dyn Fn() -> Vec<Family> + Send + Sync>;
-
-/// The metrics of a node without the data role.
-#[must_use]
-pub fn no_more_metrics() -> MoreMetrics {
-    Arc::new(Vec::new)
-}
 
 /// The pages of the client port, with their purpose.
 const PAGES: &[(&str, &str)] = &[
@@ -63,8 +57,8 @@ pub fn routes(readiness: Readiness, metrics: Scrape, cluster_metrics: Scrape) ->
         .with_state(Pages { readiness, metrics, cluster_metrics })
 }
 
-/// The answer to a gRPC call while the node belongs to no cluster: `FORMING` or `NOT_INITIALISED`, with the reason.
-fn forming(readiness: &Readiness) -> Response {
+/// The answer to a request while the node belongs to no cluster: `FORMING` or `NOT_INITIALISED`, with the reason.
+fn forming(readiness: &Readiness, request: &Request) -> Response {
     let reason = readiness.reason().unwrap_or_else(|| "starting".to_owned());
     let error = if reason == NOT_INITIALISED {
         PublicError::new(Code::NotInitialised, reason)
@@ -77,14 +71,17 @@ fn forming(readiness: &Readiness) -> Response {
         Some(cluster_id) => error.with("cluster_id", cluster_id),
         None => error,
     };
-    tonic::Status::from(error).into_http()
+    if is_grpc(request) {
+        return tonic::Status::from(error).into_http();
+    }
+    Problem::from(error).into_response().into_response()
 }
 
 /// The pages of a node that belongs to no cluster yet.
 pub fn forming_routes(readiness: Readiness) -> Router {
     let nothing: Scrape = Arc::new(|| futures::FutureExt::boxed(async { Scraped::default() }));
     let shown = readiness.clone();
-    let calls = Router::new().fallback(move || std::future::ready(forming(&shown)));
+    let calls = Router::new().fallback(move |request: Request| std::future::ready(forming(&shown, &request)));
     routes(readiness, nothing.clone(), nothing).merge(calls)
 }
 
@@ -133,17 +130,28 @@ pub async fn wrong_port(request: Request) -> Response {
 pub fn greetings_only(greetings: Router, readiness: Readiness) -> Router {
     greetings.fallback(move |request: Request| async move {
         let is_for_nodes = request.uri().path().starts_with("/phoenixmldb.internal.");
-        if is_for_nodes { forming(&readiness) } else { wrong_port(request).await }
+        if is_for_nodes { forming(&readiness, &request) } else { wrong_port(request).await }
     })
 }
 
-/// Lists all pages if a path has none. Passes gRPC calls on to their services.
-pub async fn listing(request: Request, next: Next) -> Response {
-    if is_grpc(&request) || PAGES.iter().any(|(path, _)| request.uri().path() == *path) {
-        return next.run(request).await;
-    }
-    let mut body = format!("page {} not found; available pages:\n", request.uri().path());
-    for (path, what) in PAGES {
+pub(super) fn is_page(path: &str) -> bool {
+    PAGES.iter().any(|(page, _)| path == *page)
+}
+
+/// Whether a path belongs to the HTTP API or to a stored endpoint.
+pub(super) fn is_api_path(path: &str) -> bool {
+    path == "/v1" || path.starts_with("/v1/") || path.starts_with("/app/")
+}
+
+pub(super) fn is_console_path(path: &str) -> bool {
+    path == "/ui" || path.starts_with("/ui/")
+}
+
+/// Lists all pages, for a path that has none.
+pub(super) fn page_not_found(path: &str) -> Response {
+    let mut body = format!("page {path} not found; available pages:\n");
+    let of_data_nodes = [("/ui", "the web console"), ("/v1/openapi.json", "the description of the HTTP API")];
+    for (path, what) in PAGES.iter().chain(&of_data_nodes) {
         writeln!(body, "  {path:<18}{what}").expect("a string takes everything");
     }
     (StatusCode::NOT_FOUND, body).into_response()

@@ -1,7 +1,9 @@
 //! The two ports of a node, and what every node serves on them.
 
 pub mod advertise;
+pub(crate) mod browsers;
 mod connections;
+pub mod dispatch;
 pub mod encryption;
 pub mod health;
 pub mod http;

@@ -1,0 +1,91 @@
+//! Sends each request on the client port to gRPC, to a health or metrics page, or to the HTTP API, after the guards of
+//! `browsers`.
+
+use super::browsers::{self, BrowserGuard};
+use super::health::DataNodes;
+use super::http::{is_api_path, is_console_path, is_grpc, is_page, page_not_found};
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use futures::future::BoxFuture;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_types::{Access, ClusterMap};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Serves `/v1`, `/app` and `/ui`.
+pub type HttpHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// The gRPC services of this node, on which the HTTP API is built.
+pub struct GrpcServices {
+    /// Behind the gate, as clients reach them.
+    pub guarded: Router,
+    /// With all permissions, and without entries in the audit log.
+    pub unrestricted: Router,
+}
+
+pub(crate) struct Dispatcher {
+    pub(crate) guard: BrowserGuard,
+    pub(crate) map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    /// `None` on a node without the data role.
+    pub(crate) api: Option<HttpHandler>,
+    pub(crate) data_nodes: DataNodes,
+}
+
+fn respond(problem: Problem) -> Response {
+    problem.into_response().map(Body::from)
+}
+
+impl Dispatcher {
+    fn access(&self) -> Arc<Access> {
+        self.map.borrow().as_ref().map(|map| map.access.clone()).unwrap_or_default()
+    }
+
+    async fn serve_api(&self, request: Request) -> Response {
+        let access = self.access();
+        let origin = self.guard.allowed_origin(&request, &access);
+        let mut response = match (self.guard.check(&request, &access), &self.api) {
+            (Err(error), _) => respond(error.into()),
+            (Ok(()), _) if origin.is_some() && browsers::is_preflight(&request) => browsers::preflight_response(),
+            (Ok(()), Some(api)) => api(request).await,
+            (Ok(()), None) => respond(self.data_nodes.redirect().into()),
+        };
+        if let Some(origin) = origin {
+            browsers::share_with(response.headers_mut(), origin);
+        }
+        response
+    }
+}
+
+pub(crate) async fn dispatch(State(dispatcher): State<Arc<Dispatcher>>, request: Request, next: Next) -> Response {
+    let path = request.uri().path();
+    let is_for_api = is_api_path(path) || is_console_path(path);
+    if is_grpc(&request) && !is_for_api {
+        if request.headers().contains_key(header::ORIGIN)
+            && let Err(error) = dispatcher.guard.check_grpc(&request, &dispatcher.access())
+        {
+            return tonic::Status::from(error).into_http();
+        }
+        return next.run(request).await;
+    }
+    let is_app_host = dispatcher.guard.is_app_host(&request);
+    let accept = request.headers().get(header::ACCEPT);
+    let mut response = if is_app_host && !path.starts_with("/app/") && !["/health", "/live", "/ready"].contains(&path) {
+        respond(
+            Problem::invalid("this host name serves only the endpoints under /app/").with_status(StatusCode::NOT_FOUND),
+        )
+    } else if is_for_api {
+        dispatcher.serve_api(request).await
+    } else if is_page(path) {
+        next.run(request).await
+    } else if path == "/" && accept.is_some_and(|accept| accept.as_bytes().starts_with(b"text/html")) {
+        Redirect::temporary("ui/").into_response()
+    } else {
+        page_not_found(path)
+    };
+    browsers::protect(response.headers_mut(), !is_app_host);
+    response
+}

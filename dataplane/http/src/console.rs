@@ -1,0 +1,52 @@
+//! Serves the files of the web console, which `build.rs` embeds from `ui/`.
+
+use crate::parameters::quoted;
+use crate::write_id::digest;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use phoenixmldb_proto::problem::Problem;
+use std::sync::LazyLock;
+
+const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
+
+/// Only the console's own files can run, and no string can become markup or code.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; font-src 'self'; \
+                      img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+                      require-trusted-types-for 'script'";
+
+/// One tag for all files, so that a browser reloads them after an upgrade.
+static TAG: LazyLock<String> = LazyLock::new(|| {
+    digest(FILES.iter().map(|(_, content)| content)).iter().map(|byte| format!("{byte:02x}")).collect()
+});
+
+fn media_type(name: &str) -> &'static str {
+    match name.rsplit('.').next().unwrap_or_default() {
+        "html" => "text/html; charset=utf-8",
+        "js" | "mjs" => "text/javascript; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "json" => "application/json",
+        "xml" => "application/xml",
+        "svg" => "image/svg+xml",
+        "png" => "image/png",
+        "woff2" => "font/woff2",
+        _ => "text/plain; charset=utf-8",
+    }
+}
+
+pub(crate) fn serve(path: &str, headers: &HeaderMap) -> Result<Response, Problem> {
+    let name = match path.strip_prefix("/ui/") {
+        None => return Ok(Redirect::temporary("ui/").into_response()),
+        Some("") => "index.html",
+        Some(name) => name,
+    };
+    let (_, content) = FILES.iter().find(|(known, _)| *known == name).ok_or_else(|| {
+        Problem::invalid(format!("the console has no file {}", quoted(name))).with_status(StatusCode::NOT_FOUND)
+    })?;
+    let tag = format!("\"{}\"", *TAG);
+    let head = [(header::ETAG, tag.as_str()), (header::CONTENT_SECURITY_POLICY, POLICY)];
+    let cached = headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
+    if cached.is_some_and(|tags| tags.contains(TAG.as_str())) {
+        return Ok((StatusCode::NOT_MODIFIED, head, ()).into_response());
+    }
+    Ok((head, [(header::CONTENT_TYPE, media_type(name))], *content).into_response())
+}

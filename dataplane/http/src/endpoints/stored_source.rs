@@ -1,0 +1,53 @@
+//! XQuery text as a document: one element that has the text as its content. Modules use the same form.
+
+use crate::services::Services;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{DocumentInfo, GetDocumentRequest, ListDocumentsRequest};
+use phoenixmldb_types::Code;
+use phoenixmldb_xdm::serialize::xml::XmlWriter;
+use phoenixmldb_xdm::{EventSink, Node, ParseOptions, QName, SinkError, parse_xml};
+
+pub(crate) struct StoredSource {
+    pub(crate) text: String,
+    pub(crate) version: u64,
+}
+
+/// Returns `<element attribute="value">text</element>`.
+pub(crate) fn to_document(element: &str, attribute: &str, value: &str, text: &str) -> Result<String, Problem> {
+    let mut writer = XmlWriter::default();
+    let mut write = || {
+        writer.start_element(&QName::local(element))?;
+        writer.attribute(&QName::local(attribute), value, false)?;
+        writer.text(text)?;
+        writer.end_element()
+    };
+    write().map_err(|error: SinkError| Problem::invalid(error.to_string()))?;
+    Ok(writer.into_text())
+}
+
+/// The container is created with its first document, so a missing container means a missing document.
+pub(crate) fn is_missing(problem: &Problem) -> bool {
+    matches!(problem.error.code, Code::ContainerNotFound | Code::DocumentNotFound)
+}
+
+pub(crate) async fn read(services: &Services, container: &str, name: String) -> Result<Option<StoredSource>, Problem> {
+    let request = GetDocumentRequest { container: container.to_owned(), name, ..GetDocumentRequest::default() };
+    let found = match services.documents().get_document(request).await.map_err(Problem::from) {
+        Err(problem) if is_missing(&problem) => return Ok(None),
+        found => found?.into_inner(),
+    };
+    let tree = parse_xml(&found.content, &ParseOptions::default()).map_err(|error| {
+        Problem::new(Code::MalformedDocument, format!("a document in {container} does not contain a query: {error}"))
+    })?;
+    let text = Node::root_of(&tree).string_value().to_string();
+    Ok(Some(StoredSource { text, version: found.document.map_or(0, |document| document.version) }))
+}
+
+/// The first 10,000 documents of a container, in name order.
+pub(crate) async fn list(services: &Services, container: &str) -> Result<Vec<DocumentInfo>, Problem> {
+    let request = ListDocumentsRequest { container: container.to_owned(), page_size: 10_000, ..Default::default() };
+    match services.documents().list_documents(request).await.map_err(Problem::from) {
+        Err(problem) if is_missing(&problem) => Ok(Vec::new()),
+        page => Ok(page?.into_inner().documents),
+    }
+}

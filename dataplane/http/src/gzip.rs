@@ -1,0 +1,43 @@
+//! Compresses responses.
+
+use crate::limits::COMPRESSED_BYTES_MIN;
+use crate::media::preferences;
+use axum::body::{Body, HttpBody};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::Response;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures::StreamExt;
+use std::io::Write;
+
+pub(crate) fn is_accepted(headers: &HeaderMap) -> bool {
+    preferences(headers, header::ACCEPT_ENCODING).iter().any(|(coding, weight)| coding == "gzip" && *weight > 0.0)
+}
+
+/// Compresses a successful response that is long enough. Each chunk is flushed, so a streamed result is not delayed.
+pub(crate) fn encode(mut response: Response, is_accepted: bool) -> Response {
+    let is_short = response.body().size_hint().upper().is_some_and(|bytes| bytes < COMPRESSED_BYTES_MIN);
+    if response.status() != StatusCode::OK || is_short {
+        return response;
+    }
+    let headers = response.headers_mut();
+    headers.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    if !is_accepted {
+        return response;
+    }
+    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    let tag = headers.get(header::ETAG).and_then(|tag| tag.to_str().ok()?.strip_suffix('"'));
+    if let Some(tag) = tag.and_then(|tag| HeaderValue::try_from(format!("{tag}-gzip\"")).ok()) {
+        headers.insert(header::ETAG, tag);
+    }
+    response.map(|body| {
+        let start = Some((body.into_data_stream(), GzEncoder::new(Vec::new(), Compression::fast())));
+        Body::from_stream(futures::stream::try_unfold(start, |state| async move {
+            let Some((mut chunks, mut encoder)) = state else { return Ok(None) };
+            let Some(chunk) = chunks.next().await else { return Ok(Some((encoder.finish()?, None))) };
+            encoder.write_all(&chunk?)?;
+            encoder.flush()?;
+            Ok::<_, axum::BoxError>(Some((std::mem::take(encoder.get_mut()), Some((chunks, encoder)))))
+        }))
+    })
+}

@@ -1,0 +1,117 @@
+//! The HTTP API under `/v1`, stored endpoints under `/app`, and the web console under `/ui`.
+//!
+//! ```text
+//!  request ─► browser guards (process) ─► routes ─► resources ─► services ─► gate (process) ─► gRPC services of this node
+//! ```
+//!
+//! Every request becomes in-process gRPC calls that carry the caller's credentials. Permissions, the audit log, limits
+//! and metrics therefore apply exactly as they do to gRPC clients.
+//!
+//! | file | what |
+//! |---|---|
+//! | `routes` | the routing table, built from the OpenAPI document |
+//! | `resources` | one handler for each operation |
+//! | `endpoints` | stored queries: their definitions and path templates |
+//! | `console` | the embedded files of the console |
+//! | `context`, `parameters`, `media`, `conditions`, `write_id` | the head of a request |
+//! | `body`, `document_text`, `json`, `variables` | the body of a request |
+//! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
+//! | `views`, `results`, `gzip` | responses |
+
+#![allow(missing_docs)] // only our own server imports this crate
+
+mod auto_commit;
+mod body;
+mod conditions;
+mod console;
+mod context;
+mod document_text;
+mod endpoints;
+mod gzip;
+mod json;
+pub mod limits;
+mod media;
+mod parameters;
+mod resources;
+mod results;
+mod routes;
+mod services;
+mod variables;
+mod views;
+mod write_id;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::{HeaderValue, Method, header};
+use axum::response::Response;
+use body::{MemoryBudget, RequestBody};
+use context::Context;
+use endpoints::catalog::Catalog;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parameters::Parameters;
+use phoenixmldb_proto::problem::Problem;
+use routes::{Lookup, Routes};
+use services::Services;
+use std::sync::Arc;
+
+/// Serves `/v1`, `/app` and `/ui` on a data node.
+pub struct HttpApi {
+    routes: Routes,
+    guarded: Router,
+    catalog: Arc<Catalog>,
+    budget: MemoryBudget,
+}
+
+impl HttpApi {
+    /// `guarded` has the node's gRPC services behind the gate. `unrestricted` has them with all permissions, and is used
+    /// only to read the definitions of endpoints, which callers may run without being allowed to read them.
+    #[must_use]
+    pub fn new(guarded: Router, unrestricted: Router) -> Self {
+        let catalog = Arc::new(Catalog::new(Services::internal(unrestricted)));
+        Self { routes: Routes::new(), guarded, catalog, budget: MemoryBudget::new() }
+    }
+
+    /// Handles one request. Dropping the future or the response body cancels its work.
+    pub fn handle(self: Arc<Self>, request: Request) -> BoxFuture<'static, Response> {
+        async move {
+            let accepts_gzip = gzip::is_accepted(request.headers());
+            let mut response =
+                self.dispatch(request).await.unwrap_or_else(|problem| problem.into_response().map(Body::from));
+            response
+                .headers_mut()
+                .entry(header::CACHE_CONTROL)
+                .or_insert(HeaderValue::from_static("private, no-cache"));
+            gzip::encode(response, accepts_gzip)
+        }
+        .boxed()
+    }
+
+    async fn dispatch(&self, request: Request) -> Result<Response, Problem> {
+        let (head, body) = request.into_parts();
+        let path = head.uri.path();
+        if path == "/ui" || path.starts_with("/ui/") {
+            return Ok(match head.method {
+                Method::GET | Method::HEAD => console::serve(path, &head.headers)?,
+                _ => resources::method_not_allowed(&head.method, "GET, HEAD"),
+            });
+        }
+        let mut body = RequestBody::new(body, &head.headers, self.budget.clone())?;
+        let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
+        if path.starts_with("/app/") {
+            let services = Services::for_caller(self.guarded.clone(), &head, None);
+            let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
+            return resources::app::invoke(context, body).boxed().await;
+        }
+        let (operation, arguments) = match self.routes.find(&head.method, path)? {
+            Lookup::Found(operation, arguments) => (operation, arguments),
+            Lookup::OtherMethods(allowed) => return Ok(resources::method_not_allowed(&head.method, &allowed)),
+        };
+        operation.check(&head, &parameters)?;
+        let timeout = parameters.timeout()?;
+        body.limit_silence(timeout);
+        let services = Services::for_caller(self.guarded.clone(), &head, timeout);
+        (operation.handler)(Context::new(head, arguments, parameters, services, self.catalog.clone()), body).await
+    }
+}

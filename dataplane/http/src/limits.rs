@@ -1,0 +1,74 @@
+//! Limits of the HTTP API, each with its unit and reason.
+
+/// Largest body that is buffered without reserving memory, in bytes. A larger document is streamed, which costs a thread.
+pub const SMALL_BODY_BYTES_MAX: usize = 1 << 20;
+
+/// Largest body of a request other than a document, a batch or a bulk load, in bytes: a query and its variables of 1 MiB
+/// each, with room for JSON escapes.
+pub const REQUEST_BYTES_MAX: usize = 4 << 20;
+
+/// Largest body of a batch, in bytes: the size limit of a transaction.
+pub const BATCH_BODY_BYTES_MAX: usize = 64 << 20;
+
+/// Most operations of a batch. They run one after another, and must finish within the request's deadline.
+pub const BATCH_OPERATIONS_MAX: usize = 10_000;
+
+/// Most values in the variables of a batch. Each takes about a hundred bytes of memory, however short its text is.
+pub const BATCH_VALUES_MAX: usize = 1_000_000;
+
+/// Longest line of a bulk load, in bytes: a document of 64 MiB in Base64, with its metadata.
+pub const BULK_LINE_BYTES_MAX: usize = 96 << 20;
+
+/// Most rejected documents that the response to a bulk load lists, so that its size does not grow with the load.
+pub const BULK_ERRORS_MAX: usize = 10_000;
+
+/// Size of all large request bodies that a node buffers at the same time, in bytes: four batches of the maximum size.
+pub const BUFFERED_BYTES_MAX: usize = 256 << 20;
+
+/// Longest wait for the next part of a request body, in milliseconds. It is shorter than the wait of the streaming RPC,
+/// so that the client gets a 408.
+pub const BODY_SILENCE_MS_MAX: u64 = 30_000;
+
+/// Lowest average rate of a request body after the first wait, in bytes per second: far below any real network, but a
+/// client cannot hold a connection by sending a byte now and then.
+pub const BODY_BYTES_PER_S_MIN: u64 = 1_024;
+
+/// How long the rest of a rejected body is read and discarded, in milliseconds. Closing the connection at once would
+/// reset it, and many clients would not see the error.
+pub const DISCARD_MS_MAX: u64 = 5_000;
+
+/// Compressed input that is inflated in one step, in bytes. It expands to at most about a thousand times this size.
+pub const INFLATE_STEP_BYTES: usize = 4 << 10;
+
+/// Beginning of a document that is inspected for its format and XML declaration, in bytes: longer than any declaration.
+pub const DOCUMENT_HEAD_BYTES: usize = 4 << 10;
+
+/// Beginning of a response that is held back, in bytes, so that most failures get a proper status.
+pub const HELD_BACK_BYTES: usize = 256 << 10;
+
+/// Largest result of an update in its own transaction, in bytes. It stays in memory until the commit.
+pub const UPDATE_RESULT_BYTES_MAX: usize = 16 << 20;
+
+/// First wait after a transaction conflict, in milliseconds: about the duration of a commit.
+pub const CONFLICT_WAIT_MS_MIN: u64 = 5;
+
+/// Longest wait after a transaction conflict, in milliseconds. The wait doubles up to this value.
+pub const CONFLICT_WAIT_MS_MAX: u64 = 250;
+
+/// Largest `Phoenixml-Metadata` response header, in bytes. Clients and proxies reject much larger headers.
+pub const METADATA_HEADER_BYTES_MAX: usize = 8 << 10;
+
+/// Longest `Idempotency-Key`, in bytes: several UUIDs fit.
+pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+
+/// Smallest response that is compressed, in bytes. A smaller one fits into a single packet anyway.
+pub const COMPRESSED_BYTES_MIN: u64 = 1_024;
+
+/// Most stored endpoints. Every node keeps their definitions in memory, and lists them to match a path template.
+pub const ENDPOINTS_MAX: usize = 1_000;
+
+/// Longest name of an endpoint, in bytes: the same as for a container.
+pub const ENDPOINT_NAME_BYTES_MAX: usize = 128;
+
+/// Longest part of a client's text that an error quotes, in characters: enough to recognize it.
+pub const QUOTED_CHARS_MAX: usize = 100;

@@ -1,0 +1,89 @@
+//! `/app`: runs a stored endpoint with the caller's permissions.
+
+use super::method_not_allowed;
+use super::queries::committed_result;
+use crate::auto_commit::{AutoCommit, Output, Statement};
+use crate::body::RequestBody;
+use crate::context::Context;
+use crate::endpoints::catalog::Match;
+use crate::endpoints::definition::Definition;
+use crate::media::{ContentType, FORM};
+use crate::parameters::{Parameters, decode, quoted};
+use crate::results::{Format, ResultWriter};
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures::StreamExt;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, TransactionExecuteRequest, Variable};
+use phoenixmldb_types::Code;
+
+/// The caller did not write the query, so its errors are the server's, unless it chose a status with `dbxml:http`.
+fn as_endpoint_error(problem: Problem) -> Problem {
+    let chosen = problem.error.get("http_status").and_then(|status| status.parse().ok());
+    match (chosen, problem.error.code) {
+        (Some(status), _) => problem.with_status(status),
+        (None, Code::QueryStatic | Code::QueryDynamic | Code::QueryLimit | Code::TooManyResults) => {
+            problem.with_status(StatusCode::INTERNAL_SERVER_ERROR)
+        }
+        (None, _) => problem,
+    }
+}
+
+async fn bind(
+    context: &Context,
+    body: &mut RequestBody,
+    definition: &Definition,
+    mut parameters: Vec<(String, String)>,
+) -> Result<Vec<Variable>, Problem> {
+    let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+    parameters.extend(context.parameters.iter().map(owned));
+    let kind = ContentType::of(&context.headers);
+    let text = body.read_text(&kind, &context.services).await?;
+    if text.is_empty() {
+        return definition.bind(&parameters, None);
+    }
+    if definition.takes_body() {
+        return definition.bind(&parameters, Some((&text, &kind)));
+    }
+    if kind.essence != FORM {
+        return Err(Problem::invalid("this endpoint does not declare $body, so it accepts only form data as a body"));
+    }
+    parameters.extend(Parameters::parse(&text)?.iter().map(owned));
+    definition.bind(&parameters, None)
+}
+
+async fn run(context: &Context, definition: &Definition, variables: Vec<Variable>) -> Result<Response, Problem> {
+    let query = definition.source.clone();
+    let mut writer = ResultWriter::new(Format::Text);
+    writer.text_media_type.clone_from(&definition.media_type);
+    if !definition.is_updating {
+        let request = ExecuteRequest { query, variables, options: None, accepts_packed: true };
+        return writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await;
+    }
+    let statement = Statement::Execute(TransactionExecuteRequest { query, variables, ..Default::default() });
+    let committed = AutoCommit::single(statement, Isolation::Snapshot).run(context).await?;
+    match &committed.output {
+        Output::Messages(messages) if messages.iter().any(|message| !message.items.is_empty()) => {
+            writer.respond(committed_result(committed)).await
+        }
+        _ => Ok(StatusCode::NO_CONTENT.into_response()),
+    }
+}
+
+pub(crate) async fn invoke(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    // The catalog ignores permissions, so a stranger must not get as far as learning which endpoints exist.
+    context.services.authenticate().await?;
+    let path = context.uri.path();
+    let segments: Vec<String> = path.split('/').skip(2).map(decode).collect::<Result<_, _>>()?;
+    let Match { endpoint, bindings } = context.catalog.find(&segments).await?.ok_or_else(|| {
+        Problem::new(Code::DocumentNotFound, format!("no endpoint matches {}", quoted(path)))
+            .help("GET /v1/endpoints lists the endpoints")
+    })?;
+    let definition = endpoint.definition.map_err(|problem| problem.with_status(StatusCode::INTERNAL_SERVER_ERROR))?;
+    let method = if context.method == Method::HEAD { "GET" } else { context.method.as_str() };
+    if !definition.methods().contains(&method) {
+        return Ok(method_not_allowed(&context.method, &definition.methods().join(", ")));
+    }
+    let variables = bind(&context, &mut body, &definition, bindings).await?;
+    run(&context, &definition, variables).await.map_err(as_endpoint_error)
+}

@@ -1,0 +1,202 @@
+//! `POST /v1/containers/{container}/documents`: loads NDJSON lines in groups, in memory that does not grow with the body.
+
+use crate::body::{RequestBody, too_large};
+use crate::context::Context;
+use crate::document_text::declare_utf8;
+use crate::json::{self, without_nulls};
+use crate::limits::{BULK_ERRORS_MAX, BULK_LINE_BYTES_MAX};
+use crate::media::{ContentType, NDJSON};
+use crate::views::non_empty;
+use crate::write_id;
+use axum::response::Response;
+use base64::Engine;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::problem::{DETAIL_BYTES_MAX, Problem};
+use phoenixmldb_proto::v1::{Metadata, NewDocument, PutDocumentRequest, PutDocumentsRequest, PutResult, WriteId};
+use phoenixmldb_types::Code;
+use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, DOCUMENT_NAME_BYTES_MAX};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use std::collections::HashSet;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Line<'a> {
+    name: String,
+    content: Option<String>,
+    content_base64: Option<String>,
+    #[serde(borrow)]
+    metadata: Option<&'a RawValue>,
+}
+
+/// Returns `None` for a blank line.
+fn parse_line(bytes: &[u8], number: u64) -> Result<Option<NewDocument>, Problem> {
+    let what = format!("line {number}");
+    let text = std::str::from_utf8(bytes).map_err(|_| Problem::invalid(format!("{what} is not valid UTF-8")))?;
+    let text = text.trim_start_matches('\u{FEFF}');
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    let line: Line<'_> = json::parse(text, &what)?;
+    let content = match (line.content, line.content_base64) {
+        (Some(content), None) => declare_utf8(content.into_bytes()),
+        (None, Some(encoded)) => base64::engine::general_purpose::STANDARD
+            .decode(encoded)
+            .map_err(|error| Problem::invalid(format!("contentBase64 of {what} is not valid: {error}")))?,
+        _ => return Err(Problem::invalid(format!("{what} must have exactly one of content and contentBase64"))),
+    };
+    let metadata = json::parse_member(line.metadata, &format!("the metadata of {what}"))?;
+    Ok(Some(NewDocument {
+        name: line.name,
+        content: content.into(),
+        metadata: metadata.map(|values| Metadata { values }),
+    }))
+}
+
+fn rejection(error: PublicError) -> PutResult {
+    PutResult { document: None, code: error.code.name().to_owned(), message: error.message, help: error.help }
+}
+
+/// The documents of one call. The groups depend only on the body, so a repeated request makes the same calls.
+#[derive(Default)]
+struct Group {
+    documents: Vec<NewDocument>,
+    lines: Vec<u64>,
+    names: HashSet<String>,
+    bytes: usize,
+}
+
+struct Loader<'a> {
+    context: &'a Context,
+    write_id: Option<WriteId>,
+    group: Group,
+    groups_sent: u64,
+    line: u64,
+    stored: u64,
+    failed: u64,
+    errors: Vec<Value>,
+}
+
+impl Loader<'_> {
+    fn record(&mut self, line: u64, name: &str, result: &PutResult) {
+        if result.document.is_some() {
+            self.stored += 1;
+            return;
+        }
+        self.failed += 1;
+        if self.errors.len() < BULK_ERRORS_MAX {
+            // No valid name is this long.
+            let name = &name[..name.floor_char_boundary(2 * DOCUMENT_NAME_BYTES_MAX)];
+            let detail = &result.message[..result.message.floor_char_boundary(DETAIL_BYTES_MAX)];
+            let help = non_empty(&result.help);
+            let error = json!({ "line": line, "name": name, "code": result.code, "detail": detail, "help": help });
+            self.errors.push(without_nulls(error));
+        }
+    }
+
+    async fn send(&self, documents: Vec<NewDocument>, write_id: Option<WriteId>) -> Result<Vec<PutResult>, Problem> {
+        let container = self.context.container();
+        let mut client = self.context.services.documents();
+        if let [NewDocument { name, content, metadata }] = &documents[..]
+            && content.len() > BATCH_BYTES_MAX
+        {
+            let request =
+                PutDocumentRequest { container, write_id, name: name.clone(), ..PutDocumentRequest::default() };
+            let request = PutDocumentRequest { content: content.clone(), metadata: metadata.clone(), ..request };
+            return match client.put_document(request).await.map_err(Problem::from) {
+                Ok(put) => Ok(vec![PutResult { document: put.into_inner().document, ..PutResult::default() }]),
+                Err(problem) if problem.error.code.concerns_one_document() => Ok(vec![rejection(problem.error)]),
+                Err(problem) => Err(problem),
+            };
+        }
+        Ok(client.put_documents(PutDocumentsRequest { container, documents, write_id }).await?.into_inner().results)
+    }
+
+    async fn flush(&mut self) -> Result<(), Problem> {
+        let Group { documents, lines, .. } = std::mem::take(&mut self.group);
+        let write_id = self.write_id.as_ref().map(|id| match self.groups_sent {
+            0 => id.clone(),
+            later => write_id::derived(id, &later.to_be_bytes()),
+        });
+        self.groups_sent += 1;
+        let names: Vec<String> = documents.iter().map(|document| document.name.clone()).collect();
+        let results = self.send(documents, write_id).await?;
+        for ((line, name), result) in lines.into_iter().zip(&names).zip(&results) {
+            self.record(line, name, result);
+        }
+        // A failure of a shard says nothing about the document, and the client should repeat the request.
+        let mut failures = results.into_iter().filter_map(|result| Some((Code::from_name(&result.code)?, result)));
+        match failures.find(|(code, _)| !code.concerns_one_document()) {
+            Some((code, result)) => Err(Problem::new(code, result.message).help(result.help)),
+            None => Ok(()),
+        }
+    }
+
+    async fn add_line(&mut self, bytes: &[u8]) -> Result<(), Problem> {
+        self.line += 1;
+        let document = parse_line(bytes, self.line).map_err(|problem| problem.with("line", self.line))?;
+        let Some(document) = document else { return Ok(()) };
+        // Invalid metadata would fail the whole call.
+        if let Some(Err(error)) = document.metadata.clone().map(|it| phoenixmldb_types::Metadata::new(it.values)) {
+            self.record(
+                self.line,
+                &document.name,
+                &rejection(PublicError::new(Code::InvalidArgument, error.to_string())),
+            );
+            return Ok(());
+        }
+        let size = prost::Message::encoded_len(&document);
+        let group = &self.group;
+        let is_full = group.documents.len() == BATCH_DOCUMENTS_MAX || group.bytes + size > BATCH_BYTES_MAX;
+        if !group.documents.is_empty() && (is_full || group.names.contains(&document.name)) {
+            self.flush().await?;
+        }
+        self.group.bytes += size;
+        self.group.lines.push(self.line);
+        self.group.names.insert(document.name.clone());
+        self.group.documents.push(document);
+        Ok(())
+    }
+
+    async fn load(&mut self, body: &mut RequestBody) -> Result<(), Problem> {
+        if body.is_large() {
+            // Checks the container and the permission before the client uploads anything.
+            self.send(Vec::new(), None).await?;
+        }
+        let mut line = Vec::new();
+        while let Some(chunk) = body.next().await? {
+            for part in chunk.split_inclusive(|byte| *byte == b'\n') {
+                if line.len() + part.len() > BULK_LINE_BYTES_MAX {
+                    let problem = too_large(&format!("line {}", self.line + 1), BULK_LINE_BYTES_MAX);
+                    return Err(problem.help("send a larger document with PUT").with("line", self.line + 1));
+                }
+                body.reserve(self.group.bytes + line.len() + part.len(), &self.context.services).await?;
+                line.extend_from_slice(part);
+                if part.ends_with(b"\n") {
+                    self.add_line(&line).await?;
+                    line.clear();
+                }
+            }
+        }
+        self.add_line(&line).await?;
+        self.flush().await
+    }
+}
+
+pub(crate) async fn load(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    ContentType::of(&context.headers).require(&context.method, &[NDJSON, "application/jsonl"])?;
+    let mut loader = Loader {
+        write_id: write_id::of(&context).await?,
+        context: &context,
+        group: Group::default(),
+        groups_sent: 0,
+        line: 0,
+        stored: 0,
+        failed: 0,
+        errors: Vec::new(),
+    };
+    loader.load(&mut body).await.map_err(|problem| problem.with("stored", loader.stored))?;
+    loader.errors.sort_by_key(|error| error["line"].as_u64());
+    Ok(json::ok(&json!({ "stored": loader.stored, "failed": loader.failed, "errors": loader.errors })))
+}

@@ -1,0 +1,96 @@
+//! `/v1/containers`.
+
+use super::with_header;
+use crate::body::RequestBody;
+use crate::conditions::{exists_as_precondition, only_creates};
+use crate::context::Context;
+use crate::json::{self, without_nulls};
+use crate::views::non_empty;
+use crate::write_id::call_id;
+use axum::http::{StatusCode, header};
+use axum::response::Response;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{
+    ContainerInfo, ContainerOptions, CreateContainerRequest, DeleteContainerRequest, GetContainerRequest,
+    ListContainersRequest,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Options {
+    shard_key_path: Option<String>,
+    preserve_whitespace: Option<bool>,
+    indexes: Option<Vec<String>>,
+}
+
+fn view(info: ContainerInfo, has_counts: bool) -> Value {
+    let options = info.options.unwrap_or_default();
+    let restore = info.unfinished_restore.map(|it| json!({ "backup": it.backup, "backupTime": it.backup_time }));
+    without_nulls(json!({
+        "name": info.name,
+        "id": info.id.to_string(),
+        "shardKeyPath": non_empty(&options.shard_key_path),
+        "preserveWhitespace": options.preserve_whitespace.unwrap_or(true),
+        "indexes": options.indexes,
+        "createdMs": info.created_ms,
+        "documents": has_counts.then_some(info.documents),
+        "bytes": has_counts.then_some(info.bytes),
+        "unfinishedRestore": restore,
+    }))
+}
+
+pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let with_counts = context.parameters.flag("counts")?;
+    let listed = context.services.containers().list_containers(ListContainersRequest { with_counts }).await?;
+    let containers: Value = listed.into_inner().containers.into_iter().map(|info| view(info, with_counts)).collect();
+    Ok(json::ok(&json!({ "containers": containers })))
+}
+
+pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let with_statistics = context.parameters.flag("statistics")?;
+    let request = GetContainerRequest { name: context.container(), with_statistics, per_shard: false };
+    let found = context.services.containers().get_container(request).await?.into_inner();
+    let mut container = view(found.container.unwrap_or_default(), true);
+    if let Some(statistics) = found.statistics {
+        container["statistics"] = json!({
+            "documents": statistics.documents,
+            "bytes": statistics.bytes,
+            "nodes": statistics.nodes,
+            "storageBytes": statistics.storage_bytes,
+            "indexBytes": statistics.index_bytes,
+            "averageDocumentBytes": statistics.average_document_bytes,
+            "modifiedMs": statistics.modified_ms,
+        });
+    }
+    Ok(json::ok(&container))
+}
+
+pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let options: Options = json::read_optional(&context, &mut body).await?;
+    let options = ContainerOptions {
+        shard_key_path: options.shard_key_path.unwrap_or_default(),
+        preserve_whitespace: options.preserve_whitespace,
+        indexes: options.indexes.unwrap_or_default(),
+    };
+    let if_not_exists = !only_creates(&context)?;
+    let mut request =
+        CreateContainerRequest { name: context.container(), options: Some(options), if_not_exists, call_id: None };
+    request.call_id = call_id(&context, &request).await?;
+    let outcome = context.services.containers().create_container(request).await.map_err(Problem::from);
+    let outcome = if if_not_exists { outcome } else { outcome.map_err(exists_as_precondition) }?.into_inner();
+    let container = view(outcome.container.unwrap_or_default(), false);
+    if !outcome.created {
+        return Ok(json::ok(&container));
+    }
+    Ok(with_header(json::respond(StatusCode::CREATED, &container), header::LOCATION, context.uri.path()))
+}
+
+pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let if_exists = context.parameters.flag("ifExists")?;
+    let mut request = DeleteContainerRequest { name: context.container(), if_exists, call_id: None };
+    request.call_id = call_id(&context, &request).await?;
+    let outcome = context.services.containers().delete_container(request).await?.into_inner();
+    Ok(json::ok(&json!({ "deleted": outcome.deleted })))
+}

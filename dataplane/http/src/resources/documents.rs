@@ -1,0 +1,298 @@
+//! `/v1/containers/{container}/documents`: lists, reads, writes and deletes documents.
+
+use super::with_header;
+use crate::body::{RequestBody, too_large};
+use crate::conditions::{check_read, exists_as_precondition, only_creates, required_version, set_etag};
+use crate::context::Context;
+use crate::document_text::DocumentText;
+use crate::json::{self, without_nulls};
+use crate::limits::{HELD_BACK_BYTES, METADATA_HEADER_BYTES_MAX, SMALL_BODY_BYTES_MAX};
+use crate::media::{ContentType, JSON, XML};
+use crate::parameters::{encode, wrong_value};
+use crate::{views, write_id};
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::Response;
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt};
+use parking_lot::Mutex;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{
+    DeleteDocumentRequest, DocumentFormat, DocumentInfo, GetDocumentPiece, GetDocumentRequest, GetDocumentResponse,
+    ListDocumentsRequest, Metadata, PutDocumentPiece, PutDocumentRequest, PutDocumentResponse,
+    TransactionDeleteRequest, TransactionGetRequest, TransactionPutRequest,
+};
+use phoenixmldb_types::Code;
+use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, REQUEST_DEADLINE_MS_MAX, STREAMED_DOCUMENT_BYTES_MAX};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::Streaming;
+
+/// The default deadline of a streamed document, which includes the time that the client takes to send or read it.
+const STREAM_TIMEOUT: Duration = Duration::from_millis(REQUEST_DEADLINE_MS_MAX);
+
+pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let parameters = &context.parameters;
+    let request = ListDocumentsRequest {
+        container: context.container(),
+        prefix: parameters.string("prefix").unwrap_or_default(),
+        delimiter: parameters.string("delimiter").unwrap_or_default(),
+        page_size: parameters.page_size()?,
+        page_token: parameters.string("pageToken").unwrap_or_default(),
+        consistency: parameters.consistency()?.into(),
+        at_timestamp: parameters.number("at")?,
+    };
+    let page = context.services.documents().list_documents(request).await?.into_inner();
+    let mut response = json::ok(&without_nulls(json!({
+        "documents": page.documents.iter().map(views::document).collect::<Value>(),
+        "prefixes": page.folders,
+        "nextPageToken": views::non_empty(&page.next_page_token),
+        "read": page.read.as_ref().map(views::read),
+    })));
+    views::set_read_headers(&mut response, page.read.as_ref());
+    if page.next_page_token.is_empty() {
+        return Ok(response);
+    }
+    let kept = parameters.iter().filter(|(name, _)| *name != "pageToken");
+    let next = kept.chain([("pageToken", page.next_page_token.as_str())]);
+    let query: Vec<String> = next.map(|(name, value)| format!("{name}={}", encode(value))).collect();
+    Ok(with_header(response, header::LINK, &format!("<{}?{}>; rel=\"next\"", context.uri.path(), query.join("&"))))
+}
+
+/// A document whose text is `head.content`, followed by `rest`.
+pub(super) struct Download {
+    pub(super) head: GetDocumentResponse,
+    rest: Option<Streaming<GetDocumentPiece>>,
+}
+
+impl Download {
+    /// Starts to read the document that the request names.
+    pub(super) async fn open(context: &Context, format: DocumentFormat) -> Result<Self, Problem> {
+        let container = context.container();
+        let name = context.name();
+        if let Some(transaction_id) = context.transaction()? {
+            let request = TransactionGetRequest { transaction_id, container, name, format: format.into() };
+            let found = context.services.transactions().transaction_get(request).await?.into_inner();
+            let head = GetDocumentResponse {
+                document: found.document,
+                content: found.content,
+                read: found.read,
+                format: found.format,
+                metadata: found.metadata,
+            };
+            return Ok(Self { head, rest: None });
+        }
+        let request = GetDocumentRequest {
+            container,
+            name,
+            consistency: context.parameters.consistency()?.into(),
+            at_timestamp: context.parameters.number("at")?,
+            shard_key: context.parameters.string("shardKey"),
+            format: format.into(),
+        };
+        let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
+        let mut pieces = services.documents().get_document_stream(request).await?.into_inner();
+        let head = pieces.message().await?.and_then(|piece| piece.head).ok_or_else(incomplete)?;
+        Ok(Self { head, rest: Some(pieces) })
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.head.document.as_ref().map_or(0, |document| document.version)
+    }
+
+    /// Adds the headers that describe the document and the read.
+    pub(super) fn describe(&self, response: &mut Response, etag_suffix: &str) {
+        set_etag(response, self.version(), etag_suffix);
+        views::set_read_headers(response, self.head.read.as_ref());
+        if let Some(info) = &self.head.document {
+            let unnamed = DocumentInfo { container: String::new(), name: String::new(), ..*info };
+            response.headers_mut().insert("phoenixml-document", json::header_value(&views::document(&unnamed)));
+        }
+    }
+
+    /// A short document gets a `Content-Length`; a long one is read as the client consumes it.
+    async fn into_body(self) -> Result<Body, Problem> {
+        let Some(mut pieces) = self.rest else { return Ok(self.head.content.into()) };
+        let mut held_back = Vec::new();
+        while held_back.len() < HELD_BACK_BYTES {
+            match next_piece(&mut pieces).await? {
+                Some(piece) => held_back.extend_from_slice(&piece),
+                None => return Ok(held_back.into()),
+            }
+        }
+        let rest = futures::stream::try_unfold(pieces, |mut pieces| async move {
+            let piece = next_piece(&mut pieces).await.map_err(|problem| problem.error)?;
+            Ok::<_, phoenixmldb_proto::PublicError>(piece.map(|piece| (piece, pieces)))
+        });
+        Ok(Body::from_stream(futures::stream::iter([Ok(held_back.into())]).chain(rest)))
+    }
+}
+
+fn incomplete() -> Problem {
+    Problem::new(Code::Internal, "the stream of the document ended early")
+}
+
+/// The node ends a download with an empty piece that has `is_last`.
+async fn next_piece(pieces: &mut Streaming<GetDocumentPiece>) -> Result<Option<Bytes>, Problem> {
+    let piece = pieces.message().await?.ok_or_else(incomplete)?;
+    Ok(Some(piece.content).filter(|content| !(piece.is_last && content.is_empty())))
+}
+
+pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let (format, etag_suffix) = match context.parameters.text("format") {
+        None => (DocumentFormat::Unspecified, ""),
+        Some("xml") => (DocumentFormat::Xml, "-xml"),
+        Some(other) => return Err(wrong_value("format", other, "xml")),
+    };
+    let download = Download::open(&context, format).await?;
+    if let Some(not_modified) = check_read(&context, download.version(), etag_suffix)? {
+        return Ok(not_modified);
+    }
+    let mut response = Response::default();
+    download.describe(&mut response, etag_suffix);
+    let headers = response.headers_mut();
+    let media_type = if download.head.format() == DocumentFormat::Json { JSON } else { XML };
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+    if let Some(metadata) = download.head.metadata.as_ref().filter(|metadata| !metadata.values.is_empty()) {
+        match json::header_value(&json!(metadata.values)) {
+            value if value.len() <= METADATA_HEADER_BYTES_MAX => headers.insert("phoenixml-metadata", value),
+            _ => headers.insert("phoenixml-metadata-omitted", HeaderValue::from_static("true")),
+        };
+    }
+    *response.body_mut() = download.into_body().await?;
+    Ok(response)
+}
+
+/// A put without its content, with the conditions and the write id of the request.
+pub(super) async fn put_request(
+    context: &Context,
+    container: String,
+    name: String,
+) -> Result<PutDocumentRequest, Problem> {
+    Ok(PutDocumentRequest {
+        overwrite: Some(!only_creates(context)?),
+        write_id: write_id::of(context).await?,
+        if_version: required_version(context, &container, &name).await?,
+        container,
+        name,
+        ..PutDocumentRequest::default()
+    })
+}
+
+/// Never reports a creation: finding out would cost a read, which a serializable transaction would then depend on.
+async fn put_in_transaction(
+    context: &Context,
+    transaction_id: String,
+    put: PutDocumentRequest,
+    mut text: DocumentText,
+) -> Result<PutDocumentResponse, Problem> {
+    const WHAT: &str = "a document in a transaction";
+    text.body.check_declared_size(WHAT, DOCUMENT_BYTES_MAX)?;
+    let mut content = Vec::new();
+    while let Some(chunk) = text.next().await? {
+        if content.len() + chunk.len() > DOCUMENT_BYTES_MAX {
+            return Err(too_large(WHAT, DOCUMENT_BYTES_MAX));
+        }
+        text.body.reserve(content.len() + chunk.len(), &context.services).await?;
+        content.extend_from_slice(&chunk);
+    }
+    let PutDocumentRequest { container, name, overwrite, if_version, write_id, metadata, .. } = put;
+    let content = content.into();
+    let request =
+        TransactionPutRequest { transaction_id, container, name, content, overwrite, if_version, write_id, metadata };
+    let outcome = context.services.transactions().transaction_put(request).await?.into_inner();
+    Ok(PutDocumentResponse { document: outcome.document, created: false })
+}
+
+/// Streams `received` and the rest of `text`. A stream that ends without its last piece stores nothing.
+async fn put_streamed(
+    context: &Context,
+    put: PutDocumentRequest,
+    received: Bytes,
+    text: DocumentText,
+) -> Result<PutDocumentResponse, Problem> {
+    let failure = Arc::new(Mutex::new(None));
+    let reported = failure.clone();
+    let first = PutDocumentPiece { put: Some(put), content: received, is_last: false };
+    // tonic sends what it has when the stream is pending. The service thus checks the caller's permissions before the body
+    // is polled, and a client that waits for `100 Continue` is rejected without uploading anything.
+    let pause = futures::stream::once(tokio::task::yield_now()).filter_map(|()| std::future::ready(None));
+    let rest = futures::stream::unfold(Some((text, reported)), |state| async move {
+        let (mut text, failure) = state?;
+        match text.next().await {
+            Ok(Some(content)) => {
+                Some((PutDocumentPiece { content, ..PutDocumentPiece::default() }, Some((text, failure))))
+            }
+            Ok(None) => Some((PutDocumentPiece { is_last: true, ..PutDocumentPiece::default() }, None)),
+            Err(problem) => {
+                *failure.lock() = Some(problem);
+                None
+            }
+        }
+    });
+    let pieces = futures::stream::iter([first]).chain(pause).chain(rest);
+    let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
+    let mut client = services.documents();
+    let outcome = client.put_document_stream(pieces).boxed().await;
+    outcome.map(tonic::Response::into_inner).map_err(|status| failure.lock().take().unwrap_or_else(|| status.into()))
+}
+
+async fn put_directly(
+    context: &Context,
+    put: PutDocumentRequest,
+    mut text: DocumentText,
+) -> Result<PutDocumentResponse, Problem> {
+    text.body.check_declared_size("the document", STREAMED_DOCUMENT_BYTES_MAX)?;
+    let mut content = Vec::new();
+    if !text.body.is_large() {
+        while content.len() <= SMALL_BODY_BYTES_MAX {
+            let Some(chunk) = text.next().await? else {
+                let request = PutDocumentRequest { content: content.into(), ..put };
+                return Ok(context.services.documents().put_document(request).await?.into_inner());
+            };
+            content.extend_from_slice(&chunk);
+        }
+    }
+    Box::pin(put_streamed(context, put, content.into(), text)).await
+}
+
+pub(crate) async fn put(context: Context, body: RequestBody) -> Result<Response, Problem> {
+    let text = DocumentText::new(body, ContentType::of(&context.headers))?;
+    let metadata = context.header("Phoenixml-Metadata")?.map(|text| json::parse(text, "the header Phoenixml-Metadata"));
+    let metadata = metadata.transpose()?.map(|values| Metadata { values });
+    let put = PutDocumentRequest { metadata, ..put_request(&context, context.container(), context.name()).await? };
+    let outcome = match context.transaction()? {
+        Some(transaction_id) => Box::pin(put_in_transaction(&context, transaction_id, put, text)).await,
+        None => put_directly(&context, put, text).await,
+    };
+    let outcome = outcome.map_err(exists_as_precondition)?;
+    let info = outcome.document.unwrap_or_default();
+    let mut response = json::ok(&views::document(&info));
+    set_etag(&mut response, info.version, "");
+    if !outcome.created {
+        return Ok(response);
+    }
+    *response.status_mut() = StatusCode::CREATED;
+    Ok(with_header(response, header::LOCATION, context.uri.path()))
+}
+
+/// Deletes a document with the conditions and the write id of the request.
+pub(super) async fn delete_named(context: &Context, container: String, name: String) -> Result<Response, Problem> {
+    let if_exists = context.parameters.flag("ifExists")?;
+    let write_id = write_id::of(context).await?;
+    let if_version = required_version(context, &container, &name).await?;
+    if let Some(transaction_id) = context.transaction()? {
+        let request = TransactionDeleteRequest { transaction_id, container, name, if_exists, write_id, if_version };
+        let outcome = context.services.transactions().transaction_delete(request).await?.into_inner();
+        return Ok(json::ok(&json!({ "deleted": outcome.deleted })));
+    }
+    let request = DeleteDocumentRequest { container, name, if_version, if_exists, write_id };
+    let outcome = context.services.documents().delete_document(request).await?.into_inner();
+    let version = outcome.deleted.then(|| outcome.version.to_string());
+    Ok(json::ok(&without_nulls(json!({ "deleted": outcome.deleted, "version": version }))))
+}
+
+pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    delete_named(&context, context.container(), context.name()).await
+}

@@ -1,0 +1,239 @@
+//! `/v1/query`, `/v1/update`, `/v1/explain` and `/v1/queries`.
+
+use crate::auto_commit::{AutoCommit, Committed, Output, Statement};
+use crate::body::RequestBody;
+use crate::context::{Context, not_in_transaction};
+use crate::json::{self, without_nulls};
+use crate::media::{ContentType, JSON, XQUERY};
+use crate::parameters::{self, wrong_value};
+use crate::results::{self, Format, Messages, ResultWriter};
+use crate::views::non_empty;
+use crate::{variables, write_id};
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures::StreamExt;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{
+    Consistency, ExecuteRequest, ExecuteResponse, ExplainRequest, KillQueryRequest, ListQueriesRequest, QueryOptions,
+    QuerySummary, RunningQuery, TransactionExecuteRequest, Variable, WriteId,
+};
+use phoenixmldb_types::Code;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+const METHODS: [&str; 7] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml"];
+
+/// The default of `maxResults`, which the skipped items must not use up.
+const RESULTS_AFTER_OFFSET: u64 = 10_000;
+
+/// A JSON request. Its members override the URL parameters.
+#[derive(Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Members {
+    query: String,
+    variables: Option<Map<String, Value>>,
+    container: Option<String>,
+    limit: Option<u64>,
+    offset: Option<u64>,
+    max_results: Option<u64>,
+    allow_partial: Option<bool>,
+    method: Option<String>,
+    indent: Option<bool>,
+    consistency: Option<String>,
+    at: Option<String>,
+    shard_key: Option<String>,
+    isolation: Option<String>,
+}
+
+struct Query {
+    text: String,
+    variables: Vec<Variable>,
+    options: QueryOptions,
+    offset: u64,
+    isolation: Option<String>,
+    is_json_request: bool,
+}
+
+impl Query {
+    async fn read(context: &Context, body: &mut RequestBody) -> Result<Self, Problem> {
+        if context.method != Method::POST {
+            let query = context.parameters.string("query");
+            let query = query.ok_or_else(|| Problem::invalid("the parameter query is missing"))?;
+            return Self::new(context, Members { query, ..Members::default() }, false);
+        }
+        let kind = ContentType::of(&context.headers);
+        kind.require(&context.method, &[XQUERY, JSON])?;
+        let text = body.read_text(&kind, &context.services).await?;
+        let members = if kind.is_json() {
+            json::parse(&text, "the request body")?
+        } else {
+            Members { query: text, ..Members::default() }
+        };
+        Self::new(context, members, kind.is_json())
+    }
+
+    fn new(context: &Context, members: Members, is_json_request: bool) -> Result<Self, Problem> {
+        let url = &context.parameters;
+        let positive = |name: &str, member: Option<u64>| match member.or(url.number(name)?) {
+            Some(0) => Err(wrong_value(name, "0", "a positive integer")),
+            count => Ok(count),
+        };
+        let limit = positive("limit", members.limit)?;
+        let offset = members.offset.or(url.number("offset")?).unwrap_or(0);
+        let count =
+            limit.or(positive("maxResults", members.max_results)?).or((offset > 0).then_some(RESULTS_AFTER_OFFSET));
+        let method = members.method.or(url.string("method"));
+        if let Some(method) = method.as_deref().filter(|method| !METHODS.contains(method)) {
+            return Err(wrong_value("method", method, &format!("one of {}", METHODS.join(", "))));
+        }
+        let options = QueryOptions {
+            shard_key: members.shard_key.or(url.string("shardKey")),
+            default_container: members.container.or(url.string("container")).unwrap_or_default(),
+            consistency: parameters::consistency(members.consistency.as_deref().or(url.text("consistency")))?.into(),
+            max_results: count.map_or(0, |count| count.saturating_add(offset)),
+            truncate: limit.is_some(),
+            allow_partial: members.allow_partial.unwrap_or(url.flag("allowPartial")?),
+            method: method.unwrap_or_default(),
+            at_timestamp: members
+                .at
+                .as_deref()
+                .or(url.text("at"))
+                .map(|at| parameters::number("at", at))
+                .transpose()?,
+            indent: members.indent.unwrap_or(url.flag("indent")?),
+        };
+        let bound = members.variables.unwrap_or_default();
+        let mut variables = variables::from_parameters(url.variables().filter(|(name, _)| !bound.contains_key(*name)));
+        variables.extend(variables::from_json(bound)?);
+        let isolation = members.isolation.or(url.string("isolation"));
+        Ok(Self { text: members.query, variables, options, offset, isolation, is_json_request })
+    }
+
+    /// Chooses the format of the response, and the serialization method that suits it.
+    fn negotiate(&mut self, context: &Context) -> Result<ResultWriter, Problem> {
+        let format = Format::negotiate(&context.headers, self.is_json_request)?;
+        if self.options.method.is_empty() && format != Format::Text {
+            self.options.method = "auto".to_owned();
+        }
+        let mut writer = ResultWriter::new(format);
+        writer.offset = self.offset;
+        writer.embeds_nodes = self.options.method == "auto";
+        Ok(writer)
+    }
+
+    fn reject_isolation(&self) -> Result<(), Problem> {
+        match self.isolation {
+            Some(_) => Err(Problem::invalid("isolation applies only to an update that runs in its own transaction")),
+            None => Ok(()),
+        }
+    }
+
+    /// The call for a transaction, without its id.
+    fn into_statement(self) -> Result<TransactionExecuteRequest, Problem> {
+        if self.options.at_timestamp.is_some() || self.options.consistency() != Consistency::Unspecified {
+            return Err(not_in_transaction("at or consistency"));
+        }
+        let options = Some(self.options);
+        Ok(TransactionExecuteRequest { query: self.text, variables: self.variables, options, ..Default::default() })
+    }
+
+    async fn run_in(
+        self,
+        context: &Context,
+        transaction_id: String,
+        write_id: Option<WriteId>,
+    ) -> Result<Messages, Problem> {
+        self.reject_isolation()?;
+        let request = TransactionExecuteRequest { transaction_id, write_id, ..self.into_statement()? };
+        Ok(results::of_transaction(context.services.transactions().transaction_execute(request).await?.into_inner()))
+    }
+}
+
+fn needs_update() -> Problem {
+    Problem::new(Code::QueryStatic, "this query updates documents, and /v1/query is read-only")
+        .help("send it to POST /v1/update")
+        .with("xquery_code", "XUST0001")
+        .with("needs", "update")
+}
+
+pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let mut query = Query::read(&context, &mut body).await?;
+    let writer = query.negotiate(&context)?;
+    if let Some(transaction_id) = context.transaction()? {
+        if context.services.compile(&query.text).await?.updating {
+            return Err(needs_update());
+        }
+        return writer.respond(query.run_in(&context, transaction_id, None).await?).await;
+    }
+    query.reject_isolation()?;
+    let options = Some(query.options);
+    let request =
+        ExecuteRequest { query: query.text.clone(), variables: query.variables, options, accepts_packed: true };
+    let run = async { writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await };
+    match run.await {
+        // The same code also reports an update in a place where the language allows none.
+        Err(problem) if problem.error.get("xquery_code") == Some("XUST0001") => {
+            Err(if context.services.compile(&query.text).await?.updating { needs_update() } else { problem })
+        }
+        outcome => outcome,
+    }
+}
+
+/// The result of an update that has committed. A repeated request has only a summary.
+pub(super) fn committed_result(committed: Committed) -> Messages {
+    let messages = match committed.output {
+        Output::Messages(messages) => messages,
+        _ => {
+            let summary = QuerySummary { documents_changed: committed.commit.documents, ..QuerySummary::default() };
+            vec![ExecuteResponse { summary: Some(summary), ..ExecuteResponse::default() }]
+        }
+    };
+    futures::stream::iter(messages).map(Ok).boxed()
+}
+
+pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let mut query = Query::read(&context, &mut body).await?;
+    let mut writer = query.negotiate(&context)?;
+    if let Some(transaction_id) = context.transaction()? {
+        let write_id = write_id::of(&context).await?;
+        return writer.respond(query.run_in(&context, transaction_id, write_id).await?).await;
+    }
+    let isolation = parameters::isolation(query.isolation.as_deref())?;
+    let committed = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation).run(&context).await?;
+    writer.commit_timestamp = Some(committed.commit.commit_timestamp);
+    writer.respond(committed_result(committed)).await
+}
+
+pub(crate) async fn explain(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let query = Query::read(&context, &mut body).await?;
+    let request =
+        ExplainRequest { query: query.text.clone(), variables: query.variables, options: Some(query.options) };
+    let explained = context.services.queries().explain(request).await?.into_inner();
+    let updating = context.services.compile(&query.text).await?.updating;
+    Ok(json::ok(&json!({ "plan": explained.plan, "updating": updating })))
+}
+
+fn running(query: &RunningQuery) -> Value {
+    without_nulls(json!({
+        "id": query.id,
+        "node": query.node,
+        "ageMs": query.age_ms,
+        "timeoutMs": query.timeout_ms,
+        "items": query.items,
+        "bytes": query.bytes,
+        "peerAddress": query.peer_address,
+        "transaction": non_empty(&query.transaction_id),
+        "text": query.text,
+    }))
+}
+
+pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    let listed = context.services.queries().list_queries(ListQueriesRequest {}).await?.into_inner();
+    let queries: Value = listed.queries.iter().map(running).collect();
+    Ok(json::ok(&json!({ "queries": queries, "missingNodes": listed.missing_nodes })))
+}
+
+pub(crate) async fn kill(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    context.services.queries().kill_query(KillQueryRequest { id: context.name() }).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}

@@ -1,0 +1,290 @@
+//! Writes the result of a query as JSON, NDJSON, XML or text.
+//!
+//! The beginning is held back, so that most failures get a proper status. After that, the structured formats end with
+//! the error, and text is aborted before its last chunk, which clients report as an incomplete response.
+
+use crate::limits::HELD_BACK_BYTES;
+use crate::media::{self, JSON, NDJSON, TEXT, XML};
+use crate::views;
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::Response;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{ExecuteResponse, OutputForm, PackedItems, QuerySummary, TransactionExecuteResponse};
+use phoenixmldb_types::Code;
+use phoenixmldb_xdm::serialize::Parameters;
+use serde::Serialize;
+use serde_json::Value;
+use tonic::{Status, Streaming};
+
+pub(crate) type Messages = BoxStream<'static, Result<ExecuteResponse, Status>>;
+
+pub(crate) fn of_transaction(messages: Streaming<TransactionExecuteResponse>) -> Messages {
+    let convert = |message: TransactionExecuteResponse| ExecuteResponse {
+        items: message.items,
+        summary: message.summary,
+        ..ExecuteResponse::default()
+    };
+    messages.map(move |message| message.map(convert)).boxed()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Format {
+    Json,
+    Ndjson,
+    Xml,
+    Text,
+}
+
+impl Format {
+    pub(crate) fn negotiate(headers: &HeaderMap, is_json_request: bool) -> Result<Self, Problem> {
+        let available = if is_json_request { [JSON, TEXT, NDJSON, XML] } else { [TEXT, JSON, NDJSON, XML] };
+        Ok(match media::negotiate(headers, &available)? {
+            JSON => Self::Json,
+            NDJSON => Self::Ndjson,
+            XML => Self::Xml,
+            _ => Self::Text,
+        })
+    }
+}
+
+#[derive(Serialize)]
+struct Item<'a> {
+    kind: &'a str,
+    text: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    document: &'a str,
+}
+
+fn escape_xml(text: &str, is_attribute: bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '&' => escaped.push_str("&amp;"),
+            '"' if is_attribute => escaped.push_str("&quot;"),
+            '\r' => escaped.push_str("&#13;"),
+            '\t' | '\n' => escaped.push(character),
+            '\0'..='\u{1F}' | '\u{FFFE}' | '\u{FFFF}' => escaped.push('\u{FFFD}'),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
+}
+
+/// An object as an element: scalars become attributes, and objects become children.
+fn xml_element(name: &str, object: &Value) -> String {
+    let mut attributes = String::new();
+    let mut children = String::new();
+    for (member, value) in object.as_object().into_iter().flatten() {
+        let text = match value {
+            Value::Object(_) => {
+                children += &xml_element(member, value);
+                continue;
+            }
+            Value::Array(entries) if member == "shards" => {
+                children.extend(entries.iter().map(|entry| xml_element("shard", entry)));
+                continue;
+            }
+            Value::Array(entries) => entries.iter().map(Value::to_string).collect::<Vec<_>>().join(" "),
+            Value::String(text) => text.clone(),
+            scalar => scalar.to_string(),
+        };
+        attributes += &format!(" {member}=\"{}\"", escape_xml(&text, true));
+    }
+    if children.is_empty() {
+        format!("<{name}{attributes}/>")
+    } else {
+        format!("<{name}{attributes}>{children}</{name}>")
+    }
+}
+
+pub(crate) struct ResultWriter {
+    format: Format,
+    /// The media type of the text format.
+    pub(crate) text_media_type: String,
+    /// Items that are still to be skipped.
+    pub(crate) offset: u64,
+    /// The items are serialized by the method `auto`, so nodes are well-formed XML.
+    pub(crate) embeds_nodes: bool,
+    pub(crate) commit_timestamp: Option<u64>,
+    /// The separator and the encoding that the query declares for the text format.
+    form: Option<Box<Parameters>>,
+    written: u64,
+    buffer: Vec<u8>,
+}
+
+impl ResultWriter {
+    pub(crate) fn new(format: Format) -> Self {
+        let opening = match format {
+            Format::Json => "{\"items\":[",
+            Format::Xml => "<results>\n",
+            Format::Ndjson | Format::Text => "",
+        };
+        Self {
+            format,
+            text_media_type: TEXT.to_owned(),
+            offset: 0,
+            embeds_nodes: false,
+            commit_timestamp: None,
+            form: None,
+            written: 0,
+            buffer: opening.into(),
+        }
+    }
+
+    fn push(&mut self, text: &str) {
+        self.buffer.extend_from_slice(text.as_bytes());
+    }
+
+    fn follow(&mut self, form: Option<OutputForm>) {
+        if let Some(OutputForm { item_separator, encoding, byte_order_mark }) = form {
+            let item_separator = item_separator.as_deref().map(Into::into);
+            self.form =
+                Some(Box::new(Parameters { item_separator, encoding, byte_order_mark, ..Parameters::default() }));
+        }
+    }
+
+    fn write_text(&mut self, text: &str) {
+        let Some(form) = &self.form else {
+            self.push(text);
+            return self.push("\n");
+        };
+        let is_first = self.written == 0;
+        let text = match &form.item_separator {
+            None => format!("{text}\n"),
+            Some(_) if is_first => text.to_owned(),
+            Some(separator) => format!("{separator}{text}"),
+        };
+        self.buffer.extend(form.encode(text, is_first));
+    }
+
+    fn write_xml(&mut self, Item { kind, text, document }: &Item<'_>) {
+        self.push(&format!("<item kind=\"{}\"", escape_xml(kind, true)));
+        if !document.is_empty() {
+            self.push(&format!(" document=\"{}\"", escape_xml(document, true)));
+        }
+        let is_node = matches!(*kind, "element" | "document-node" | "comment" | "processing-instruction");
+        // A declaration cannot appear inside an element.
+        if is_node && self.embeds_nodes && !text.starts_with("<?xml ") && !text.contains("<!DOCTYPE") {
+            self.push(">");
+            self.push(text);
+        } else {
+            self.push(if is_node { " escaped=\"true\">" } else { ">" });
+            self.push(&escape_xml(text, false));
+        }
+        self.push("</item>\n");
+    }
+
+    fn write_item(&mut self, item: &Item<'_>) {
+        if self.offset > 0 {
+            self.offset -= 1;
+            return;
+        }
+        match self.format {
+            Format::Json | Format::Ndjson => {
+                self.push(if self.format == Format::Json && self.written > 0 { "," } else { "" });
+                serde_json::to_writer(&mut self.buffer, item).expect("writing to memory cannot fail");
+                self.push(if self.format == Format::Ndjson { "\n" } else { "" });
+            }
+            Format::Xml => self.write_xml(item),
+            Format::Text => self.write_text(item.text),
+        }
+        self.written += 1;
+    }
+
+    fn write_packed(&mut self, packed: PackedItems) -> Option<()> {
+        self.follow(packed.form);
+        let mut rest = std::str::from_utf8(&packed.text).ok()?;
+        let mut lengths = packed.lengths.into_iter();
+        for run in &packed.runs {
+            for _ in 0..run.items {
+                let (text, after) = rest.split_at_checked(usize::try_from(lengths.next()?).ok()?)?;
+                self.write_item(&Item { kind: &run.kind, text, document: &run.document });
+                rest = after;
+            }
+        }
+        Some(())
+    }
+
+    /// Ends a structured format with `summary` or `error`.
+    fn close(&mut self, name: &str, value: &Value) {
+        let ending = match self.format {
+            Format::Json => format!("],\"{name}\":{value}}}\n"),
+            Format::Ndjson => format!("{{\"{name}\":{value}}}\n"),
+            Format::Xml => format!("{}\n</results>\n", xml_element(name, value)),
+            Format::Text => return,
+        };
+        self.push(&ending);
+    }
+
+    /// Writes the next message. Returns the summary if that was the last one.
+    async fn advance(&mut self, messages: &mut Messages) -> Result<Option<QuerySummary>, Problem> {
+        let broken = || Problem::new(Code::Internal, "the result of the query is incomplete");
+        let message = messages.next().await.ok_or_else(broken)??;
+        for item in message.items {
+            self.follow(item.form);
+            self.write_item(&Item { kind: &item.kind, text: &item.text, document: &item.document });
+        }
+        if let Some(packed) = message.packed {
+            self.write_packed(packed).ok_or_else(broken)?;
+        }
+        let Some(summary) = message.summary else { return Ok(None) };
+        // The audit log records a query as cancelled unless its stream is read to the end.
+        messages.next().await.transpose()?;
+        let summary = QuerySummary { items: self.written, ..summary };
+        if self.format != Format::Text {
+            self.close("summary", &views::summary(&summary, self.commit_timestamp));
+        } else if let Some(form) = self.form.as_ref().filter(|form| form.item_separator.is_some() && self.written > 0) {
+            self.buffer.extend(form.encode("\n".to_owned(), false));
+        }
+        Ok(Some(summary))
+    }
+
+    fn content_type(&self) -> HeaderValue {
+        match self.format {
+            Format::Json => HeaderValue::from_static(JSON),
+            Format::Ndjson => HeaderValue::from_static(NDJSON),
+            Format::Xml => HeaderValue::from_static(XML),
+            Format::Text => {
+                let charset = self.form.as_ref().map_or("utf-8", |form| &form.encoding).to_ascii_lowercase();
+                let value = HeaderValue::try_from(format!("{}; charset={charset}", self.text_media_type));
+                value.unwrap_or(HeaderValue::from_static(TEXT))
+            }
+        }
+    }
+
+    fn stream_rest(mut self, messages: Messages) -> Body {
+        let held_back = std::mem::take(&mut self.buffer);
+        let rest = futures::stream::try_unfold(Some((self, messages)), |state| async move {
+            let Some((mut writer, mut messages)) = state else { return Ok(None) };
+            let has_ended = match writer.advance(&mut messages).await {
+                Ok(summary) => summary.is_some(),
+                Err(problem) if writer.format == Format::Text => return Err(problem.error),
+                Err(problem) => {
+                    writer.close("error", &problem.to_json());
+                    true
+                }
+            };
+            Ok(Some((std::mem::take(&mut writer.buffer), (!has_ended).then_some((writer, messages)))))
+        });
+        Body::from_stream(futures::stream::iter([Ok(held_back)]).chain(rest))
+    }
+
+    pub(crate) async fn respond(mut self, mut messages: Messages) -> Result<Response, Problem> {
+        let mut summary = None;
+        while summary.is_none() && self.buffer.len() < HELD_BACK_BYTES {
+            summary = self.advance(&mut messages).await?;
+        }
+        let content_type = self.content_type();
+        let mut response =
+            Response::new(if summary.is_some() { self.buffer.into() } else { self.stream_rest(messages) });
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+        response.headers_mut().insert(header::VARY, HeaderValue::from_static("Accept"));
+        views::set_read_headers(&mut response, summary.and_then(|summary| summary.read).as_ref());
+        Ok(response)
+    }
+}

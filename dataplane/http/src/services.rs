@@ -1,0 +1,108 @@
+//! In-process clients of the node's gRPC services.
+
+use axum::Router;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Request, header};
+use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
+use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
+use phoenixmldb_proto::admin::{WhoAmIRequest, WhoAmIResponse};
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
+use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
+use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
+use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
+use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
+use phoenixmldb_proto::v1::{CompileRequest, CompileResponse};
+use phoenixmldb_types::Connection;
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tonic::transport::server::TcpConnectInfo;
+use tower::Service;
+
+/// A transport that passes each call to a router, with the identity and the timeout of one HTTP request.
+#[derive(Clone)]
+pub(crate) struct Services {
+    router: Router,
+    authorization: Option<HeaderValue>,
+    connection: Option<Connection>,
+    timeout: Option<Duration>,
+}
+
+impl Services {
+    pub(crate) fn for_caller(router: Router, head: &Parts, timeout: Option<Duration>) -> Self {
+        let authorization = head.headers.get(header::AUTHORIZATION).cloned();
+        Self { router, authorization, connection: head.extensions.get().cloned(), timeout }
+    }
+
+    pub(crate) fn internal(router: Router) -> Self {
+        Self { router, authorization: None, connection: None, timeout: None }
+    }
+
+    /// The timeout that the client asked for.
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.timeout
+    }
+
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self.clone() }
+    }
+
+    pub(crate) fn containers(&self) -> ContainerServiceClient<Self> {
+        ContainerServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(crate) fn documents(&self) -> DocumentServiceClient<Self> {
+        DocumentServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(crate) fn indexes(&self) -> IndexServiceClient<Self> {
+        IndexServiceClient::new(self.clone())
+    }
+
+    pub(crate) fn queries(&self) -> QueryServiceClient<Self> {
+        QueryServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(crate) fn transactions(&self) -> TransactionServiceClient<Self> {
+        TransactionServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(crate) fn cluster(&self) -> ClusterServiceClient<Self> {
+        ClusterServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    /// Fails if the cluster does not admit the caller.
+    pub(crate) async fn authenticate(&self) -> Result<WhoAmIResponse, Problem> {
+        Ok(AccessServiceClient::new(self.clone()).who_am_i(WhoAmIRequest {}).await?.into_inner())
+    }
+
+    pub(crate) async fn compile(&self, module: &str) -> Result<CompileResponse, Problem> {
+        Ok(self.queries().compile(CompileRequest { module: module.to_owned() }).await?.into_inner())
+    }
+}
+
+impl Service<Request<tonic::body::Body>> for Services {
+    type Response = axum::response::Response;
+    type Error = Infallible;
+    type Future = axum::routing::future::RouteFuture<Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<tonic::body::Body>) -> Self::Future {
+        if let Some(authorization) = &self.authorization {
+            request.headers_mut().insert(header::AUTHORIZATION, authorization.clone());
+        }
+        if let Some(timeout) = self.timeout {
+            let value = HeaderValue::try_from(format!("{}m", timeout.as_millis().max(1)));
+            request.headers_mut().insert("grpc-timeout", value.expect("digits are a valid header value"));
+        }
+        if let Some(connection) = &self.connection {
+            request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
+            request.extensions_mut().insert(connection.clone());
+        }
+        self.router.call(request)
+    }
+}

@@ -1,0 +1,53 @@
+//! Converts JSON values and URL parameters to the external variables of a query.
+
+use crate::parameters::quoted;
+use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::{TypedValue, Variable};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+/// The query casts a value of this type to the type that it declares for the variable.
+pub(crate) const UNTYPED: &str = "xs:untypedAtomic";
+
+pub(crate) fn typed(type_name: &str, value: impl Into<String>) -> TypedValue {
+    TypedValue { r#type: type_name.to_owned(), value: value.into() }
+}
+
+fn item(value: Value) -> Option<TypedValue> {
+    Some(match value {
+        Value::String(text) => typed("xs:string", text),
+        Value::Bool(truth) => typed("xs:boolean", truth.to_string()),
+        Value::Number(number) => typed(if number.is_f64() { "xs:double" } else { "xs:integer" }, number.to_string()),
+        Value::Object(members) if members.len() == 2 => {
+            typed(members.get("type")?.as_str()?, members.get("value")?.as_str()?)
+        }
+        Value::Null | Value::Array(_) | Value::Object(_) => return None,
+    })
+}
+
+pub(crate) fn from_json(variables: Map<String, Value>) -> Result<Vec<Variable>, Problem> {
+    let variable = |(name, value): (String, Value)| {
+        let items = match value {
+            Value::Null => Vec::new(),
+            Value::Array(items) => items,
+            single => vec![single],
+        };
+        let values = items.into_iter().map(item).collect::<Option<_>>().ok_or_else(|| {
+            let expected =
+                "a string, a number, a boolean, an object with the strings type and value, or a list of these";
+            Problem::invalid(format!("the variable {} must be {expected}", quoted(&name)))
+                .help(r#"pass a map or an array as {"type": "json", "value": "JSON TEXT"}"#)
+        })?;
+        Ok(Variable { name, values })
+    };
+    variables.into_iter().map(variable).collect()
+}
+
+/// A repeated name becomes a sequence.
+pub(crate) fn from_parameters<'a>(parameters: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Variable> {
+    let mut sequences = BTreeMap::<&str, Vec<TypedValue>>::new();
+    for (name, value) in parameters {
+        sequences.entry(name).or_default().push(typed(UNTYPED, value));
+    }
+    sequences.into_iter().map(|(name, values)| Variable { name: name.to_owned(), values }).collect()
+}
