@@ -45,7 +45,8 @@ def driver(request: pytest.FixtureRequest, drivers: dict[str, Driver]) -> Driver
 
 @pytest.fixture(scope="session")
 def shared_cluster() -> Iterator[Cluster]:
-    with Cluster() as cluster:
+    # The C# samples call the nodes by such names, which their test maps to loopback.
+    with Cluster(server_arguments=["--http-hosts", "*.example.com"]) as cluster:
         yield cluster
 
 

@@ -90,6 +90,14 @@ internal static class ClientTests
         Equal(1 << 20, XElement.Load(download).Value.Length);
     }
 
+    public static async Task AnUploadThatIsRejectedMidwayReportsWhy()
+    {
+        await Client.CreateContainerAsync("rejected");
+        byte[] xml = Encoding.UTF8.GetBytes($"<a></b>{new string('x', 20 << 20)}");
+        await ThrowsAsync<MalformedDocumentException>(
+            () => Client.PutDocumentAsync("rejected", "a.xml", new UnseekableStream(xml)));
+    }
+
     public static async Task ABulkLoadSpansBatchesAndAListSpansPages()
     {
         await Client.CreateContainerAsync("bulk");
