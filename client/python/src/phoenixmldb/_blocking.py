@@ -79,6 +79,9 @@ class _RawDocument(io.RawIOBase):
         view[: len(chunk)] = chunk
         return len(chunk)
 
+    def readall(self) -> bytes:
+        return run_blocking(self._reader.read())
+
     def close(self) -> None:
         super().close()
         run_blocking(self._reader.__aexit__())
