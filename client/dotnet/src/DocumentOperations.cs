@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using System.Xml.Linq;
 
 namespace PhoenixmlDb.Cluster;
@@ -172,11 +171,19 @@ public abstract partial class DocumentOperations
         string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken)
     {
         // The default encoder escapes everything outside ASCII, as a header requires.
-        JsonObject? metadata = options?.Metadata is { } values ? Json.Object(values!) : null;
+        string? metadata = options?.Metadata is { } values ? Json.Object(values!).ToJsonString() : null;
+        if (metadata?.Length > Limits.MetadataHeaderBytesMax)
+        {
+            throw new ArgumentException(
+                $"the metadata takes {metadata.Length} bytes as JSON, but a put can carry only "
+                + $"{Limits.MetadataHeaderBytesMax}; store it with SetMetadataAsync",
+                nameof(options));
+        }
+
         Request request = Write(HttpMethod.Put, PathOf(container, "documents", name))
             .IfVersion(options?.IfVersion)
             .WithHeader("If-None-Match", options is { Overwrite: false } ? "*" : null)
-            .WithHeader("Phoenixml-Metadata", metadata?.ToJsonString());
+            .WithHeader("Phoenixml-Metadata", metadata);
         TimeSpan? timeout = body is StreamBody { IsLarge: true } ? Limits.TimeoutMax : null;
         return SendJsonAsync(
             request with { Body = body, Timeout = timeout },

@@ -90,7 +90,18 @@ public sealed class MalformedDocumentException : PhoenixmlDbException
 /// <summary>A query is invalid, failed at run time, exceeded a limit or was killed.</summary>
 public sealed class XQueryException : PhoenixmlDbException
 {
-    internal XQueryException(Problem problem) : base(problem) { }
+    internal XQueryException(Problem problem)
+        : base(problem.Metadata.GetValueOrDefault("needs") == "update"
+            ? problem with { Detail = "this query updates documents", Help = "run it with ExecuteAsync" }
+            : problem)
+    {
+    }
+
+    /// <summary>The description of the error, with its W3C code and position if they are known.</summary>
+    public override string Message =>
+        (ErrorCode is null ? "" : $"{ErrorCode}: ")
+        + base.Message
+        + (Line is null ? "" : $" (line {Line}, column {Column})");
 
     /// <summary>The W3C error code, such as <c>XPST0003</c>, if there is one.</summary>
     public string? ErrorCode => Metadata.GetValueOrDefault("xquery_code");

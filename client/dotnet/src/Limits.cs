@@ -17,6 +17,9 @@ internal static class Limits
     /// <summary>Far above any problem document. A larger error body comes from a proxy and is not read.</summary>
     public const int ProblemBytesMax = 1 << 20;
 
+    /// <summary>Nodes accept 16 KiB of headers, of which the name and the credentials need some.</summary>
+    public const int MetadataHeaderBytesMax = 12 << 10;
+
     /// <summary>Nodes store documents that are nested this deeply.</summary>
     public const int JsonDepthMax = 10_000;
 

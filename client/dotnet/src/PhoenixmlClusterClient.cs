@@ -48,7 +48,7 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
     public Task<ContainerInfo> GetContainerAsync(string name, CancellationToken cancellationToken = default) =>
         SendJsonAsync(new Request(HttpMethod.Get, PathOf(name)), ContainerInfo.From, cancellationToken);
 
-    /// <summary>Lists the containers that the caller may see.</summary>
+    /// <summary>Lists the containers that the caller may see. The list can lag briefly behind a change.</summary>
     public Task<IReadOnlyList<ContainerInfo>> ListContainersAsync(CancellationToken cancellationToken = default) =>
         SendJsonAsync(
             new Request(HttpMethod.Get, "/v1/containers"),
@@ -78,7 +78,7 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
         return SendJsonAsync(request, IndexInfo.From, cancellationToken);
     }
 
-    /// <summary>Lists the indexes of a container.</summary>
+    /// <summary>Lists the indexes of a container. The list can lag briefly behind a change.</summary>
     public Task<IReadOnlyList<IndexInfo>> ListIndexesAsync(
         string container, CancellationToken cancellationToken = default) =>
         SendJsonAsync(

@@ -10,17 +10,19 @@ internal static class ClientTests
 
     public static async Task ContainersAndIndexesAreCreatedListedAndDeleted()
     {
-        await Client.CreateContainerAsync("lifecycle", new ContainerOptions { Indexes = ["total"] });
-        await ThrowsAsync<ContainerExistsException>(() => Client.CreateContainerAsync("lifecycle"));
-        await Client.CreateIndexAsync("lifecycle", "price", "line/price");
-        Equal(2, (await Client.ListIndexesAsync("lifecycle")).Count);
-        Check(await Client.DropIndexAsync("lifecycle", "price"));
-        Check(!await Client.DropIndexAsync("lifecycle", "price", ifExists: true));
-        await Client.PutDocumentAsync("lifecycle", "a.xml", "<a/>");
-        Equal(1, (await Client.GetContainerAsync("lifecycle")).Documents);
-        Check((await Client.ListContainersAsync()).Any(container => container.Name == "lifecycle"));
-        Check(await Client.DeleteContainerAsync("lifecycle"));
-        await ThrowsAsync<ContainerNotFoundException>(() => Client.DocumentExistsAsync("absent", "a.xml"));
+        // Only the node that made a change is certain to list it at once.
+        using var client = new PhoenixmlClusterClient($"http://{Client.Nodes[0]}");
+        await client.CreateContainerAsync("lifecycle", new ContainerOptions { Indexes = ["total"] });
+        await ThrowsAsync<ContainerExistsException>(() => client.CreateContainerAsync("lifecycle"));
+        await client.CreateIndexAsync("lifecycle", "price", "line/price");
+        Equal(2, (await client.ListIndexesAsync("lifecycle")).Count);
+        Check(await client.DropIndexAsync("lifecycle", "price"));
+        Check(!await client.DropIndexAsync("lifecycle", "price", ifExists: true));
+        await client.PutDocumentAsync("lifecycle", "a.xml", "<a/>");
+        Equal(1, (await client.GetContainerAsync("lifecycle")).Documents);
+        Check((await client.ListContainersAsync()).Any(container => container.Name == "lifecycle"));
+        Check(await client.DeleteContainerAsync("lifecycle"));
+        await ThrowsAsync<ContainerNotFoundException>(() => client.DocumentExistsAsync("absent", "a.xml"));
     }
 
     public static async Task FailedConditionsThrowTheirOwnExceptions()
@@ -53,6 +55,10 @@ internal static class ClientTests
         Equal(note, (await Client.GetMetadataAsync("names", name)).Single().Value);
         Equal(name, (await Client.ListDocumentsAsync("names", "Köln 2026/a+b&").SingleAsync()).Name);
         await ThrowsAsync<ArgumentException>(() => Client.DeleteDocumentAsync("names", ".."));
+        metadata["note"] = new string('x', 40_000);
+        await ThrowsAsync<ArgumentException>(
+            () => Client.PutDocumentAsync("names", name, "<a/>", new PutOptions { Metadata = metadata }));
+        Equal(40_000, (await Client.SetMetadataAsync("names", name, metadata!))["note"].Length);
     }
 
     public static async Task EveryFormOfContentStoresTheSameText()
@@ -140,6 +146,14 @@ internal static class ClientTests
         await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<XElement>("'<a/>'"));
         await ThrowsAsync<InvalidCastException>(() => Client.QuerySingleAsync<TimeSpan>("xs:duration('P1M')"));
         await ThrowsAsync<InvalidOperationException>(() => Client.QuerySingleAsync<int>("1, 2"));
+    }
+
+    public static async Task QueryErrorsSayWhereAndWhatToDo()
+    {
+        var syntax = await ThrowsAsync<XQueryException>(() => Client.QueryAsync("1,\n)"));
+        Check(syntax.Message.StartsWith("XPST0003: ") && syntax.Message.EndsWith("(line 2, column 1)"), syntax.Message);
+        var update = await ThrowsAsync<XQueryException>(() => Client.QueryAsync("delete node doc('c/a.xml')/a"));
+        Contains("ExecuteAsync", update.Message);
     }
 
     public static async Task ResultsArePagedLimitedAndStreamed()

@@ -42,6 +42,14 @@ internal static class InterruptionTests
         Equal(0, node.Requests.Count);
     }
 
+    public static async Task TheSizeLimitOfAProxyIsFinalButSettlesNoEarlierAttempt()
+    {
+        const string tooLarge = "HTTP/1.1 413 Content Too Large\r\nConnection: close\r\n\r\n";
+        using PhoenixmlClusterClient client = new ScriptedNode(tooLarge, Drop, tooLarge).Connect();
+        Equal("TOO_LARGE", (await ThrowsAsync<PhoenixmlDbException>(() => client.PutDocumentAsync("c", "a", ""))).Code);
+        await ThrowsAsync<OutcomeUnknownException>(() => client.PutDocumentAsync("c", "a", ""));
+    }
+
     public static async Task AStreamedQueryIsRetriedOnlyBeforeItsFirstItem()
     {
         var node = new ScriptedNode(Ok(""), Ok(Item), Ok(Item + Summary));

@@ -203,8 +203,10 @@ internal sealed class Transport : IDisposable
 
         if (answer.Content.Headers.ContentType?.MediaType != "application/problem+json")
         {
-            string reason = $"HTTP status {(int)answer.StatusCode} without a problem document";
-            throw new HttpRequestException(reason, null, answer.StatusCode);
+            int status = (int)answer.StatusCode;
+            throw status is 413 or 414 or 431
+                ? PhoenixmlDbException.From(Problem.TooLargeFor(node.Address, status))
+                : new HttpRequestException($"HTTP status {status} without a problem document", null, answer.StatusCode);
         }
 
         await answer.Content.LoadIntoBufferAsync(Limits.ProblemBytesMax, cancellationToken).ConfigureAwait(false);

@@ -40,7 +40,7 @@ public sealed record PutOptions
     /// <summary>Writes only if the document has this version.</summary>
     public ulong? IfVersion { get; init; }
 
-    /// <summary>Replaces the metadata of the document. By default it is kept.</summary>
+    /// <summary>Replaces the metadata of the document, with up to 12 KiB. By default it is kept.</summary>
     public IReadOnlyDictionary<string, string>? Metadata { get; init; }
 }
 

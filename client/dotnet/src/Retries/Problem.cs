@@ -12,6 +12,9 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     public IReadOnlyDictionary<string, string> Metadata { get; init; } = ReadOnlyDictionary<string, string>.Empty;
 
+    /// <summary>The request was turned away before it reached the database, as by a proxy.</summary>
+    public bool IsFromGateway { get; init; }
+
     public string? LeaderAddress => Metadata.GetValueOrDefault("leader_address");
 
     public bool IsRetryable => Retry is "after" or "elsewhere";
@@ -32,9 +35,10 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     /// <summary>Holds for all attempts of a write: it is the recorded outcome, or no node accepts the write.</summary>
     public bool Settles =>
-        Code is "DOCUMENT_EXISTS" or "DOCUMENT_NOT_FOUND" or "VERSION_CONFLICT" or "CONTAINER_EXISTS" or "INDEX_EXISTS"
+        !IsFromGateway
+        && Code is "DOCUMENT_EXISTS" or "DOCUMENT_NOT_FOUND" or "VERSION_CONFLICT" or "CONTAINER_EXISTS"
             or "INVALID_ARGUMENT" or "MALFORMED_DOCUMENT" or "SHARD_KEY_MISSING" or "SHARD_KEY_AMBIGUOUS"
-            or "TOO_LARGE";
+            or "INDEX_EXISTS" or "TOO_LARGE";
 
     public static Problem From(JsonElement json) =>
         new(json.Text("code"), json.Text("detail"), json.Optional("help")?.GetString() is [_, ..] help ? help : null)
@@ -46,6 +50,14 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     public static Problem Unreachable(string detail, string help) =>
         new("UNREACHABLE", detail, help) { Retry = "elsewhere" };
+
+    public static Problem TooLargeFor(string address, int status) => new(
+        "TOO_LARGE",
+        $"{address} rejected the request as too large, with HTTP status {status}",
+        "shorten the request, or raise the limit of the proxy in front of the cluster")
+    {
+        IsFromGateway = true,
+    };
 
     private int CountNames(string key) =>
         Metadata.GetValueOrDefault(key, "").Split(',', StringSplitOptions.RemoveEmptyEntries).Length;
