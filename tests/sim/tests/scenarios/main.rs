@@ -5,6 +5,7 @@
 mod caches;
 mod conflicts;
 mod containers;
+mod idempotent_commits;
 mod locks;
 mod outcomes;
 

@@ -1,0 +1,53 @@
+//! Attempts of one transaction race on different nodes, while a node is cut off in the middle of their commits.
+
+use super::{LIMIT, coordinator, eventually, put, text, with_cluster};
+use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation};
+use phoenixmldb_shard::SessionStamp;
+use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_types::{SessionId, Timestamp};
+use std::time::Duration;
+
+const ROUNDS: u64 = 30;
+
+fn name(round: u64, attempt: usize) -> String {
+    format!("{round}-{attempt}.xml")
+}
+
+/// Each attempt writes a document of its own, so no write conflict hides a second commit.
+async fn attempt(coordinator: Coordinator, round: u64, attempt: usize) -> Option<Timestamp> {
+    let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
+    let stamp = SessionStamp::new(SessionId(7), round, 1);
+    let txn = match coordinator.begin_once(request, stamp, b"request", LIMIT).await.ok()? {
+        Begun::AlreadyCommitted(commit) => return Some(commit.commit_ts),
+        Begun::Open(open) => open.handle,
+    };
+    coordinator.put_in(txn, put(CONTAINER, &name(round, attempt), "<a/>", true), LIMIT).await.ok()?;
+    Some(coordinator.commit_or_replay(txn, LIMIT).await.ok()?.commit.commit_ts)
+}
+
+#[test]
+fn racing_attempts_commit_once_whenever_a_node_is_cut_off() {
+    with_cluster(|world| async move {
+        let mut failed_attempts = 0;
+        for round in 1..=ROUNDS {
+            let partition = async {
+                tokio::time::sleep(Duration::from_micros(round * round * 50)).await;
+                world.network.isolate(&[round % 5 + 1]);
+            };
+            let racing = (1..=3).map(|node| attempt(coordinator(&world, node), round, node));
+            let (answers, ()) = tokio::join!(futures::future::join_all(racing), partition);
+            world.network.heal();
+            let last = coordinator(&world, 4);
+            let commit_ts = eventually(|| attempt(last.clone(), round, 4)).await;
+            assert!(answers.iter().flatten().all(|answer| *answer == commit_ts), "{round}: {answers:?}");
+            failed_attempts += answers.iter().filter(|answer| answer.is_none()).count();
+            let mut written = 0;
+            for node in 1..=4 {
+                let found = eventually(|| async { text(&last, CONTAINER, &name(round, node)).await.ok() }).await;
+                written += usize::from(found.is_some());
+            }
+            assert_eq!(written, 1, "round {round}");
+        }
+        assert!(failed_attempts > 0, "no partition interrupted an attempt");
+    });
+}
