@@ -98,7 +98,9 @@ function showShortcuts() {
 function showHealth() {
   const { cluster, error, isDenied } = clusterStatus;
   health.hidden = isDenied;
-  const state = error || !cluster ? badge("unreachable", "bad") : badge(cluster.health, toneOf(cluster.health));
+  const state = error || !cluster
+    ? badge(error?.code === "UNREACHABLE" ? "unreachable" : "unknown", "bad")
+    : badge(cluster.health, toneOf(cluster.health));
   patch(health, h("span", "wide-only", cluster?.clusterId), state);
 }
 

@@ -69,6 +69,7 @@ export function tiles(cluster, rates) {
 
 /** @param {Cluster} cluster */
 export function problems(cluster) {
+  const warnings = cluster.warnings.filter((text) => !cluster.problems?.some((problem) => text.includes(problem.text)));
   const explanation =
     "Shards without a majority reject writes, and their reads may be stale. This view may be out of date.";
   return [
@@ -77,22 +78,19 @@ export function problems(cluster) {
     ...(cluster.problems ?? []).map(({ level, text, next }) =>
       notice(level === "error" ? "bad" : level === "warn" ? "warn" : "info", text, h("p", "", capitalize(next)))
     ),
-    ...cluster.warnings.filter((text) => !cluster.problems?.some((problem) => text.includes(problem.text))).map((
-      text,
-    ) => notice("warn", text)),
+    warnings.length > 0 && notice("warn", plural(warnings.length, "warning"), warnings.map((text) => h("p", "", text))),
   ];
 }
 
-/** @param {ClusterNode} node */
-export function nodeCard(node) {
+/** @param {ClusterNode} node @param {Cluster} cluster */
+export function nodeCard(node, cluster) {
   const load = currentLoad(node);
   const figure = (/** @type {string} */ label, /** @type {Children} */ value) =>
     h("div", "", h("dt", "", label), h("dd", "", value ?? "–"));
-  const role = !node.data ? "controller" : undefined;
   const facts = [
     node.clientAddress,
-    role,
-    node.controlRole === "leader" && "control leader",
+    !node.data && "controller",
+    cluster.quorum && node.controlRole === "leader" && "control leader",
     node.zone && `zone ${node.zone}`,
   ];
   const footer = node.state === "healthy"

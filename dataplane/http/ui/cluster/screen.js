@@ -76,7 +76,10 @@ export class ClusterScreen {
     this.#rates = [...this.#rates, requestRate(cluster)].slice(-SPARKLINE_POINTS);
     patch(this.#notices, problems(cluster), moves(cluster));
     patch(this.#tiles, tiles(cluster, this.#rates));
-    patch(this.#nodes, cluster.nodes.toSorted((a, b) => Number(b.data) - Number(a.data)).map(nodeCard));
+    patch(
+      this.#nodes,
+      cluster.nodes.toSorted((a, b) => Number(b.data) - Number(a.data)).map((node) => nodeCard(node, cluster)),
+    );
     patch(this.#shards, shardMap(cluster));
     patch(this.#events, events(cluster));
     this.#queries.refresh();

@@ -5,36 +5,47 @@ import { h } from "../shared/dom.js";
 import { number, plural, size } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 
-/** @import { Cluster, Shard } from "../shared/types.js" */
+/** @import { Cluster, ClusterNode, Replica, Shard } from "../shared/types.js" */
 
-/** Each state differs in its symbol too, not only in its color. @param {string} kind @param {string} label */
+/**
+ * States differ in their symbol too, not only in their color.
+ * @type {Record<string, import("../shared/icons.js").IconName | undefined>}
+ */
+const SYMBOLS = {
+  leader: "star",
+  follower: undefined,
+  learner: "plus",
+  lagging: "history",
+  unknown: "question",
+  down: "close",
+};
+
+/** @param {string} kind @param {string} label */
 function marker(kind, label) {
-  const symbol = kind === "leader"
-    ? icon("star")
-    : kind === "down"
-    ? icon("close")
-    : kind === "lagging"
-    ? icon("history")
-    : kind === "learner" && icon("plus");
-  return h("span", { class: `replica ${kind}`, role: "img", "aria-label": label, title: label }, symbol);
+  const symbol = SYMBOLS[kind];
+  return h(
+    "span",
+    { class: `replica ${kind}`, role: "img", "aria-label": label, title: label },
+    symbol && icon(symbol),
+  );
 }
 
-/** @param {Shard} shard @param {string} node */
+/** @param {Shard} shard @param {Replica} replica @param {ClusterNode} node */
+function kindOf(shard, replica, node) {
+  if (node.state === "down" || replica.state === "down") return "down";
+  // The last known leader of a shard without a quorum leads nothing.
+  if (shard.leader === node.name && shard.state !== "unavailable") return "leader";
+  if (replica.role === "learner") return "learner";
+  return replica.state === "healthy" ? "follower" : replica.state === "lagging" ? "lagging" : "unknown";
+}
+
+/** @param {Shard} shard @param {ClusterNode} node */
 function cell(shard, node) {
-  const replica = shard.replicas.find((replica) => replica.node === node);
+  const replica = shard.replicas.find((replica) => replica.node === node.name);
   if (!replica) return h("td", "", h("span", "replica absent"));
-  const isBehind = replica.state !== "healthy";
-  const kind = replica.state === "down"
-    ? "down"
-    : shard.leader === node
-    ? "leader"
-    : replica.role === "learner"
-    ? "learner"
-    : isBehind
-    ? "lagging"
-    : "follower";
-  const lag = replica.state === "lagging" ? `, ${number(replica.lagEntries)} log entries behind` : "";
-  return h("td", "", marker(kind, `Shard ${shard.id} on ${node}: ${kind === "lagging" ? replica.state : kind}${lag}`));
+  const kind = kindOf(shard, replica, node);
+  const lag = kind === "lagging" ? `, ${number(replica.lagEntries)} log entries behind` : "";
+  return h("td", "", marker(kind, `Shard ${shard.id} on ${node.name}: ${kind}${lag}`));
 }
 
 /** @param {Cluster} cluster */
@@ -54,8 +65,8 @@ export function shardMap({ nodes, shards }) {
     h(
       "tbody",
       "",
-      nodes.filter(({ data }) => data).map(({ name }) =>
-        h("tr", "", h("th", { scope: "row" }, name), shards.map((shard) => cell(shard, name)))
+      nodes.filter(({ data }) => data).map((node) =>
+        h("tr", "", h("th", { scope: "row" }, node.name), shards.map((shard) => cell(shard, node)))
       ),
     ),
     h("tfoot", "", h("tr", "", h("th", { scope: "row" }, "Documents"), shards.map(documents))),
@@ -66,6 +77,6 @@ export function legend() {
   return h(
     "div",
     { class: "legend", "aria-hidden": true },
-    ["leader", "follower", "learner", "lagging", "down"].map((kind) => h("span", "", marker(kind, ""), kind)),
+    Object.keys(SYMBOLS).map((kind) => h("span", "", marker(kind, ""), kind)),
   );
 }

@@ -61,7 +61,7 @@ export class ContainerPage {
     const placeholder = emptyState(
       "file",
       "No document open",
-      "Select a document, create one, or drop XML and JSON files on the list.",
+      "Select a document, or drop XML and JSON files on the list.",
     );
     fill(this.#detail, this.#document?.element ?? h("div", "card pane placeholder", placeholder));
   }

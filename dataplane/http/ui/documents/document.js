@@ -8,7 +8,7 @@ import { Editor, languageOf } from "../shared/editor.js";
 import { size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { indentJson } from "../shared/json.js";
-import { EDITOR_BYTES_MAX } from "../shared/limits.js";
+import { EDITOR_BYTES_MAX, METADATA_HEADER_BYTES_MAX } from "../shared/limits.js";
 import { route } from "../shared/routes.js";
 import {
   badge,
@@ -101,7 +101,7 @@ export class DocumentPane {
     try {
       const response = await request("GET", this.#path("documents"));
       /** @type {DocumentInfo} */
-      const info = JSON.parse(response.headers.get("Phoenixml-Document") ?? "");
+      const info = { name: this.name, ...JSON.parse(response.headers.get("Phoenixml-Document") ?? "") };
       const isTooLarge = info.bytes > EDITOR_BYTES_MAX;
       if (isTooLarge) await response.body?.cancel();
       const text = isTooLarge ? "" : await response.text();
@@ -180,22 +180,34 @@ export class DocumentPane {
     if (this.element.isConnected) this.listeners.onSaved(this.name);
   }
 
-  /**
-   * Stores the edits as one new version.
-   * @param {string} name @param {Record<string, string>} condition @returns {Promise<DocumentInfo>}
-   */
+  /** @param {string} name @param {Record<string, string>} condition @returns {Promise<DocumentInfo>} */
   async #write(name, condition) {
     const metadata = this.#metadata.read();
-    const isTooLarge = this.#content !== this.#editor.element;
-    if (this.#info && (isTooLarge || ("If-Match" in condition && this.#editor.text === this.#saved.text))) {
-      const response = await request("PUT", this.#path("metadata"), { json: metadata, headers: condition });
-      return { ...this.#info, version: versionOf(response) ?? "", modifiedMs: Date.now() };
+    const isEditable = this.#content === this.#editor.element;
+    const isContentCurrent = "If-Match" in condition && this.#editor.text === this.#saved.text;
+    if (this.#info && (!isEditable || isContentCurrent)) {
+      return await this.#writeMetadata(this.#info, metadata, condition);
     }
-    const headers = { "Content-Type": TEXT_TYPE, ...condition };
-    if (this.#metadata.fingerprint !== this.#saved.metadata) {
-      Object.assign(headers, { "Phoenixml-Metadata": asciiJson(metadata) });
-    }
-    return await requestJson("PUT", this.#path("documents", name), { body: this.#editor.text, headers });
+
+    const header = this.#metadata.fingerprint === this.#saved.metadata ? "" : asciiJson(metadata);
+    const fitsHeader = header.length <= METADATA_HEADER_BYTES_MAX;
+    const headers = {
+      "Content-Type": TEXT_TYPE,
+      ...condition,
+      ...header && fitsHeader && { "Phoenixml-Metadata": header },
+    };
+    /** @type {DocumentInfo} */
+    const info = await requestJson("PUT", this.#path("documents", name), { body: this.#editor.text, headers });
+    if (fitsHeader) return info;
+    // If the second write fails, the next save must build on the first.
+    this.#info = info;
+    return await this.#writeMetadata(info, metadata, ifVersion(info.version));
+  }
+
+  /** @param {DocumentInfo} info @param {Record<string, string>} metadata @param {Record<string, string>} condition */
+  async #writeMetadata(info, metadata, condition) {
+    const response = await request("PUT", this.#path("metadata", info.name), { json: metadata, headers: condition });
+    return { ...info, version: versionOf(response) ?? "", modifiedMs: Date.now() };
   }
 
   async #download() {

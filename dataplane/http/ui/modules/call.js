@@ -6,7 +6,7 @@ import { fill, h } from "../shared/dom.js";
 import { highlighted, languageOf } from "../shared/editor.js";
 import { duration } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
-import { HIGHLIGHT_CHARACTERS_MAX } from "../shared/limits.js";
+import { EXPANSION_CHARACTERS } from "../shared/limits.js";
 import { badge, errorNotice, field, input, loading, notice } from "../shared/widgets.js";
 
 const BODY_TYPES = {
@@ -20,13 +20,13 @@ const BODY_TYPES = {
 async function readStart(response) {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
-  while (reader && text.length < HIGHLIGHT_CHARACTERS_MAX) {
+  while (reader && text.length < EXPANSION_CHARACTERS) {
     const { done, value } = await reader.read();
     if (done) return { text, isComplete: true };
     text += value;
   }
   await reader?.cancel();
-  return { text: text.slice(0, HIGHLIGHT_CHARACTERS_MAX), isComplete: !reader };
+  return { text: text.slice(0, EXPANSION_CHARACTERS), isComplete: !reader };
 }
 
 /** @param {import("../shared/types.js").Endpoint} endpoint */

@@ -5,6 +5,9 @@ import { RESULT_CHARACTERS_MAX } from "../shared/limits.js";
 
 /** @import { Item, Plan, QueryRequest, Summary } from "../shared/types.js" */
 
+/** Each report of progress redraws the result. */
+const PROGRESS_INTERVAL_MS = 250;
+
 export class Execution {
   /** @type {Item[]} */
   items = [];
@@ -12,7 +15,7 @@ export class Execution {
   summary;
   /** @type {ApiError | undefined} */
   error;
-  /** @type {"idle" | "running" | "updating" | "done" | "cancelled" | "oversized"} */
+  /** @type {"idle" | "running" | "confirming" | "updating" | "done" | "cancelled" | "oversized"} */
   state = "idle";
   /** @type {Promise<Plan> | undefined} */
   #plan;
@@ -25,7 +28,7 @@ export class Execution {
   }
 
   get isActive() {
-    return this.state === "running" || this.state === "updating";
+    return ["running", "confirming", "updating"].includes(this.state);
   }
 
   /** The query is first sent as read-only, so nothing changes until the user agrees. @param {() => Promise<boolean>} confirmUpdate */
@@ -33,6 +36,8 @@ export class Execution {
     try {
       await this.#stream("running", "/v1/query", {}).catch(async (error) => {
         if (!(error instanceof ApiError) || error.metadata.needs !== "update") throw error;
+        this.state = "confirming";
+        this.onProgress();
         if (await confirmUpdate()) await this.#stream("updating", "/v1/update", { "Idempotency-Key": randomId() });
         else this.state = "cancelled";
       });
@@ -66,6 +71,7 @@ export class Execution {
       signal: this.#controller.signal,
     });
     let characters = 0;
+    let reportedMs = performance.now();
     for await (const lines of jsonLines(response)) {
       for (const line of lines) {
         if (line.error) throw new ApiError(line.error);
@@ -77,7 +83,9 @@ export class Execution {
         this.state = "oversized";
         return this.#controller.abort();
       }
+      if (performance.now() - reportedMs < PROGRESS_INTERVAL_MS) continue;
       this.onProgress();
+      reportedMs = performance.now();
     }
     if (!this.summary) throw unreachable();
   }

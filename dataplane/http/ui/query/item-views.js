@@ -3,9 +3,9 @@
 import { h } from "../shared/dom.js";
 import { highlighted } from "../shared/editor.js";
 import { clip, plural } from "../shared/format.js";
-import { PAGE_ITEMS, TABLE_COLUMNS_MAX } from "../shared/limits.js";
+import { HIGHLIGHT_CHARACTERS_MAX, TABLE_COLUMNS_MAX } from "../shared/limits.js";
 import { documentRoute } from "../shared/routes.js";
-import { appendPaged, button, focusWithoutTabStop, numeric, table } from "../shared/widgets.js";
+import { appendPaged, button, focusWithoutTabStop, numeric, pageEnd, table } from "../shared/widgets.js";
 import { languageOfItem, outline, preview } from "./outline.js";
 
 /** @import { Item } from "../shared/types.js" */
@@ -13,6 +13,16 @@ import { languageOfItem, outline, preview } from "./outline.js";
 
 const CELL_CHARACTERS = 200;
 const LEAF_CHARACTERS = 2000;
+
+/** A page highlights about 40,000 characters. @param {Item} item */
+function textWeight({ text }) {
+  return Math.min(text.length, HIGHLIGHT_CHARACTERS_MAX) / 400;
+}
+
+/** A page parses about a million characters. @param {Item} item */
+function outlineWeight({ text }) {
+  return text.length / 10_000;
+}
 
 /** @param {Item} item @param {number} index @param {HTMLElement} content */
 function itemRow(item, index, content) {
@@ -26,7 +36,12 @@ function itemRow(item, index, content) {
 /** @param {Item[]} items */
 export function textView(items) {
   const list = h("div");
-  appendPaged(list, items, (item, index) => itemRow(item, index, highlighted(item.text, languageOfItem(item))));
+  appendPaged(
+    list,
+    items,
+    (item, index) => itemRow(item, index, highlighted(item.text, languageOfItem(item))),
+    textWeight,
+  );
   return list;
 }
 
@@ -60,11 +75,9 @@ function treeNode(node, isOpen) {
 /** @param {Item[]} items */
 export function treeView(items) {
   const list = h("div");
-  appendPaged(
-    list,
-    items,
-    (item, index) => itemRow(item, index, h("div", "tree code", treeNode(outline(item), index === 0))),
-  );
+  const row = (/** @type {Item} */ item, /** @type {number} */ index) =>
+    itemRow(item, index, h("div", "tree code", treeNode(outline(item), index === 0)));
+  appendPaged(list, items, row, outlineWeight);
   return list;
 }
 
@@ -82,15 +95,19 @@ function record(item) {
   return cells;
 }
 
-/** @param {Item[]} items @returns {HTMLElement} */
-export function tableView(items, rowCount = PAGE_ITEMS) {
-  const records = items.slice(0, rowCount).map(record);
+/**
+ * A later page can bring new columns, so the whole table is drawn again.
+ * @param {Item[]} items @param {Map<string, string>[]} earlier @returns {HTMLElement}
+ */
+export function tableView(items, earlier = []) {
+  const rowCount = pageEnd(items, earlier.length, outlineWeight);
+  const records = [...earlier, ...items.slice(earlier.length, rowCount).map(record)];
   const names = [...new Set(records.flatMap((cells) => [...cells.keys()]))];
   const shown = names.slice(0, TABLE_COLUMNS_MAX);
   const isNumeric = (/** @type {string} */ name) =>
     records.every((cells) => /^(-?[\d.]+(e[+-]?\d+)?)?$/i.test(cells.get(name) ?? ""));
   const showMore = () => {
-    const longer = tableView(items, 2 * rowCount);
+    const longer = tableView(items, records);
     view.replaceWith(longer);
     focusWithoutTabStop(longer.querySelectorAll("tr")[rowCount + 1]);
   };

@@ -2,7 +2,6 @@
 
 import { fill, h } from "../shared/dom.js";
 import { duration, number, plural, size } from "../shared/format.js";
-import { PAGE_ITEMS } from "../shared/limits.js";
 import {
   badge,
   button,
@@ -30,6 +29,7 @@ function statusLine({ state, items, summary }) {
   if (state === "running" || state === "updating") {
     return [h("span", "spinner"), items.length > 0 ? plural(items.length, "item") : "Running"];
   }
+  if (state === "confirming") return ["Waiting for confirmation"];
   if (state === "cancelled") return [badge("cancelled")];
   if (!summary) return [];
   const facts = [
@@ -111,8 +111,7 @@ function profileView(summary) {
 export class Results {
   /** @type {Execution | undefined} */
   #execution;
-  /** How many items the body showed while the query was running, or -1. */
-  #streamedItems = -1;
+  #showsItems = false;
   /** @type {TabList} */
   #views = new TabList("Result view", [...Object.keys(ITEM_VIEWS), "Plan", "Profile"], () => this.#render());
   #status = h("div", { class: "result-status", role: "status" });
@@ -143,12 +142,15 @@ export class Results {
 
   /** Called again whenever the execution makes progress. @param {Execution | undefined} execution */
   show(execution) {
-    // Later items of a running query are beyond the first page, and rendering again would lose the scroll position.
-    const isCurrent = execution === this.#execution && execution?.isActive && this.#streamedItems >= PAGE_ITEMS;
+    const continues = execution === this.#execution && this.#showsItems;
     this.#execution = execution;
     fill(this.#status, execution && statusLine(execution));
     this.#exports.hidden = !execution?.items.length;
-    if (!isCurrent) this.#render();
+    // The server sends the first page in one piece, so only the counter changes until the query ends.
+    if (continues && execution?.isActive) return;
+    const { scrollTop } = this.#body;
+    this.#render();
+    this.#body.scrollTop = continues && execution?.summary ? scrollTop : 0;
   }
 
   selectPlan() {
@@ -166,7 +168,7 @@ export class Results {
   #render() {
     const execution = this.#execution;
     const view = this.#views.selected;
-    this.#streamedItems = execution?.isActive ? execution.items.length : -1;
+    this.#showsItems = Boolean(execution?.items.length);
     if (!execution) return fill(this.#body, this.placeholder);
     if (view === "Plan") return fill(this.#body, planView(execution));
     const messages = notices(execution);

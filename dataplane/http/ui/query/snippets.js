@@ -74,12 +74,13 @@ function curl({ query, variables, container, consistency }, isUpdating) {
   const url = new URL(isUpdating ? "/v1/update" : "/v1/query", location.origin);
   if (container) url.searchParams.set("container", container);
   if (consistency && !isUpdating) url.searchParams.set("consistency", consistency);
-  if (!variables) url.searchParams.set("method", "auto");
+  url.searchParams.set("method", "auto");
   return [
     `curl ${shellQuote(url.href)}`,
     location.protocol === "https:" && "--cacert ca.crt",
     session.authorization && "--user USER",
     `-H 'Content-Type: application/${variables ? "json" : "xquery"}'`,
+    variables && "-H 'Accept: text/plain'",
     `--data-raw ${shellQuote(variables ? JSON.stringify({ query, variables }, null, 2) : query)}`,
   ].filter(Boolean).join(" \\\n  ");
 }

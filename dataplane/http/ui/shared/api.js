@@ -13,6 +13,8 @@ export class ApiError extends Error {
 
   /** @param {unknown} error */
   static from(error) {
+    // A bug in the console belongs in the browser's log, with its stack.
+    if (error instanceof TypeError || error instanceof ReferenceError) reportError(error);
     return error instanceof ApiError
       ? error
       : new ApiError({ detail: error instanceof Error ? error.message : String(error) });

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { number } from "./format.js";
-import { HIGHLIGHT_CHARACTERS_MAX } from "./limits.js";
+import { EXPANSION_CHARACTERS, HIGHLIGHT_CHARACTERS_MAX } from "./limits.js";
 import { KEYWORDS, xqueryMode } from "./xquery-mode.js";
 
 /** @import { ApiError } from "./api.js" */
@@ -34,9 +34,19 @@ export function highlighted(text, language) {
       block.append(style ? h("span", style.replace(/\S+/g, "cm-$&"), token) : token);
     },
   );
-  const omitted = text.length - HIGHLIGHT_CHARACTERS_MAX;
-  if (omitted > 0) block.append(h("span", "muted", `… ${number(omitted)} more characters`));
+  if (text.length > HIGHLIGHT_CHARACTERS_MAX) block.append(remainder(text.slice(HIGHLIGHT_CHARACTERS_MAX)));
   return block;
+}
+
+/** A button that reveals more of a long text, without highlighting. @param {string} text */
+function remainder(text) {
+  const onclick = () => {
+    const rest = text.slice(EXPANSION_CHARACTERS);
+    more.replaceWith(text.slice(0, EXPANSION_CHARACTERS), rest && remainder(rest));
+  };
+  /** @type {HTMLButtonElement} */
+  const more = h("button", { type: "button", class: "chip", onclick }, `… ${number(text.length)} more characters`);
+  return more;
 }
 
 export class Editor {
@@ -52,11 +62,10 @@ export class Editor {
 
   /** @param {{label: string, language: Language, keys?: Record<string, () => unknown>, onChange?: () => void}} options */
   constructor({ label, language, keys = {}, onChange }) {
-    let tabLeaves = false;
     /** @type {Record<string, () => unknown>} */
     const extraKeys = {
-      "Tab": () => tabLeaves ? CodeMirror.Pass : this.#indent(),
-      "Shift-Tab": () => tabLeaves ? CodeMirror.Pass : this.#view.execCommand("indentLess"),
+      "Tab": () => this.#indent(),
+      "Shift-Tab": () => this.#view.execCommand("indentLess"),
       "Ctrl-Space": () => this.#complete(),
     };
     for (const [key, action] of Object.entries({ "/": () => this.#view.toggleComment(), ...keys })) {
@@ -73,10 +82,11 @@ export class Editor {
       extraKeys: CodeMirror.normalizeKeyMap(extraKeys),
     });
     // The bindings for Tab would trap a keyboard user, so Escape suspends them for one key.
-    this.element.addEventListener(
-      "keydown",
-      ({ key }) => tabLeaves = key === "Escape" || (key === "Shift" && tabLeaves),
-    );
+    let tabLeaves = false;
+    this.element.addEventListener("keydown", (event) => {
+      if (event.key === "Tab" && tabLeaves) event.stopPropagation();
+      if (event.key !== "Shift") tabLeaves = event.key === "Escape";
+    }, { capture: true });
     this.#view.on("changes", () => {
       this.clearError();
       onChange?.();

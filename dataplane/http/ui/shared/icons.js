@@ -26,6 +26,7 @@ const PATHS = {
   plan: "M4 4h7v5H4zM13 15h7v5h-7zM7.5 9v8.5H13",
   play: "M7 4.5v15l12-7.5z",
   plus: "M12 5v14M5 12h14",
+  question: "M7.5 8a4.5 4.5 0 1 1 6.5 4c-1.5.8-2 1.5-2 3M12 20v.01",
   refresh: "M20 12a8 8 0 1 1-2.5-5.8L20 8.5M20 4v4.5h-4.5",
   route: "M13 3 5 14h6l-1 7 9-11h-6z",
   server: "M3 4h18v7H3zM3 13h18v7H3zM7 7.5h.01M7 16.5h.01",

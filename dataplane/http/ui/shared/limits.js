@@ -3,11 +3,17 @@
 /** CodeMirror lays out a whole line at once, and a document without line breaks is one line. */
 export const EDITOR_BYTES_MAX = 2 * 1024 * 1024;
 
+/** Servers and proxies limit the size of headers, so larger metadata is saved in a request of its own. */
+export const METADATA_HEADER_BYTES_MAX = 4096;
+
 /** A result is held in memory. The query is cancelled beyond this size. */
 export const RESULT_CHARACTERS_MAX = 32_000_000;
 
-/** Highlighting creates an element per token, so longer text is shown in part. */
-export const HIGHLIGHT_CHARACTERS_MAX = 20_000;
+/** Highlighting creates an element per token, for each item of a page. Longer text starts out collapsed. */
+export const HIGHLIGHT_CHARACTERS_MAX = 4000;
+
+/** Each click on collapsed text reveals this much, which a browser lays out without a noticeable pause. */
+export const EXPANSION_CHARACTERS = 200_000;
 
 /** The tree and table views parse an item on the main thread. Larger items appear as text. */
 export const OUTLINE_CHARACTERS_MAX = 1024 * 1024;

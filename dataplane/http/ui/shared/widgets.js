@@ -183,25 +183,33 @@ export class TabList {
 }
 
 /**
+ * The end of the page that begins at `start`. An entry with a large weight counts as several.
+ * @template T
+ * @param {T[]} entries @param {number} start @param {(entry: T) => number} weight
+ */
+export function pageEnd(entries, start, weight) {
+  let end = start;
+  for (let room = PAGE_ITEMS; room > 0 && end < entries.length; end += 1) room -= Math.max(1, weight(entries[end]));
+  return end;
+}
+
+/**
  * Appends one page of entries, and a button for the next.
  * @template T
  * @param {HTMLElement} parent @param {T[]} entries @param {(entry: T, index: number) => HTMLElement} render
+ * @param {(entry: T) => number} weight
  */
-export function appendPaged(parent, entries, render, start = 0) {
-  const end = start + PAGE_ITEMS;
+export function appendPaged(parent, entries, render, weight = () => 1, start = 0) {
+  const end = pageEnd(entries, start, weight);
   const page = entries.slice(start, end).map((entry, index) => render(entry, start + index));
   parent.append(...page);
-  if (end < entries.length) {
-    const more = h(
-      "div",
-      "more",
-      button("Show more", () => {
-        more.remove();
-        focusWithoutTabStop(appendPaged(parent, entries, render, end)[0]);
-      }),
-    );
-    parent.append(more);
-  }
+  const showMore = () => {
+    more.remove();
+    focusWithoutTabStop(appendPaged(parent, entries, render, weight, end)[0]);
+  };
+  /** @type {HTMLElement} */
+  const more = h("div", "more", button("Show more", showMore));
+  if (end < entries.length) parent.append(more);
   return page;
 }
 

@@ -1,0 +1,48 @@
+"""What a user does in the console."""
+
+from urllib.parse import quote, urlencode
+
+from playwright.sync_api import Locator, Page, expect
+
+
+def visit(page: Page, url: str, screen: str, **parameters: str) -> None:
+    page.goto(f"{url}/ui/#{screen}{'?' if parameters else ''}{urlencode(parameters)}")
+
+
+def button(within: Page | Locator, name: str) -> Locator:
+    return within.get_by_role("button", name=name, exact=True)
+
+
+def tab(within: Page | Locator, name: str) -> Locator:
+    return within.get_by_role("tab", name=name, exact=True)
+
+
+def editor(page: Page) -> Locator:
+    return page.locator(".CodeMirror-code")
+
+
+def write(page: Page, text: str) -> None:
+    """Replaces the text of the editor, as pasting does."""
+    page.locator(".CodeMirror textarea").focus()
+    page.keyboard.press("ControlOrMeta+a")
+    page.keyboard.insert_text(text)
+    expect(editor(page)).to_contain_text(text.splitlines()[-1])
+
+
+def run(page: Page, query: str) -> None:
+    write(page, query)
+    page.keyboard.press("ControlOrMeta+Enter")
+
+
+def results(page: Page) -> Locator:
+    return page.get_by_role("region", name="Results")
+
+
+def items(page: Page) -> Locator:
+    return results(page).locator(".item pre")
+
+
+def put(page: Page, url: str, container: str, name: str, content: str) -> None:
+    """Stores a document as another client would."""
+    response = page.request.put(f"{url}/v1/containers/{container}/documents/{quote(name)}", data=content.encode())
+    assert response.ok, response.text()
