@@ -27,5 +27,6 @@ need_python_tools() {
 need_python_tools
 export PATH="$CLIENT_TOOLS/bin:$PATH:/usr/sbin"
 export PYTHONPATH="$CLIENT_TESTS:$CLIENT_TESTS/../../client/python/src"
-# Keeps caches out of the checkout.
+# Keeps caches out of the checkout. The prefix hides the bytecode of the standard library, so it must be writable.
+unset PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX=$PHOENIXMLDB_CACHE/pycache RUFF_CACHE_DIR=$PHOENIXMLDB_CACHE/ruff MYPY_CACHE_DIR=$PHOENIXMLDB_CACHE/mypy

@@ -4,6 +4,7 @@ A port is unbound while its node is down, so probing it is not enough. As in cli
 reserves a block of ports by binding the block's first port as a UDP socket.
 """
 
+import atexit
 import os
 import socket
 from collections.abc import Iterator
@@ -12,8 +13,6 @@ BLOCK_PORTS = 50
 
 # Ends below the ephemeral range, where an outgoing connection could take the port of a stopped node.
 RANGE_DEFAULT = "12000-31999"
-
-_reservations: list[socket.socket] = []
 
 
 def _is_free(port: int) -> bool:
@@ -36,7 +35,7 @@ def _candidates() -> Iterator[int]:
         except OSError:
             reservation.close()
             continue
-        _reservations.append(reservation)
+        atexit.register(reservation.close)
         yield from filter(_is_free, range(start, min(start + BLOCK_PORTS, last + 1)))
     raise RuntimeError(f"no free ports are left in {allowed}; widen PHOENIXMLDB_TEST_PORTS")
 

@@ -82,6 +82,9 @@ def test_names_and_metadata_stay_text(container: Container) -> None:
     container.set_metadata(name, too_long_for_a_header, replace=True)
     assert container.get(name).metadata == too_long_for_a_header
 
+    with pytest.raises(phoenixmldb.TooLarge, match="set_metadata"):
+        container.put(name, "<a/>", metadata={f"key{number}": "é" * 1000 for number in range(25)})
+
     for invalid in ("", "..", "../other/a.xml", "a?ifExists=true", "a%2Fb"):
         with pytest.raises(phoenixmldb.InvalidArgument):
             container.delete(invalid)
@@ -103,7 +106,15 @@ def test_conditions_and_history(container: Container) -> None:
         container.get("a.xml")
 
 
-def test_containers_and_indexes(db: Client, container_name: str) -> None:
+@pytest.fixture
+def one_node(shared_cluster: Cluster) -> Iterator[Client]:
+    """Another node may list containers and indexes from a cluster map that is a moment old."""
+    with Client(shared_cluster.url()) as client:
+        yield client
+
+
+def test_containers_and_indexes(one_node: Client, container_name: str) -> None:
+    db = one_node
     container = db.create_container(container_name, shard_key_path="/a/@key", indexes=["total"])
     with pytest.raises(phoenixmldb.AlreadyExists):
         db.create_container(container_name, shard_key_path="/a/@key", indexes=["total"])
@@ -195,6 +206,11 @@ def test_elements_become_rows(db: Client) -> None:
     frame = db.query(query).to_pandas()
     assert frame.fillna("none").to_dict("list") == {"id": ["1", "2"], "a": ["xy", "z"], "b": [["1", "2"], "none"]}
     assert db.query("1 to 2").to_pandas().to_dict("list") == {"value": [1, 2]}
+
+
+def test_an_update_is_not_run_as_a_query(db: Client, container: Container) -> None:
+    with pytest.raises(phoenixmldb.QueryError, match=r"update\(\)"):
+        db.query(f"delete node collection('{container.name}')")
 
 
 def test_results_can_be_paged_and_streamed(db: Client) -> None:

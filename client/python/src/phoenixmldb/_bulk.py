@@ -21,6 +21,16 @@ Entry: TypeAlias = tuple[str, Content] | tuple[str, Content, Mapping[str, str] |
 _encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
+def _line(name: str, body: Body, metadata: Mapping[str, str] | None) -> bytes:
+    # Encoding the strings one by one is faster than encoding an object.
+    if isinstance(body.data, bytes):
+        content = f'"contentBase64":"{base64.b64encode(body.data).decode()}"'
+    else:
+        content = f'"content":{_encode(body.data)}'
+    optional = "" if metadata is None else f',"metadata":{_encode(dict(metadata))}'
+    return f'{{"name":{_encode(name)},{content}{optional}}}\n'.encode()
+
+
 @dataclass
 class _Batch:
     names: set[str] = field(default_factory=set)
@@ -64,14 +74,7 @@ class BulkLoad:
             except (InvalidArgument, InvalidDocument, TooLarge) as error:
                 self._rejected.append(RejectedDocument(name, error))
             return
-        members: dict[str, object] = {"name": name}
-        if isinstance(body.data, bytes):
-            members["contentBase64"] = base64.b64encode(body.data).decode()
-        else:
-            members["content"] = body.data
-        if metadata is not None:
-            members["metadata"] = dict(metadata)
-        line = f"{_encode(members)}\n".encode()
+        line = _line(name, body, metadata)
         self._batch.names.add(name)
         self._batch.lines.append(line)
         self._batch.size += len(line)

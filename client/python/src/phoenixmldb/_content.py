@@ -2,6 +2,7 @@
 
 import io
 import os
+import stat
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -98,6 +99,8 @@ def from_memory(content: Content) -> Body | None:
     """Returns None for content that has to be read with `from_file`."""
     if isinstance(content, str | bytes):
         return Body(content)
+    if isinstance(content, Path):
+        return None
     if isinstance(content, bytearray | memoryview):
         return Body(bytes(content))
     if isinstance(content, Mapping | list):
@@ -114,13 +117,14 @@ def from_memory(content: Content) -> Body | None:
 
 
 def from_file(content: Content) -> Body:
+    """Reads a small file at once, which is the hot path of a bulk load, and prepares any other for streaming."""
     if hasattr(content, "read"):
         upload = Upload(content, is_owned=False)
-    else:
-        upload = Upload(Path(cast(os.PathLike[str], content)).open("rb"), is_owned=True)  # noqa: SIM115
-    if upload.size is None or upload.size > limits.CHUNK_BYTES:
-        return Body(upload)
-    try:
-        return Body(b"".join(iter(upload.read, b"")))
-    finally:
-        upload.close()
+        is_small = upload.size is not None and upload.size <= limits.CHUNK_BYTES
+        return Body(b"".join(iter(upload.read, b"")) if is_small else upload)
+    file = io.FileIO(cast("os.PathLike[str]", content))
+    status = os.fstat(file.fileno())
+    if stat.S_ISREG(status.st_mode) and status.st_size <= limits.CHUNK_BYTES:
+        with file:
+            return Body(file.readall())
+    return Body(Upload(file, is_owned=True))

@@ -5,10 +5,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Protocol, Self, TypedDict, TypeVar
 from urllib.parse import quote
 
+from . import _limits as limits
 from ._content import Body, Content, from_file, from_memory
 from ._http import Request, Response, Transport, json_object
 from ._retry import ConnectionFailure, Effect, unreachable
-from .errors import InvalidArgument
+from .errors import InvalidArgument, TooLarge
 from .models import Consistency, Document, DocumentInfo, parse_document_info
 
 T = TypeVar("T")
@@ -62,6 +63,14 @@ def _condition(if_version: int | None) -> dict[str, str]:
     return {"If-Match": f'"{version}"'} if (version := int(if_version)) else {"If-None-Match": "*"}
 
 
+def _metadata_header(metadata: Mapping[str, str]) -> str:
+    header = json.dumps(dict(metadata), separators=(",", ":"))
+    if len(header) > limits.METADATA_HEADER_BYTES_MAX:
+        message = f"the metadata is {len(header)} bytes as JSON; put() takes at most {limits.METADATA_HEADER_BYTES_MAX}"
+        raise TooLarge("TOO_LARGE", message, "store it with set_metadata(), which takes up to 1 MiB")
+    return header
+
+
 def info_of(container: str, name: str, response: Response) -> DocumentInfo:
     members = json_object(response.headers.get("phoenixml-document", "").encode())
     return parse_document_info({"container": container, "name": name, **members})
@@ -113,7 +122,7 @@ async def put(
         charset = "; charset=utf-8" if isinstance(body.data, str) else ""
         headers = {"Content-Type": f"application/octet-stream{charset}", **_condition(if_version)}
         if metadata is not None:
-            headers["Phoenixml-Metadata"] = json.dumps(dict(metadata)).replace("\x7f", "\\u007f")
+            headers["Phoenixml-Metadata"] = _metadata_header(metadata)
         data = body.data.encode() if isinstance(body.data, str) else body.data
         path = _path(container, "documents", name)
         request = Request("PUT", path, Effect.WRITE, headers=headers, body=data, is_upload=body.is_large)

@@ -50,5 +50,8 @@ BATCH_DOCUMENTS_MAX = 1000
 BATCH_BYTES_MAX = 4 << 20
 BATCHES_IN_FLIGHT_MAX = 4
 
+# A node accepts 16 KiB of headers, and may reset the connection beyond that. The rest is for the other headers.
+METADATA_HEADER_BYTES_MAX = 12 << 10
+
 # An error page of a proxy is read only this far.
 ERROR_BODY_BYTES_MAX = 1 << 20

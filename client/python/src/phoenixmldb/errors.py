@@ -148,6 +148,9 @@ _CLASSES: dict[str, type[PhoenixmlError]] = {
 
 def from_problem(problem: Mapping[str, Any]) -> PhoenixmlError:
     """Converts an RFC 9457 problem document of the HTTP API to an exception."""
+    if problem.get("metadata", {}).get("needs") == "update":
+        # The server's text refers to HTTP routes.
+        problem = {**problem, "detail": "this query updates documents", "help": "run it with update()"}
     retry = problem.get("retry", "never")
     default = Unavailable if retry in ("after", "elsewhere") else PhoenixmlError
     return _CLASSES.get(problem["code"], default)(
