@@ -58,7 +58,7 @@ impl Statement {
                 let mut stream = results::of_transaction(client.transaction_execute(request).await?.into_inner());
                 let mut messages = Vec::new();
                 let mut bytes = 0;
-                while let Some(message) = stream.next().await.transpose()? {
+                while let Some(message) = stream.next().await.transpose().map_err(results::query_problem)? {
                     bytes += message.encoded_len();
                     if bytes > UPDATE_RESULT_BYTES_MAX {
                         let problem = too_large("the result of the update", UPDATE_RESULT_BYTES_MAX);

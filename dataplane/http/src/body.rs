@@ -92,6 +92,11 @@ impl RequestBody {
         self.declared_bytes.map_or(self.awaits_continue, |bytes| bytes > SMALL_BODY_BYTES_MAX as u64)
     }
 
+    /// Whether the body is known to be small even after decompression.
+    pub(crate) fn is_small(&self) -> bool {
+        self.declared_bytes.is_some() && self.inflater.is_none() && !self.is_large()
+    }
+
     pub(crate) fn check_declared_size(&self, what: &str, bytes_max: usize) -> Result<(), Problem> {
         match self.declared_bytes {
             Some(bytes) if bytes > bytes_max as u64 => Err(too_large(what, bytes_max)),

@@ -13,6 +13,10 @@ pub const BATCH_BODY_BYTES_MAX: usize = 64 << 20;
 /// Most operations of a batch. They run one after another, and must finish within the request's deadline.
 pub const BATCH_OPERATIONS_MAX: usize = 10_000;
 
+/// Most values in the JSON variables of a query, and most fields of a form. It is checked before parsing, and is above what
+/// fits into the size limit of a query's variables.
+pub const PARSED_VALUES_MAX: usize = 250_000;
+
 /// Most values in the variables of a batch. Each takes about a hundred bytes of memory, however short its text is.
 pub const BATCH_VALUES_MAX: usize = 1_000_000;
 
@@ -38,7 +42,7 @@ pub const BODY_BYTES_PER_S_MIN: u64 = 1_024;
 pub const DISCARD_MS_MAX: u64 = 5_000;
 
 /// Compressed input that is inflated in one step, in bytes. It expands to at most about a thousand times this size.
-pub const INFLATE_STEP_BYTES: usize = 4 << 10;
+pub const INFLATE_STEP_BYTES: usize = 1 << 10;
 
 /// Beginning of a document that is inspected for its format and XML declaration, in bytes: longer than any declaration.
 pub const DOCUMENT_HEAD_BYTES: usize = 4 << 10;

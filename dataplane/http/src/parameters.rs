@@ -1,11 +1,11 @@
 //! The parameters in the query string of a URL, and percent-encoding.
 
-use crate::limits::QUOTED_CHARS_MAX;
+use crate::limits::{PARSED_VALUES_MAX, QUOTED_CHARS_MAX};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{Consistency, Isolation};
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
-use phoenixmldb_types::units;
+use phoenixmldb_types::{Code, units};
 use std::time::Duration;
 
 /// Everything except the unreserved characters of RFC 3986.
@@ -70,6 +70,9 @@ pub(crate) struct Parameters(Vec<(String, String)>);
 impl Parameters {
     /// Parses a query string or a form body.
     pub(crate) fn parse(text: &str) -> Result<Self, Problem> {
+        if text.split('&').nth(PARSED_VALUES_MAX).is_some() {
+            return Err(Problem::new(Code::TooLarge, format!("the form has more than {PARSED_VALUES_MAX} fields")));
+        }
         let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Ok((decode(&name.replace('+', " "))?, decode(&value.replace('+', " "))?))

@@ -30,6 +30,12 @@ pub(crate) fn of_transaction(messages: Streaming<TransactionExecuteResponse>) ->
     messages.map(move |message| message.map(convert)).boxed()
 }
 
+/// Replaces advice that names the flags of the command line.
+pub(crate) fn query_problem(status: Status) -> Problem {
+    let problem = Problem::from(status);
+    if problem.error.code == Code::TooManyResults { problem.help("raise maxResults, or set limit") } else { problem }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Format {
     Json,
@@ -224,7 +230,7 @@ impl ResultWriter {
     /// Writes the next message. Returns the summary if that was the last one.
     async fn advance(&mut self, messages: &mut Messages) -> Result<Option<QuerySummary>, Problem> {
         let broken = || Problem::new(Code::Internal, "the result of the query is incomplete");
-        let message = messages.next().await.ok_or_else(broken)??;
+        let message = messages.next().await.ok_or_else(broken)?.map_err(query_problem)?;
         for item in message.items {
             self.follow(item.form);
             self.write_item(&Item { kind: &item.kind, text: &item.text, document: &item.document });

@@ -1,8 +1,12 @@
 //! Converts JSON values and URL parameters to the external variables of a query.
 
+use crate::json;
+use crate::limits::PARSED_VALUES_MAX;
 use crate::parameters::quoted;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
+use phoenixmldb_types::Code;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
@@ -25,7 +29,27 @@ fn item(value: Value) -> Option<TypedValue> {
     })
 }
 
-pub(crate) fn from_json(variables: Map<String, Value>) -> Result<Vec<Variable>, Problem> {
+/// An upper bound on the values within a JSON object, without parsing it.
+fn count_values(json: &str) -> usize {
+    let mut bytes = json.bytes();
+    let mut is_in_string = false;
+    let mut values = 1;
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => values += 1,
+            _ => {}
+        }
+    }
+    values
+}
+
+pub(crate) fn from_json(raw: Option<&RawValue>) -> Result<Vec<Variable>, Problem> {
+    if raw.is_some_and(|raw| count_values(raw.get()) > PARSED_VALUES_MAX) {
+        return Err(Problem::new(Code::TooLarge, format!("the variables have more than {PARSED_VALUES_MAX} values")));
+    }
+    let variables: Map<String, Value> = json::parse_member(raw, "variables")?.unwrap_or_default();
     let variable = |(name, value): (String, Value)| {
         let items = match value {
             Value::Null => Vec::new(),

@@ -115,7 +115,7 @@ impl BrowserGuard {
             .help("use the node's IP address, or add the name to http.hosts (--http-hosts)"))
     }
 
-    /// Checks a request to the HTTP API or the console whose origin is not explicitly allowed.
+    /// Checks a request to the HTTP API or the console.
     pub(super) fn check(&self, request: &Request, access: &Access) -> Result<(), PublicError> {
         self.check_host(request, access)?;
         if is_same_origin(request) || follows_link(request) || self.allowed_origin(request, access).is_some() {

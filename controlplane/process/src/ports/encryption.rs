@@ -199,5 +199,8 @@ mod tests {
         assert_eq!(refused.status(), StatusCode::BAD_REQUEST);
         let body = axum::body::to_bytes(refused.into_body(), 1_000).await.unwrap();
         assert_eq!(body, "this port requires TLS: https://node1:5432/metrics\n");
+        let request = Request::builder().uri("/v1/whoami").body(()).unwrap();
+        let refused = encryption.refuse(Users::Clients, &by, &request).unwrap();
+        assert_eq!(refused.headers()[header::CONTENT_TYPE], "application/problem+json");
     }
 }

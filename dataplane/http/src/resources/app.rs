@@ -22,7 +22,10 @@ fn as_endpoint_error(problem: Problem) -> Problem {
     let chosen = problem.error.get("http_status").and_then(|status| status.parse().ok());
     match (chosen, problem.error.code) {
         (Some(status), _) => problem.with_status(status),
-        (None, Code::QueryStatic | Code::QueryDynamic | Code::QueryLimit | Code::TooManyResults) => {
+        (None, Code::TooManyResults) => {
+            problem.with_status(StatusCode::INTERNAL_SERVER_ERROR).help("return the items within one element or array")
+        }
+        (None, Code::QueryStatic | Code::QueryDynamic | Code::QueryLimit) => {
             problem.with_status(StatusCode::INTERNAL_SERVER_ERROR)
         }
         (None, _) => problem,

@@ -123,9 +123,7 @@ fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
             let default_container = update.container.unwrap_or_default();
             Statement::Execute(TransactionExecuteRequest {
                 query: update.query,
-                variables: variables::from_json(
-                    json::parse_member(update.variables, "variables")?.unwrap_or_default(),
-                )?,
+                variables: variables::from_json(update.variables)?,
                 options: Some(QueryOptions { default_container, method: "auto".to_owned(), ..QueryOptions::default() }),
                 ..TransactionExecuteRequest::default()
             })

@@ -32,6 +32,9 @@ struct Line<'a> {
 
 /// Returns `None` for a blank line.
 fn parse_line(bytes: &[u8], number: u64) -> Result<Option<NewDocument>, Problem> {
+    if bytes.trim_ascii().is_empty() {
+        return Ok(None);
+    }
     let what = format!("line {number}");
     let text = std::str::from_utf8(bytes).map_err(|_| Problem::invalid(format!("{what} is not valid UTF-8")))?;
     let text = text.trim_start_matches('\u{FEFF}');
@@ -160,7 +163,7 @@ impl Loader<'_> {
     }
 
     async fn load(&mut self, body: &mut RequestBody) -> Result<(), Problem> {
-        if body.is_large() {
+        if !body.is_small() {
             // Checks the container and the permission before the client uploads anything.
             self.send(Vec::new(), None).await?;
         }

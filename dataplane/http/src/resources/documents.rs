@@ -23,7 +23,9 @@ use phoenixmldb_proto::v1::{
     TransactionDeleteRequest, TransactionGetRequest, TransactionPutRequest,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, REQUEST_DEADLINE_MS_MAX, STREAMED_DOCUMENT_BYTES_MAX};
+use phoenixmldb_types::limits::{
+    DOCUMENT_BYTES_MAX, REQUEST_DEADLINE_MS_DEFAULT, REQUEST_DEADLINE_MS_MAX, STREAMED_DOCUMENT_BYTES_MAX,
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +94,14 @@ impl Download {
             format: format.into(),
         };
         let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
-        let mut pieces = services.documents().get_document_stream(request).await?.into_inner();
+        // The service enforces an explicit timeout. Without one, only the transfer gets the long deadline.
+        let limit = match context.services.timeout() {
+            Some(_) => Duration::MAX,
+            None => Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT),
+        };
+        let opened = tokio::time::timeout(limit, services.documents().get_document_stream(request)).await;
+        let late = |_| Problem::new(Code::DeadlineExceeded, format!("the read did not finish within {limit:?}"));
+        let mut pieces = opened.map_err(late)??.into_inner();
         let head = pieces.message().await?.and_then(|piece| piece.head).ok_or_else(incomplete)?;
         Ok(Self { head, rest: Some(pieces) })
     }

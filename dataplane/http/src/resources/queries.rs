@@ -19,7 +19,8 @@ use phoenixmldb_proto::v1::{
 };
 use phoenixmldb_types::Code;
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 const METHODS: [&str; 7] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml"];
 
@@ -31,7 +32,7 @@ const RESULTS_AFTER_OFFSET: u64 = 10_000;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Members {
     query: String,
-    variables: Option<Map<String, Value>>,
+    variables: Option<Box<RawValue>>,
     container: Option<String>,
     limit: Option<u64>,
     offset: Option<u64>,
@@ -102,9 +103,10 @@ impl Query {
                 .transpose()?,
             indent: members.indent.unwrap_or(url.flag("indent")?),
         };
-        let bound = members.variables.unwrap_or_default();
-        let mut variables = variables::from_parameters(url.variables().filter(|(name, _)| !bound.contains_key(*name)));
-        variables.extend(variables::from_json(bound)?);
+        let mut variables = variables::from_json(members.variables.as_deref())?;
+        let mut in_url = variables::from_parameters(url.variables());
+        in_url.retain(|variable| variables.iter().all(|member| member.name != variable.name));
+        variables.extend(in_url);
         let isolation = members.isolation.or(url.string("isolation"));
         Ok(Self { text: members.query, variables, options, offset, isolation, is_json_request })
     }
