@@ -21,6 +21,8 @@ async fn an_uninitialised_node_waits_and_says_so() {
         (page.status, page.body.as_str()) == (503, "not initialised: run init or join\n")
     })
     .await;
+    let starting = http::get(&at[0], "/v1/containers").await;
+    assert!(starting.status == 503 && starting.body.contains(r#""code":"NOT_INITIALISED""#), "{starting:?}");
     let (code, error) = refused(&cli(&at, &["status"]));
     assert_eq!(code, 1, "{error}");
     assert!(error.contains("not initialised: run init or join") && error.contains("init --help"), "{error}");

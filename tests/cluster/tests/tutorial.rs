@@ -1,4 +1,4 @@
-//! Runs the commands of the tutorial and of the README, and compares their output with the page.
+//! Runs the commands of the tutorial, the README and the pages on HTTP, and compares their output with the page.
 //!
 //! Only ports and directories differ from what a reader types. `PHOENIXMLDB_GOLDEN=write` rewrites the outputs that differ.
 
@@ -79,7 +79,14 @@ fn masked(output: &str) -> Vec<String> {
         }
         words.join(" ")
     };
-    output.lines().map(mask).collect()
+    output.lines().map(|line| mask(&without_timestamps(line))).collect()
+}
+
+/// Replaces every number of 13 or more digits, such as versions and times in the JSON of the HTTP API.
+fn without_timestamps(line: &str) -> String {
+    let runs = line.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    let runs = runs.map(|run| if run.len() >= 13 && run[0].is_ascii_digit() { b"*" } else { run });
+    String::from_utf8(runs.flatten().copied().collect()).unwrap()
 }
 
 /// A shell in its own process group. It kills that group when its input closes, even if the test itself is killed.
@@ -135,6 +142,16 @@ async fn the_tutorial_shows_the_real_output_of_its_commands() {
 #[tokio::test]
 async fn the_readme_shows_the_real_output_of_its_commands() {
     follow("README.md", 7).await;
+}
+
+#[tokio::test]
+async fn the_http_page_shows_the_real_output_of_its_commands() {
+    follow("docs/develop/http.md", 20).await;
+}
+
+#[tokio::test]
+async fn the_endpoints_page_shows_the_real_output_of_its_commands() {
+    follow("docs/develop/endpoints.md", 10).await;
 }
 
 /// Runs the `console` blocks of a page in one shell.

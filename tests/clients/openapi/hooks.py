@@ -1,0 +1,19 @@
+"""Adapts schemathesis to the media types of the API, and avoids two requests whose correct answer is a 5xx."""
+
+import schemathesis
+
+schemathesis.serializer.alias(["application/xquery", "application/x-ndjson"], "text/plain")
+
+RETRY_WINDOW_MS = 3_600_000
+
+
+@schemathesis.hook
+def before_call(context: schemathesis.HookContext, case: schemathesis.Case, kwargs: dict[str, object]) -> None:
+    # A write that was first sent before the retry window has an unknown outcome: 504.
+    prefix, _, age_ms = str(case.headers.get("Phoenixml-Write-Id", "")).rpartition(".")
+    if age_ms.isascii() and age_ms.isdigit():
+        case.headers["Phoenixml-Write-Id"] = f"{prefix}.{int(age_ms) % RETRY_WINDOW_MS}"
+    # A stale read at a very recent timestamp must be retried until the replica has caught up: 503.
+    for options in (case.query, case.body):
+        if isinstance(options, dict) and "at" in options and options.get("consistency") == "stale":
+            del options["at"]

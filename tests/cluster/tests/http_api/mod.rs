@@ -1,0 +1,135 @@
+//! The HTTP API. Each test shares one cluster among the checks of several files.
+
+mod bad_input;
+mod browsers;
+mod documents;
+mod endpoints;
+mod queries;
+mod roles;
+mod transactions;
+
+use phoenixmldb_cluster_tests::http::{self, Page, Request};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, single, single_with, turn};
+use phoenixmldb_local::LocalCluster;
+use serde_json::Value;
+
+const JSON: &str = "application/json";
+const NDJSON: &str = "application/x-ndjson";
+const XQUERY: &str = "application/xquery";
+
+/// The client port of one node.
+struct Api(String);
+
+impl Api {
+    fn request(&self, line: &str) -> Request {
+        http::request(&self.0, line)
+    }
+
+    async fn send(&self, line: &str) -> Page {
+        self.request(line).send().await
+    }
+
+    async fn put(&self, path: &str, body: impl Into<Vec<u8>>) -> Page {
+        self.request(&format!("PUT {path}")).body("", body).send().await
+    }
+
+    async fn post(&self, path: &str, body: &Value) -> Page {
+        self.request(&format!("POST {path}")).body(JSON, body.to_string()).send().await
+    }
+
+    async fn xquery(&self, path: &str, query: &str) -> Page {
+        self.request(&format!("POST {path}")).body(XQUERY, query).send().await
+    }
+
+    /// Returns the path of the new container's documents.
+    async fn container(&self, name: &str) -> String {
+        expect(201, self.send(&format!("PUT /v1/containers/{name}")).await);
+        format!("/v1/containers/{name}/documents")
+    }
+}
+
+#[track_caller]
+fn expect(status: u16, page: Page) -> Page {
+    assert_eq!(page.status, status, "{page:?}");
+    page
+}
+
+#[track_caller]
+fn json(status: u16, page: Page) -> Value {
+    serde_json::from_str(&expect(status, page).body).unwrap()
+}
+
+/// Checks that a response is a problem document that mentions `cause`, and returns it.
+#[track_caller]
+fn problem(status: u16, cause: &str, page: Page) -> Value {
+    assert_eq!(page.headers.get("content-type").map(String::as_str), Some("application/problem+json"), "{page:?}");
+    let document = json(status, page);
+    assert_eq!(document["status"], status);
+    let text = ["code", "detail", "help"].map(|member| document[member].as_str().unwrap_or_default()).join(" ");
+    assert!(text.contains(cause), "{cause:?} is missing from {document}");
+    document
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut encoder, bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[tokio::test]
+async fn documents_queries_and_endpoints_work_over_http() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, _) = single(folder.path()).await;
+    let api = Api(node.client.clone());
+    every_documented_operation_is_routed(&api).await;
+    documents::check(&api).await;
+    queries::check(&api).await;
+    endpoints::check(&api).await;
+}
+
+#[tokio::test]
+async fn bad_and_cross_site_requests_are_rejected_and_store_nothing() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, _) = single_with(folder.path(), browsers::FLAGS).await;
+    let api = Api(node.client.clone());
+    bad_input::check(&api).await;
+    browsers::check(&api).await;
+}
+
+#[tokio::test]
+async fn every_role_gets_the_same_verdict_over_http_as_over_grpc() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, open) = single(folder.path()).await;
+    Box::pin(roles::check(&Api(node.client.clone()), &open)).await;
+}
+
+#[tokio::test]
+async fn transactions_and_retries_work_through_any_node() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    formed(&mut cluster).await;
+    let nodes: Vec<Api> = cluster.endpoints().into_iter().map(Api).collect();
+    transactions::check(&nodes).await;
+}
+
+/// An operation checks its parameters before it does anything, and only a routed request gets that far.
+async fn every_documented_operation_is_routed(api: &Api) {
+    let document = json(200, api.send("GET /v1/openapi.json").await);
+    let paths = document["paths"].as_object().unwrap();
+    assert!(paths.len() > 20);
+    for (template, operations) in paths {
+        let path = template.replace(['{', '}'], "");
+        for method in ["get", "put", "post", "patch", "delete"] {
+            let page = api.send(&format!("{} {path}?probe", method.to_uppercase())).await;
+            match operations.get(method) {
+                Some(_) => problem(400, "unknown parameter \"probe\"", page),
+                None => problem(405, "does not support the method", page),
+            };
+        }
+    }
+    problem(404, "/v1/openapi.json", api.send("GET /v1/collections").await);
+}

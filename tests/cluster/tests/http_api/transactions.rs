@@ -1,0 +1,82 @@
+//! Consecutive requests go to different nodes, as behind a load balancer without affinity.
+
+use super::{Api, JSON, XQUERY, expect, json, problem};
+use serde_json::json;
+
+const DOCUMENTS: &str = "/v1/containers/bank/documents";
+
+const INCREMENT: &str = "let $n := doc('bank/counter')/n return replace value of node $n with xs:integer($n) + 1";
+
+pub(super) async fn check(nodes: &[Api]) {
+    nodes[0].container("bank").await;
+    a_transaction_is_isolated_until_its_commit(nodes).await;
+    concurrent_and_repeated_updates_apply_exactly_once(nodes).await;
+    a_batch_is_atomic_and_can_be_repeated(nodes).await;
+}
+
+async fn begin(node: &Api) -> String {
+    json(201, node.send("POST /v1/transactions").await)["id"].as_str().unwrap().to_owned()
+}
+
+async fn a_transaction_is_isolated_until_its_commit(nodes: &[Api]) {
+    let id = begin(&nodes[0]).await;
+    let loser = begin(&nodes[1]).await;
+    for (node, id) in [(&nodes[1], &id), (&nodes[2], &loser)] {
+        expect(200, node.put(&format!("{DOCUMENTS}/counter?transaction={id}"), "<n>-1</n>").await);
+    }
+    problem(400, "read-only", nodes[2].xquery(&format!("/v1/query?transaction={id}"), INCREMENT).await);
+    expect(200, nodes[2].xquery(&format!("/v1/update?transaction={id}"), INCREMENT).await);
+    expect(200, nodes[1].put(&format!("/v1/containers/bank/metadata/counter?transaction={id}"), r#"{"k": "v"}"#).await);
+    assert_eq!(nodes[1].xquery(&format!("/v1/query?transaction={id}"), "doc('bank/counter')").await.body, "<n>0</n>\n");
+    let own = nodes[2].send(&format!("GET {DOCUMENTS}/counter?transaction={id}")).await;
+    assert_eq!((own.body.as_str(), own.headers.get("etag")), ("<n>0</n>", None));
+    expect(404, nodes[0].send(&format!("GET {DOCUMENTS}/counter")).await);
+
+    let commit = json(200, nodes[2].send(&format!("POST /v1/transactions/{id}/commit")).await);
+    let settled =
+        json(200, nodes[1].send(&format!("GET /v1/transactions/{}?settle=true", id.replace('@', "%40"))).await);
+    assert_eq!((&settled["state"], &settled["commitTimestamp"]), (&json!("committed"), &commit["commitTimestamp"]));
+    let conflict = problem(409, "TXN_CONFLICT", nodes[0].send(&format!("POST /v1/transactions/{loser}/commit")).await);
+    assert_eq!(conflict["retry"], "transaction");
+
+    let abandoned = begin(&nodes[2]).await;
+    expect(200, nodes[0].send(&format!("DELETE {DOCUMENTS}/counter?transaction={abandoned}")).await);
+    assert_eq!(json(200, nodes[1].send(&format!("DELETE /v1/transactions/{abandoned}")).await)["rolledBack"], true);
+    assert_eq!(nodes[0].send(&format!("GET {DOCUMENTS}/counter")).await.body, "<n>0</n>");
+}
+
+async fn concurrent_and_repeated_updates_apply_exactly_once(nodes: &[Api]) {
+    let update = async |node: &Api, key: usize, query: &str| {
+        let request =
+            node.request("POST /v1/update").header("Idempotency-Key", &key.to_string()).header("Accept", JSON);
+        request.body(XQUERY, query).send().await
+    };
+    // Each of four keys is sent to all three nodes at the same time.
+    let attempts = (0..4).flat_map(|key| nodes.iter().map(move |node| update(node, key, INCREMENT)));
+    let responses = futures::future::join_all(attempts).await;
+    let commits: Vec<_> =
+        responses.into_iter().map(|page| json(200, page)["summary"]["commitTimestamp"].clone()).collect();
+    for same_key in commits.chunks(nodes.len()) {
+        assert!(same_key[0].is_string() && same_key.iter().all(|commit| *commit == same_key[0]), "{commits:?}");
+    }
+    problem(422, "WRITE_ID_REUSED", update(&nodes[0], 0, "delete node doc('bank/counter')/n/text()").await);
+    assert_eq!(nodes[1].send(&format!("GET {DOCUMENTS}/counter")).await.body, "<n>4</n>");
+}
+
+async fn a_batch_is_atomic_and_can_be_repeated(nodes: &[Api]) {
+    let batch = json!({"operations": [
+        {"op": "update", "query": INCREMENT},
+        {"op": "put", "container": "bank", "name": "receipt", "content": "<r/>", "ifVersion": "0"},
+    ]});
+    let mut commits = Vec::new();
+    for node in nodes {
+        let request = node.request("POST /v1/batch").header("Idempotency-Key", "receipt");
+        commits.push(json(200, request.body(JSON, batch.to_string()).send().await)["commitTimestamp"].clone());
+    }
+    assert!(commits.iter().all(|commit| *commit == commits[0]), "{commits:?}");
+    assert_eq!(
+        problem(412, "VERSION_CONFLICT", nodes[1].post("/v1/batch", &batch).await)["metadata"]["operation"],
+        "1"
+    );
+    assert_eq!(nodes[2].send(&format!("GET {DOCUMENTS}/counter")).await.body, "<n>5</n>");
+}
