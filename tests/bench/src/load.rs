@@ -106,8 +106,18 @@ pub(crate) async fn run<S: System>(
     clients: usize,
     length: Duration,
 ) -> Result<Sample> {
+    run_with(system.caller(), &system.pids(), operation, clients, length).await
+}
+
+/// As [`run`], with any caller of the servers that have these process ids.
+pub(crate) async fn run_with(
+    caller: impl Caller,
+    pids: &[u32],
+    operation: Operation,
+    clients: usize,
+    length: Duration,
+) -> Result<Sample> {
     let texts = texts();
-    let caller = system.caller();
     if operation == Operation::Get {
         // Creates the documents that the gets read.
         for number in 0..TEXTS {
@@ -115,7 +125,7 @@ pub(crate) async fn run<S: System>(
         }
     }
     let turn = Arc::new(AtomicU32::new(0));
-    drive(&system.pids(), clients, length, move |_| {
+    drive(pids, clients, length, move |_| {
         let (caller, texts, turn) = (caller.clone(), texts.clone(), turn.clone());
         async move {
             let number = turn.fetch_add(1, Ordering::Relaxed);

@@ -17,6 +17,7 @@
 //! | [`busy_machine`] | `--busy`: performance on a busy machine |
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
 //! | [`logins`] | `--logins`: what a login costs |
+//! | [`protocols`] | `--http`: the HTTP API beside unary gRPC |
 //! | [`transactions`] | `--transactions`: transactions over one shard and over two |
 //! | [`failover`] | `--failover`: write unavailability when a node stops |
 //! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
@@ -38,6 +39,7 @@ mod measured;
 mod page;
 mod phoenixmldb;
 mod postgresql;
+mod protocols;
 mod report;
 mod transactions;
 
@@ -56,6 +58,7 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --transactions --clients 1,16,64
   phoenixmldb-bench --failover 6
   phoenixmldb-bench --logins --clients 16,64
+  phoenixmldb-bench --http --clients 16,64
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
   phoenixmldb-bench --grow 1000 --nodes 3,5
   phoenixmldb-bench --collection 60000
@@ -88,6 +91,9 @@ struct Args {
     /// Measure puts and gets without users, with a password and with a key, on one cluster
     #[arg(long, conflicts_with = "transactions")]
     logins: bool,
+    /// Measure puts and gets over unary gRPC and over HTTP, through the same node of one cluster
+    #[arg(long, conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large", "failover"])]
+    http: bool,
     /// Measure puts beside so many processes that only burn CPU, with the first number of clients
     #[arg(long, value_name = "PROCESSES", conflicts_with = "transactions")]
     busy: Option<usize>,
@@ -188,6 +194,14 @@ async fn main() -> Result<()> {
     }
     if args.logins {
         let report = Box::pin(logins::measure(folder.path(), &args.clients, (args.rounds, length), say)).await?;
+        let text = if args.json { report.json()? } else { report.table() };
+        return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
+    }
+    if args.http {
+        let runs = Box::pin(protocols::measure(folder.path(), &args.clients, args.rounds, length, say)).await?;
+        let document_bytes = load::mean_bytes();
+        let settings = Settings { nodes: 3, shards: phoenixmldb::SHARDS, document_bytes, ..Settings::of(&args) };
+        let report = Report::new(machine::describe(folder.path())?, settings, runs);
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }

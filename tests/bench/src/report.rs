@@ -9,6 +9,10 @@ use anyhow::Result;
 use serde::Serialize;
 use std::fmt::Write;
 
+/// The protocols that `--http` compares, in place of systems.
+pub(crate) const GRPC: &str = "grpc";
+pub(crate) const HTTP: &str = "http";
+
 /// The settings of a run.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Settings {
@@ -104,7 +108,7 @@ impl Report {
             };
             // Each is compared with the one before it.
             let mut other = None;
-            for system in [Etcd::NAME, PhoenixmlDb::NAME, Encrypted::NAME] {
+            for system in [Etcd::NAME, PhoenixmlDb::NAME, Encrypted::NAME, GRPC, HTTP] {
                 let rounds = rounds(system);
                 if rounds.is_empty() {
                     continue;
