@@ -28,6 +28,7 @@ class _Node:
         self._heard_at = -math.inf
         self._health_checks: dict[float, asyncio.Task[bool]] = {}
         self.slots = asyncio.Semaphore(limits.REQUESTS_PER_NODE_MAX)
+        self.connecting = asyncio.Semaphore(limits.CONNECTS_PER_NODE_MAX)
         self.pool = httpcore2.AsyncConnectionPool(
             ssl_context, max_connections=None, keepalive_expiry=limits.IDLE_CONNECTION_S
         )
@@ -95,6 +96,29 @@ class _Node:
         await self.pool.aclose()
 
 
+class _Progress:
+    """Follows a request through the library's trace events, and makes it wait for its turn to connect."""
+
+    def __init__(self, connecting: asyncio.Semaphore) -> None:
+        self._connecting = connecting
+        self._has_turn = False
+        self.is_sending = False
+
+    async def observe(self, event: str, _: object) -> None:
+        if event == "connection.connect_tcp.started" and not self._has_turn:
+            self.is_sending = False
+            await self._connecting.acquire()
+            self._has_turn = True
+        elif not event.startswith("connection."):
+            self.is_sending = True
+            self.finish_connecting()
+
+    def finish_connecting(self) -> None:
+        if self._has_turn:
+            self._has_turn = False
+            self._connecting.release()
+
+
 class _Response(Response):
     def __init__(self, node: _Node, exchange: Exchange, response: httpcore2.Response) -> None:
         super().__init__(exchange.node, response)
@@ -160,14 +184,18 @@ class AsyncioTransport(Transport):
         body = exchange.request.body
         content = _chunks(body) if isinstance(body, Upload) else body
         request = exchange.build(content, {"connect": exchange.connect_timeout_s})
-        was_queued = True
+        progress = _Progress(node.connecting)
+        request.extensions = {**request.extensions, "trace": progress.observe}
         try:
             async with node.watched(exchange.remaining_s, exchange.health_timeout_s), node.slots:
-                was_queued = False
+                # Only an event can prove otherwise, so a missing one never makes a write look unsent.
+                progress.is_sending = True
                 return _Response(node, exchange, await node.pool.handle_async_request(request))
         except ConnectionFailure as failure:
-            failure.may_have_arrived &= not was_queued
+            failure.may_have_arrived &= progress.is_sending
             raise
+        finally:
+            progress.finish_connecting()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

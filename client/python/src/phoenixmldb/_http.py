@@ -98,9 +98,8 @@ def connection_failure(error: Exception) -> ConnectionFailure:
     return ConnectionFailure(reason, may_have_arrived=not isinstance(error, httpcore2.ConnectError))
 
 
-def silence(may_have_arrived: bool = True) -> ConnectionFailure:
-    reason = "the node is silent and fails its health check"
-    return ConnectionFailure(reason, may_have_arrived=may_have_arrived, is_silence=True)
+def silence() -> ConnectionFailure:
+    return ConnectionFailure("the node is silent and fails its health check", is_silence=True)
 
 
 class Response(ABC):

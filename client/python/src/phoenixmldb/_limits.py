@@ -21,7 +21,10 @@ BEST_EFFORT_TIMEOUT_S = 1.0
 IDLE_CONNECTION_S = 5.0
 
 # Requests in flight per node and event loop. More would exhaust file descriptors without adding throughput.
-REQUESTS_PER_NODE_MAX = 64
+REQUESTS_PER_NODE_MAX = 32
+
+# In a burst of tasks, simultaneous handshakes would delay each other on the event loop until all of them time out.
+CONNECTS_PER_NODE_MAX = 4
 
 # An unreachable node is skipped for this long. For a discovered node that has never answered, it doubles up to 48 s.
 REST_S = 1.5
