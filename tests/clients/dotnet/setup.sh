@@ -11,7 +11,9 @@ export DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=1 DOTNET_SKIP_WORKLOAD_INTEGRIT
 # No build server may outlive a run. MSBuild reads its properties from the environment, too.
 export DOTNET_CLI_USE_MSBUILD_SERVER=0 MSBUILDDISABLENODEREUSE=1 UseSharedCompilation=false
 export DOTNET_CLI_HOME=$DOTNET_WORK/home NUGET_PACKAGES=$DOTNET_WORK/packages ArtifactsPath=$DOTNET_WORK/artifacts
-export NuGetAudit=false TreatWarningsAsErrors=true DOTNET_LTTNG=0 DOTNET_TieredPGO=0
+export NuGetAudit=false TreatWarningsAsErrors=true DOTNET_LTTNG=0
+# Short-lived processes that share few cores gain nothing from profiling, spinning or parallel garbage collection.
+export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0 DOTNET_gcServer=0
 
 need_dotnet() {
     local prefix=$PHOENIXMLDB_CACHE/dotnet-sdk
