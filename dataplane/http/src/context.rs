@@ -1,11 +1,15 @@
 //! Everything that a handler knows about its request, apart from the body.
 
+use crate::body::RequestBody;
 use crate::endpoints::catalog::Catalog;
+use crate::json;
+use crate::media::{ContentType, JSON};
 use crate::parameters::Parameters;
 use crate::services::Services;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Uri};
 use phoenixmldb_proto::problem::Problem;
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 pub(crate) struct Context {
@@ -48,6 +52,20 @@ impl Context {
         }
         let text = std::str::from_utf8(value.as_bytes());
         text.map(Some).map_err(|_| Problem::invalid(format!("the header {name} is not valid UTF-8")))
+    }
+
+    /// Reads a JSON body that may be omitted.
+    pub(crate) async fn read_options<T: DeserializeOwned + Default>(
+        &self,
+        body: &mut RequestBody,
+    ) -> Result<T, Problem> {
+        let kind = ContentType::of(&self.headers);
+        let text = body.read_text(&kind, &self.services).await?;
+        if text.is_empty() {
+            return Ok(T::default());
+        }
+        kind.require(&self.method, &[JSON])?;
+        json::parse(&text, "the request body")
     }
 
     /// The open transaction that the request belongs to.

@@ -1,9 +1,8 @@
 //! Parses JSON requests strictly, and writes JSON responses.
 
-use crate::body::{RequestBody, too_large};
-use crate::context::Context;
+use crate::body::too_large;
 use crate::limits::REQUEST_BYTES_MAX;
-use crate::media::{ContentType, JSON};
+use crate::media::JSON;
 use crate::parameters::{quoted, suggest};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -39,20 +38,6 @@ pub(crate) fn parse_member<T: DeserializeOwned>(raw: Option<&RawValue>, what: &s
         Some(text) if text.len() > REQUEST_BYTES_MAX => Err(too_large(what, REQUEST_BYTES_MAX)),
         text => text.map(|text| parse(text, what)).transpose(),
     }
-}
-
-/// Reads a JSON body that may be omitted.
-pub(crate) async fn read_optional<T: DeserializeOwned + Default>(
-    context: &Context,
-    body: &mut RequestBody,
-) -> Result<T, Problem> {
-    let kind = ContentType::of(&context.headers);
-    let text = body.read_text(&kind, &context.services).await?;
-    if text.is_empty() {
-        return Ok(T::default());
-    }
-    kind.require(&context.method, &[JSON])?;
-    parse(&text, "the request body")
 }
 
 /// Removes the members that are `null`: the API omits what is absent.

@@ -12,7 +12,7 @@ pub(crate) struct StoredSource {
     pub(crate) version: u64,
 }
 
-/// Returns `<element attribute="value">text</element>`.
+/// Wraps the text in an element that has one attribute.
 pub(crate) fn to_document(element: &str, attribute: &str, value: &str, text: &str) -> Result<String, Problem> {
     let mut writer = XmlWriter::default();
     let mut write = || {

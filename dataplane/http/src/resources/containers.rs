@@ -68,7 +68,7 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
 }
 
 pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    let options: Options = json::read_optional(&context, &mut body).await?;
+    let options: Options = context.read_options(&mut body).await?;
     let options = ContainerOptions {
         shard_key_path: options.shard_key_path.unwrap_or_default(),
         preserve_whitespace: options.preserve_whitespace,

@@ -36,7 +36,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
 }
 
 pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    let options: Options = json::read_optional(&context, &mut body).await?;
+    let options: Options = context.read_options(&mut body).await?;
     let name = context.name();
     let definition = match options.definition {
         Some(definition) if definition != name => format!("{name}: {definition}"),

@@ -51,7 +51,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
 }
 
 pub(crate) async fn begin(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    let options: Options = json::read_optional(&context, &mut body).await?;
+    let options: Options = context.read_options(&mut body).await?;
     let request = BeginTransactionRequest {
         isolation: isolation(options.isolation.as_deref())?.into(),
         timeout_ms: options.timeout_ms,

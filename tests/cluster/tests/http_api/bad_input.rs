@@ -24,7 +24,7 @@ async fn malformed_bodies_and_parameters(api: &Api) {
     let good_put = json!({"op": "put", "container": "c", "name": "a.xml", "content": "<a/>"});
     let batch = |second| json!({"operations": [good_put, second]}).to_string();
     let unclosed = format!("<a>{}", "<b>some text of an element</b>".repeat(100_000));
-    let nested = format!(r#"{{"query": "1", "variables": {{"v": {}}}}}"#, "[".repeat(100_000));
+    let nested = format!(r#"{{"query": "1", "variables": {{"v": {}}}}}"#, "[".repeat(100_000) + &"]".repeat(100_000));
     let many_values = json!({"query": "1", "variables": {"v": vec![0; 300_000]}}).to_string();
     for (status, cause, line, content_type, body) in [
         (413, "250000 values", "POST /v1/query", JSON, many_values.as_str()),
