@@ -19,6 +19,7 @@ SLOW_RESPONSE_S = 2.0
 PROBLEMS = {
     "CLOCK_UNAVAILABLE": (503, "after"),
     "CONTAINER_NOT_FOUND": (404, "never"),
+    "CONTROL_UNAVAILABLE": (503, "after"),
     "DEADLINE_EXCEEDED": (504, "never"),
     "DOCUMENT_NOT_FOUND": (404, "never"),
     "FORMING": (503, "after"),

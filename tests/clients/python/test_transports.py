@@ -95,6 +95,12 @@ def test_a_stream_is_retried_only_before_its_first_item(api: Api, ending: str) -
     assert (received, len(nodes.received)) == ([1], 2)
 
 
+def test_a_restarting_node_behind_a_load_balancer_uses_up_no_retries() -> None:
+    script = {"query": ["FORMING", "FORMING", "ok"]}
+    with ScriptedNodes(script) as nodes, Client(f"http://{nodes.addresses[0]}", max_retries=1) as db:
+        assert db.query("1").one() == 1
+
+
 def test_a_transaction_with_a_cancelled_write_cannot_commit() -> None:
     async def run(nodes: ScriptedNodes) -> None:
         async with AsyncClient(nodes.addresses) as db, db.transaction() as transaction:

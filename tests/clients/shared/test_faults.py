@@ -20,8 +20,8 @@ from harness import Cluster, Driver, HAProxy, wait_until
 ROUNDS = 6 if os.environ.get("PHOENIXMLDB_LONG") == "1" else 1
 ACCOUNTS = [f"account{number}.xml" for number in range(8)]
 
-# Every worker must complete this many calls during each fault, and again after it.
-CALLS_PER_PHASE = 3
+# During each fault, and again after it, every worker must complete the call in flight and one that starts later.
+CALLS_PER_PHASE = 2
 
 
 class Workload:

@@ -62,7 +62,8 @@ _SETTLES = {
     Effect.UNREPEATABLE: set[str](),
 }
 
-_TRANSIENT = {"CLOCK_UNAVAILABLE", "OVERLOADED", "SHARD_UNAVAILABLE", "SHUTTING_DOWN"}
+# FORMING is among them because a load balancer can send several attempts in a row to a node that is restarting.
+_TRANSIENT = {"CLOCK_UNAVAILABLE", "FORMING", "OVERLOADED", "SHARD_UNAVAILABLE", "SHUTTING_DOWN"}
 
 # These describe the cluster, which says more than a later node that is merely unreachable.
 _OUTAGES = {"CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "NO_QUORUM", "READ_ONLY", "SHARD_UNAVAILABLE"}
@@ -79,7 +80,7 @@ def is_retryable(error: PhoenixmlError) -> bool:
 
 
 def _is_transient(error: PhoenixmlError) -> bool:
-    """Whether the cause is an election or a busy cluster. With a lost quorum, most nodes are silent."""
+    """Whether the cause is an election, a restart or a busy cluster. With a lost quorum, most nodes are silent."""
 
     def count(key: str) -> int:
         return sum(map(bool, error.metadata.get(key, "").split(",")))
