@@ -42,8 +42,8 @@ pub struct Coordinator {
     spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
-    compiled_queries: Arc<QueryCache<(), CompiledQuery>>,
-    fragment_plans: Arc<QueryCache<(), Arc<FragmentPlan>>>,
+    compiled_queries: Arc<QueryCache<CompiledQuery>>,
+    fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
     /// The disks of the peers that have answered the generation probe.
     probed_peers: Arc<Mutex<HashSet<RaftId>>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
@@ -132,17 +132,17 @@ impl Coordinator {
         &self.probed_peers
     }
 
-    pub(crate) fn compiled_queries(&self) -> &QueryCache<(), CompiledQuery> {
+    pub(crate) fn compiled_queries(&self) -> &QueryCache<CompiledQuery> {
         &self.compiled_queries
     }
 
     /// The plan of a fragment, from the cache that this coordinator shares with the replicas of its node.
     pub fn fragment_plan(&self, text: &str) -> phoenixmldb_xdm::error::Result<Arc<FragmentPlan>> {
-        if let Some(plan) = self.fragment_plans.get(text, &()) {
+        if let Some(plan) = self.fragment_plans.get(text) {
             return Ok(plan);
         }
         let plan = Arc::new(FragmentPlan::analyze(text)?);
-        self.fragment_plans.put(text, (), &plan);
+        self.fragment_plans.put(text, &plan);
         Ok(plan)
     }
 
@@ -179,7 +179,9 @@ impl Coordinator {
         self.is_verbatim
     }
 
-    pub(crate) fn call(&self) -> &Call {
+    /// The request that is served.
+    #[must_use]
+    pub fn call(&self) -> &Call {
         &self.call
     }
 

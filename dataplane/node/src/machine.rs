@@ -59,6 +59,7 @@ fn is_slow(command: &ShardCommand) -> bool {
             TxnCommand::Forget { .. } => true,
             TxnCommand::Prepare { .. }
             | TxnCommand::Decide { .. }
+            | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
             | TxnCommand::Push { .. }
             | TxnCommand::Resolve { .. } => false,
@@ -72,6 +73,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         ShardCommand::Write { .. }
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
+        | ShardCommand::Recall(_)
         | ShardCommand::GiveUp { .. } => false,
     }
 }

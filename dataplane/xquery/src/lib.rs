@@ -18,6 +18,7 @@ mod fault;
 pub mod fragment;
 pub mod fulltext;
 pub mod functions;
+pub mod interface;
 pub mod limits;
 mod planned_query;
 mod planner;

@@ -34,18 +34,11 @@ pub const WRITTEN_BYTES_PER_STEP: u64 = 256;
 /// picture must not make a huge text.
 pub const PICTURE_WIDTH_MAX: usize = 4_096;
 
-/// Items of a sorted result that each shard keeps until it has seen all its documents, in items. A query that wants more
-/// has all results sorted by the coordinator.
-pub const FIRST_ITEMS_MAX: u64 = 1_000;
-
 /// Other containers that the shards get for one join, in containers: each node fetches all of them.
 pub const JOINED_CONTAINERS_MAX: usize = 4;
 
 /// Steps of a path that a shard looks up in its path summary, in steps: each is one bit of a word.
 pub const SUMMARY_STEPS_MAX: usize = 63;
-
-/// Aggregates or document filters of one query that the shards run, in fragments: each is a call to every shard, one after the other.
-pub const FRAGMENTS_MAX: usize = 64;
 
 /// Values of one condition that an index looks up, in values: each is a search. A longer list gives no condition.
 pub const CONDITION_VALUES_MAX: usize = 100_000;

@@ -22,6 +22,12 @@ pub enum Feature {
     AutomaticIndexes,
     /// One request for the fragments of all shards of a node, which may ask for keys, documents or an estimate.
     NodeFragments,
+    /// Session stamps that carry a fingerprint of their write.
+    WriteFingerprints,
+    /// Transactions whose commit is recorded under a write id.
+    IdempotentCommits,
+    /// The serialization method `auto` in query fragments.
+    AutoSerialization,
 }
 
 impl Feature {
@@ -30,8 +36,8 @@ impl Feature {
     pub const fn generation(self) -> u32 {
         match self {
             Self::ExtendedNames | Self::BlockStorage => 10,
-            Self::AutomaticIndexes => 11,
-            Self::NodeFragments => 11,
+            Self::AutomaticIndexes | Self::NodeFragments => 11,
+            Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
         }
     }
 
@@ -43,6 +49,9 @@ impl Feature {
             Self::BlockStorage => "a streamed document",
             Self::AutomaticIndexes => "an automatic index",
             Self::NodeFragments => "a query request for several shards",
+            Self::WriteFingerprints => "detection of reused write ids",
+            Self::IdempotentCommits => "a transaction with a write id or idempotency key",
+            Self::AutoSerialization => "the serialization method auto",
         }
     }
 }

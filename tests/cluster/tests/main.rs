@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod alerts;
+mod any_node;
 mod audit;
 mod authorities;
 mod backup;
@@ -28,6 +29,7 @@ mod full_disk;
 mod generated_queries;
 mod grpc;
 mod grpcurl;
+mod http_api;
 mod import_export;
 mod index_equivalence;
 mod indexes;

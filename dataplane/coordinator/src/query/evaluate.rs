@@ -25,6 +25,7 @@ pub(crate) fn dynamic_context(request: &QueryRequest, resolver: Arc<dyn Resolver
     let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
     let mut context = DynamicContext::new(utc(request.now_ms), resolver);
     context.variables = request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect();
+    context.variables.extend(request.structured_variables.iter().cloned());
     context
 }
 

@@ -28,6 +28,7 @@ use crate::shards::items::{ItemKind, OutputForm, Style, serialize};
 use crate::shards::transport::{FragmentRequest, Output};
 use crate::time::utc;
 use crate::transactions::active::{TransactionGuard, TransactionState};
+use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Item, NodeKind, size};
@@ -67,7 +68,7 @@ impl BatchWriter<'_> {
     }
 
     fn push(&mut self, text: &mut String, item: Option<&Item>) -> u64 {
-        let kind = item.map_or(ItemKind::Node(NodeKind::Element), ItemKind::of);
+        let kind = item.map_or(ItemKind::Node(NodeKind::Element), |item| ItemKind::of(item, self.parameters));
         let run = Some((kind, item.and_then(Item::as_node).map(|node| node.tree.serial())));
         let mut kept = (text.len() + size_of::<usize>()) as u64;
         if std::mem::replace(&mut self.run, run) != run {
@@ -111,6 +112,9 @@ impl QueryRun<'_> {
             is_updating: compiled.planned.query().is_updating(),
         };
         let resolver = Arc::new(ClusterResolver::new(coordinator.clone(), scope));
+        if request.style.is_auto() && !coordinator.router().map()?.supports(Feature::AutoSerialization) {
+            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
+        }
         let ended = self.produce(&resolver, &mut guard, output).await;
         let reader = resolver.reader();
         reader.statistics.lock().report(&mut output.summary);
@@ -245,7 +249,8 @@ impl QueryRun<'_> {
     ) -> Result<(), CoordinatorError> {
         let begun = Instant::now();
         // Shards of the first releases look only at the style, and not at what the query declares.
-        let style = Style { method: parameters.method.name().to_owned(), indent: parameters.indent };
+        let method = if parameters.is_auto { "auto" } else { parameters.method.name() };
+        let style = Style { method: method.to_owned(), indent: parameters.indent };
         let request = FragmentRequest { sort_keys, style, ..reader.fragment_request(target, Output::Items, None) };
         let mut merge = Merge::new(reader.start(target, request).await?, reader.error_mapper(&target.request));
         if let Some(sorting) = self.compiled.planned.sorting(target.request.operator) {

@@ -18,6 +18,8 @@
 //! | `updates` | turns the updates of a query into writes |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
+//! | `interface` | compiles a module without running it |
+//! | `variables` | values of external variables |
 //! | `request`, `batch` | what clients ask, and what they get |
 //! | `running` | operators list and end the queries of all nodes |
 
@@ -30,6 +32,7 @@ mod explain_indexes;
 mod fan_out;
 mod held_documents;
 mod here;
+mod interface;
 pub(crate) mod modules;
 mod partial_groups;
 mod previous_release;
@@ -52,3 +55,4 @@ mod statistics;
 pub mod trees;
 mod updates;
 pub(crate) mod uris;
+pub(crate) mod variables;

@@ -19,8 +19,6 @@ pub(crate) enum PartialColumn {
     Key,
     /// Partial results of an aggregate.
     Combined(Combine),
-    /// Only the values of the first partial group count.
-    First,
     /// The values are concatenated.
     Listed,
 }
@@ -73,7 +71,7 @@ pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], curr
             continue;
         };
         for ((all, more), column) in group.columns.iter_mut().zip(partial.columns).zip(columns) {
-            if matches!(column, PartialColumn::Combined(_) | PartialColumn::Listed) {
+            if *column != PartialColumn::Key {
                 all.extend(more);
             }
         }
@@ -100,7 +98,7 @@ mod tests {
         let partial = |document: &str, key: Option<Atomic>, value: Atomic| Partial {
             document: document.to_owned(),
             number: 0,
-            columns: vec![Vec::from_iter(key), vec![value.clone()], vec![value.clone()], vec![value]],
+            columns: vec![Vec::from_iter(key), vec![value.clone()], vec![value]],
         };
         let partials = vec![
             partial("c", Some(Atomic::string("1")), Atomic::integer(1)),
@@ -109,11 +107,10 @@ mod tests {
             partial("d", None, Atomic::integer(5)),
             partial("e", None, Atomic::string("x")),
         ];
-        let columns =
-            [PartialColumn::Key, PartialColumn::Combined(Combine::Sum), PartialColumn::First, PartialColumn::Listed];
+        let columns = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum), PartialColumn::Listed];
         let column = |values: &Vec<Atomic>| values.iter().map(|value| value.to_str().to_string()).collect::<String>();
         let shown = |group: &Partial| group.columns.iter().map(column).collect::<Vec<_>>().join(":");
         let groups: Vec<String> = folded(partials, &columns, utc(0)).iter().map(shown).collect();
-        assert_eq!(groups, ["1:3:2:21", "1:4:4:4", ":5x:5:5x"]);
+        assert_eq!(groups, ["1:3:21", "1:4:4", ":5x:5x"]);
     }
 }

@@ -61,7 +61,7 @@ impl Coordinator {
     }
 
     /// The modules that a query can import. Must be called on the runtime.
-    fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
+    pub(super) fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
         let (coordinator, runtime) = (self.clone(), Handle::current());
         let (consistency, at) = (request.consistency, request.at);
         StoredModules { coordinator, consistency, at, deadline, runtime, versions: parking_lot::Mutex::default() }
@@ -70,7 +70,7 @@ impl Coordinator {
     /// Compiles a query, unless this node has done so with the same versions of its modules. Must be called on the runtime.
     async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
         let modules = self.modules(request, deadline);
-        if let Some(known) = self.compiled_queries().get(&request.text, &())
+        if let Some(known) = self.compiled_queries().get(&request.text)
             && modules.are_current(&known.modules).await
         {
             return Ok(known);
@@ -85,7 +85,7 @@ impl Coordinator {
             })
         };
         let compiled = run_engine(compile).await??;
-        self.compiled_queries().put(&request.text, (), &compiled);
+        self.compiled_queries().put(&request.text, &compiled);
         Ok(compiled)
     }
 

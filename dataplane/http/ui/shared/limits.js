@@ -1,0 +1,28 @@
+// Limits that keep the page responsive. The API itself accepts more.
+
+/** CodeMirror lays out a whole line at once, and a document without line breaks is one line. */
+export const EDITOR_BYTES_MAX = 2 * 1024 * 1024;
+
+/** Servers and proxies limit the size of headers, so larger metadata is saved in a request of its own. */
+export const METADATA_HEADER_BYTES_MAX = 4096;
+
+/** A result is held in memory. The query is cancelled beyond this size. */
+export const RESULT_CHARACTERS_MAX = 32_000_000;
+
+/** Highlighting creates an element per token, for each item of a page. Longer text starts out collapsed. */
+export const HIGHLIGHT_CHARACTERS_MAX = 4000;
+
+/** Each click on collapsed text reveals this much, which a browser lays out without a noticeable pause. */
+export const EXPANSION_CHARACTERS = 200_000;
+
+/** The tree and table views parse an item on the main thread. Larger items appear as text. */
+export const OUTLINE_CHARACTERS_MAX = 1024 * 1024;
+
+/** Result items, tree nodes and documents are added to the page in groups of this size. */
+export const PAGE_ITEMS = 100;
+
+/** Items with distinct keys would otherwise add a column each. */
+export const TABLE_COLUMNS_MAX = 50;
+
+/** Browsers give an origin about 5 MB of local storage. */
+export const HISTORY_ENTRIES_MAX = 100;
