@@ -113,9 +113,6 @@ pub const RECLAIMED_BYTES_MIN: u64 = 64 << 10;
 /// Time for which caches are swept after a container was deleted, in milliseconds: running queries may still add to them.
 pub const CACHE_SWEEP_MS: u64 = 60_000;
 
-/// Items of a query result in one message, in items: large enough to cost little, small enough to stream.
-pub const QUERY_ITEMS_PER_MESSAGE: usize = 256;
-
 /// Time after which a replica that is not the preferred leader initialises a group that has never had a leader, in
 /// milliseconds.
 pub const INITIALISE_AFTER_MS: u64 = 1_000;
