@@ -18,7 +18,7 @@ def test_a_failover_is_visible_without_a_reload(page: Page, cluster: Cluster) ->
 
     victim.kill()
     try:
-        expect(page.get_by_role("alert")).to_contain_text(f"{victim.address} is not responding")
+        expect(page.get_by_text(f"{victim.address} is not responding")).to_be_visible()
         page.get_by_role("link", name="Open on node2").click()
         expect(card.locator(".badge")).to_have_text("down")
         expect(shard_map.get_by_role("img", name=f"{victim.name}: down")).to_have_count(4)

@@ -32,8 +32,10 @@ export class RunningQueries {
         remarks.some(Boolean) && h("p", "padded muted", remarks.filter(Boolean).join(" ")),
       );
     } catch (error) {
-      this.#isDenied = ApiError.from(error).status === 403;
-      patch(this.element, h("div", "padded", errorNotice(error)));
+      const { status, code } = ApiError.from(error);
+      this.#isDenied = status === 403;
+      // The screen reports the loss of the node once, at its top.
+      if (code !== "UNREACHABLE") patch(this.element, h("div", "padded", errorNotice(error)));
     }
     this.#isLoading = false;
   }
