@@ -430,9 +430,9 @@ mod tests {
         let in_memory = parts().sort(order.clone(), None, &memory, &mut output).await;
         assert!(matches!(in_memory, Err(CoordinatorError::Overloaded { .. })));
         parts().sort(order, Some(&space), &memory, &mut output).await.unwrap();
-        let mut numbers: Vec<u64> = Vec::new();
+        let mut numbers: Vec<usize> = Vec::new();
         while let Ok(Ok(ResultPart::Items(batch))) = receiver.try_recv() {
-            numbers.extend(batch.lengths.iter().map(|length| u64::from(*length) - (1 << 20)));
+            numbers.extend(batch.lengths.iter().map(|length| length - (1 << 20)));
         }
         assert_eq!(numbers, [12, 13, 14, 9, 10, 11, 6, 7, 8, 3, 4, 5, 0, 1, 2]);
     }

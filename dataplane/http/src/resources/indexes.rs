@@ -25,12 +25,13 @@ fn view(info: &IndexInfo) -> Value {
         "version": info.version.to_string(),
         "unfit": info.unfit,
         "unspecific": info.unspecific,
+        "automatic": info.automatic.then_some(true),
     }))
 }
 
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let request =
-        ListIndexesRequest { container: context.container(), with_counts: context.parameters.flag("counts")? };
+    let with_counts = context.parameters.flag("counts")?;
+    let request = ListIndexesRequest { container: context.container(), with_counts, with_automatic: true };
     let listed = context.services.indexes().list_indexes(request).await?.into_inner();
     Ok(json::ok(&json!({ "indexes": listed.indexes.iter().map(view).collect::<Value>() })))
 }

@@ -108,7 +108,7 @@ mod tests {
     use super::super::advisor::definition_for;
     use super::super::advisor::tests::condition;
     use super::*;
-    use phoenixmldb_store::memory::change;
+    use phoenixmldb_store::kv::Overlay;
     use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv};
     use phoenixmldb_types::{ContainerId, ContainerName};
     use phoenixmldb_xdm::ParseOptions;
@@ -125,18 +125,18 @@ mod tests {
             index_changes: IndexChanges::default(),
         };
         let kv = MemoryKv::default();
-        change(&kv, |overlay| {
-            for number in 0..1_000 {
-                let xml = format!("<o n='{number}'>word{number} common</o>");
-                let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
-                let key = keyspace::document(
-                    ShardId(0),
-                    container.id,
-                    &DocumentName::parse(&format!("{number:04}")).unwrap(),
-                );
-                mvcc::put(overlay, &key, &document, Timestamp(1)).unwrap();
-            }
-        });
+        let empty = kv.snapshot();
+        let mut overlay = Overlay::new(&*empty);
+        for number in 0..1_000 {
+            let xml = format!("<o n='{number}'>word{number} common</o>");
+            let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
+            let key =
+                keyspace::document(ShardId(0), container.id, &DocumentName::parse(&format!("{number:04}")).unwrap());
+            mvcc::put(&mut overlay, &key, &document, Timestamp(1)).unwrap();
+        }
+        let batch = overlay.into_batch();
+        drop(empty);
+        kv.write(batch).unwrap();
         let view = kv.snapshot();
         let sample = Sample::draw(&*view, ShardId(0), &container).unwrap();
         for (path, percent) in [
