@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Type-checks what users build outside this workspace: an application of the client crate, and each shipped binary as
-# `cargo install` builds it. A workspace build unifies the features of all crates, and so hides a missing one.
+# Type-checks what users build outside this workspace: an application of the client crate and, with --binaries, each shipped
+# binary as `cargo install` builds it. A workspace build unifies the features of all crates, and so hides a missing one.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . deploy/build/setup.sh
@@ -11,6 +11,8 @@ export RUSTFLAGS="" CARGO_TARGET_DIR="$CARGO_TARGET_DIR/standalone"
 cp Cargo.lock tests/consumer/Cargo.lock
 cargo check --manifest-path tests/consumer/Cargo.toml
 
+# Each package has its own set of features, so its dependencies are checked again.
+[ "${1:-}" = --binaries ] || exit 0
 for package in "${SHIPPED_PACKAGES[@]}"; do
     cargo check --locked --package "$package" --bins
 done
