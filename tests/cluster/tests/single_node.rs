@@ -1,7 +1,7 @@
 //! A single server without a cluster: documents, names, conditions, restarts, and errors.
 
 use phoenixmldb_client::documents::{ListOptions, PutOptions};
-use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse, QueryOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::{cli, healthy, ok, refused, single, skipped, turn};
 use std::process::Command;
@@ -201,4 +201,16 @@ async fn a_folder_or_port_in_use_is_refused() {
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
     assert!(text.contains(&format!("port {port} is already in use")), "{text}");
+}
+
+#[tokio::test]
+async fn stale_queries_do_not_fall_behind_idle_shards() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = single(folder.path()).await;
+    client.create_container("books", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("books", "a.xml", "<a/>").await.unwrap();
+    let options = QueryOptions { consistency: Consistency::Stale.into(), ..QueryOptions::default() };
+    let found = client.query_with("count(collection('books'))", Vec::new(), options).await.unwrap();
+    assert_eq!(found.items[0].text, "1");
 }

@@ -88,6 +88,13 @@ impl Coordinator {
         allow_partial: bool,
     ) -> Result<(ReadPoint, Vec<ShardId>), CoordinatorError> {
         let (router, transport) = (self.router(), self.transport());
+        // Idle shards have old resolved timestamps there. A node that cannot issue a new one still uses them.
+        if router.has_all_replicas()
+            && let Ok(now) = self.now(deadline.saturating_duration_since(Instant::now())).await
+            && at.is_none_or(|at| at <= now.0)
+        {
+            return Ok((self.strong_point(at.or(Some(now.0)), Duration::ZERO).await?, Vec::new()));
+        }
         let asked =
             futures::stream::iter(shards.to_vec()).map(|shard| async move {
                 let answer = ask_any(router, shard, deadline, |node, left| async move {

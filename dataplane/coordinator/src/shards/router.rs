@@ -95,6 +95,11 @@ impl Router {
         Ok(self.map()?.shards.shards.iter().map(|shard| shard.id).collect())
     }
 
+    /// Whether this node has every replica. Its reads then need no other node, so none has to be stale.
+    pub(crate) fn has_all_replicas(&self) -> bool {
+        self.map().is_ok_and(|map| map.shards.groups().flat_map(|(_, replicas)| replicas).all(|replica| replica.node == self.own))
+    }
+
     /// The container with this name in the present map.
     pub fn container(&self, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
         let map = self.map()?;

@@ -174,14 +174,15 @@ impl Replicas {
         self.fail_back(group, placed, token.term).await;
         self.maintain(shard, group, token, timestamps).await;
         // A shard without writes resolves timestamps as well: a stale read of several shards is as old as the oldest of
-        // them. With a single copy there is no follower to read from, so one resolved timestamp after the last commit
-        // is enough.
+        // them. A node with all replicas reads the current state instead, so one resolved timestamp after the last
+        // commit is enough.
+        let is_distributed = map.shards.groups().flat_map(|(_, replicas)| replicas).any(|replica| replica.node != self.own);
         let unresolved = {
             let view = self.kv.snapshot();
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
             // Followers with exhausted disks need their allowance for entries that cannot be omitted.
             let has_space = group.blocking_disks(DiskState::Exhausted).is_empty();
-            (placed.replicas.len() > 1 && has_space) || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
+            (is_distributed && has_space) || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
         };
         // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
         if unresolved
