@@ -13,6 +13,8 @@ use crate::{views, write_id};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
@@ -34,6 +36,11 @@ use tonic::Streaming;
 /// The default deadline of a streamed document, which includes the time that the client takes to send or read it.
 const STREAM_TIMEOUT: Duration = Duration::from_millis(REQUEST_DEADLINE_MS_MAX);
 
+fn decode_page_token(token: &str) -> Result<String, Problem> {
+    let decoded = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    decoded.ok_or_else(|| wrong_value("pageToken", token, "the nextPageToken of the previous page"))
+}
+
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let parameters = &context.parameters;
     let request = ListDocumentsRequest {
@@ -41,23 +48,25 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
         prefix: parameters.string("prefix").unwrap_or_default(),
         delimiter: parameters.string("delimiter").unwrap_or_default(),
         page_size: parameters.page_size()?,
-        page_token: parameters.string("pageToken").unwrap_or_default(),
+        page_token: decode_page_token(parameters.text("pageToken").unwrap_or_default())?,
         consistency: parameters.consistency()?.into(),
         at_timestamp: parameters.number("at")?,
     };
     let page = context.services.documents().list_documents(request).await?.into_inner();
+    // The service's token contains a document name and a control character.
+    let next_token = URL_SAFE_NO_PAD.encode(&page.next_page_token);
     let mut response = json::ok(&without_nulls(json!({
         "documents": page.documents.iter().map(views::document).collect::<Value>(),
         "prefixes": page.folders,
-        "nextPageToken": views::non_empty(&page.next_page_token),
+        "nextPageToken": views::non_empty(&next_token),
         "read": page.read.as_ref().map(views::read),
     })));
     views::set_read_headers(&mut response, page.read.as_ref());
-    if page.next_page_token.is_empty() {
+    if next_token.is_empty() {
         return Ok(response);
     }
     let kept = parameters.iter().filter(|(name, _)| *name != "pageToken");
-    let next = kept.chain([("pageToken", page.next_page_token.as_str())]);
+    let next = kept.chain([("pageToken", next_token.as_str())]);
     let query: Vec<String> = next.map(|(name, value)| format!("{name}={}", encode(value))).collect();
     Ok(with_header(response, header::LINK, &format!("<{}?{}>; rel=\"next\"", context.uri.path(), query.join("&"))))
 }
