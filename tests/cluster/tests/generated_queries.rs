@@ -105,7 +105,7 @@ async fn generated_queries_give_the_same_result_as_plain_evaluation() {
     let client = formed(&mut cluster).await;
     let module = folder.path().join("shop.xqm");
     std::fs::write(&module, MODULE).unwrap();
-    ok(&cli(&cluster.endpoints(), &["module", "put", module.to_str().unwrap()]));
+    drop(ok(&cli(&cluster.endpoints(), &["module", "put", module.to_str().unwrap()])));
     for container in &CONTAINERS {
         let shard_key_path = container.shard_key_path.to_owned();
         let options = ContainerOptions { shard_key_path, ..ContainerOptions::default() };

@@ -125,10 +125,7 @@ mod tests {
     use phoenixmldb_xdm::atomic::Moment;
     use phoenixmldb_xdm::serialize::{Parameters, sequence};
     use phoenixmldb_xdm::{Node, ParseOptions, Tree};
-    use phoenixmldb_xquery::distribute::Source;
-    use phoenixmldb_xquery::distribute::projection::document_parts;
-    use phoenixmldb_xquery::syntax::parse_module;
-    use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query, Resolver};
+    use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, PlannedQuery, Query, Resolver};
     use proptest::prelude::*;
     use std::sync::Arc;
 
@@ -161,7 +158,11 @@ mod tests {
         tree.finish()
     }
 
-    const QUERIES: [&str; 16] = [
+    const QUERIES: [&str; 20] = [
+        "$D/*/*/b[1]",
+        "$D//*[@k = 1]/local-name()",
+        "$D//a/*[@k = 2]",
+        "$D/*/*:a[not(c)]//c",
         "$D//a",
         "$D/r/a/b",
         "$D//a[2]/b[last()]",
@@ -205,8 +206,8 @@ mod tests {
             let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
             let (whole, mut all) = (document.to_tree(None).unwrap(), Parts::default());
             for query in QUERIES.map(|query| query.replace("$D", "doc('c/d')")) {
-                let module = parse_module(&query, None).unwrap();
-                let parts = document_parts(&Source { text: &query, module: &module, default_container: "" }).unwrap();
+                let planned = PlannedQuery::compile(&query, &Options::default(), &NoResolver).unwrap();
+                let parts = Parts::clone(planned.document_parts().unwrap());
                 all = all.with(&parts);
                 prop_assert!(all.includes(&parts));
                 let expected = answer(&query, whole.clone());

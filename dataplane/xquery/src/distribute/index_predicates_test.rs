@@ -10,7 +10,7 @@ use phoenixmldb_xdm::{Atomic, QName, ValueRange};
 /// Conditions as `name from..to`.
 fn found(query: &str) -> Vec<String> {
     let bound = [("n", Atomic::integer(5)), ("s", Atomic::string("x"))];
-    let bound = bound.map(|(name, value)| (QName::local(Str::from(name)), vec![value]));
+    let bound = bound.map(|(name, value)| (QName::local(name), vec![value]));
     let list = (QName::local("list"), vec![Atomic::integer(1), Atomic::integer(2)]);
     let bound = [&bound[..], &[list]].concat();
     let shown = |condition: Condition| {
