@@ -74,6 +74,10 @@ fn queries(channel: Channel) -> QueryServiceClient<Channel> {
     QueryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
+fn execute_request(query: &str, variables: Vec<Variable>, options: QueryOptions) -> ExecuteRequest {
+    ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true, profile: false }
+}
+
 impl Client {
     /// Runs a query with default options and returns its complete result.
     ///
@@ -93,8 +97,7 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryResult, ClientError> {
-        let message =
-            ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true };
+        let message = execute_request(query, variables, options);
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move {
@@ -124,8 +127,20 @@ impl Client {
         variables: Vec<Variable>,
         options: QueryOptions,
     ) -> Result<QueryStream, ClientError> {
-        let message =
-            ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true };
+        self.start_query(execute_request(query, variables, options)).await
+    }
+
+    /// Like [`Client::query_stream`], and the summary's `plan` has the actual rows and time of each operator.
+    pub async fn profile(
+        &self,
+        query: &str,
+        variables: Vec<Variable>,
+        options: QueryOptions,
+    ) -> Result<QueryStream, ClientError> {
+        self.start_query(ExecuteRequest { profile: true, ..execute_request(query, variables, options) }).await
+    }
+
+    async fn start_query(&self, message: ExecuteRequest) -> Result<QueryStream, ClientError> {
         let started = self.run_on(|channel| {
             let request = self.request(message.clone());
             async move { Ok(queries(channel).execute(request).await?.into_inner()) }

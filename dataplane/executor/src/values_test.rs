@@ -70,7 +70,7 @@ fn cached_values_answer_every_kind_of_condition() {
         (&format!("u = '{}42'", "x".repeat(100)), 1, 1),
         ("w contains text 'Part42'", 1, 1),
     ] {
-        assert_eq!(count(&replica, condition, 100), (matches, 100), "{condition}");
+        assert_eq!(count(&replica, condition, 100).0, matches, "{condition}");
         let (found, documents) = count(&replica, condition, 100);
         assert!(found == matches && documents <= documents_max, "{condition}: {found} in {documents}");
     }

@@ -296,7 +296,7 @@ pub struct FragmentPart {
     pub items: Vec<ResultItem>,
     /// Tuples that begin in this part, in order; only with sort keys.
     pub tuples: Vec<Tuple>,
-    /// Only for [`Output::Documents`].
+    /// The selected documents in name order, if the request asks for [`Output::Documents`].
     pub documents: Vec<SelectedDocument>,
     /// Partial results of an aggregate.
     pub values: Vec<Atomic>,

@@ -20,7 +20,7 @@ impl DocumentVersion {
 
 #[derive(Default)]
 pub(crate) struct Listing {
-    /// In name order.
+    /// Sorted by name, for scans and binary searches.
     versions: Vec<Arc<DocumentVersion>>,
     bytes: usize,
 }

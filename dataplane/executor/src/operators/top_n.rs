@@ -78,7 +78,7 @@ struct Contender {
 
 struct Contenders<'a> {
     wanted: TopN<'a>,
-    /// In document order.
+    /// In the order of their documents, in which they are sent.
     tuples: Vec<Contender>,
     bytes: u64,
 }

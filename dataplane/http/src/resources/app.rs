@@ -60,7 +60,7 @@ async fn run(context: &Context, definition: &Definition, variables: Vec<Variable
     let mut writer = ResultWriter::new(Format::Text);
     writer.text_media_type.clone_from(&definition.media_type);
     if !definition.is_updating {
-        let request = ExecuteRequest { query, variables, options: None, accepts_packed: true };
+        let request = ExecuteRequest { query, variables, options: None, accepts_packed: true, profile: false };
         return writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await;
     }
     let statement = Statement::Execute(TransactionExecuteRequest { query, variables, ..Default::default() });

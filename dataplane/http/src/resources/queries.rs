@@ -169,8 +169,13 @@ pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Res
     }
     query.reject_isolation()?;
     let options = Some(query.options);
-    let request =
-        ExecuteRequest { query: query.text.clone(), variables: query.variables, options, accepts_packed: true };
+    let request = ExecuteRequest {
+        query: query.text.clone(),
+        variables: query.variables,
+        options,
+        accepts_packed: true,
+        profile: false,
+    };
     let run = async { writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await };
     match run.await {
         // The same code also reports an update in a place where the language allows none.

@@ -176,7 +176,8 @@ impl Replicas {
         // A shard without writes resolves timestamps as well: a stale read of several shards is as old as the oldest of
         // them. A node with all replicas reads the current state instead, so one resolved timestamp after the last
         // commit is enough.
-        let is_distributed = map.shards.groups().flat_map(|(_, replicas)| replicas).any(|replica| replica.node != self.own);
+        let is_distributed =
+            map.shards.groups().flat_map(|(_, replicas)| replicas).any(|replica| replica.node != self.own);
         let unresolved = {
             let view = self.kv.snapshot();
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();

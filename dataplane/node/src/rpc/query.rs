@@ -55,9 +55,9 @@ impl QueryRpc {
         let peer_address = peer_address(&request);
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
-        let ExecuteRequest { query, variables, options, accepts_packed: is_packed } = request.into_inner();
+        let ExecuteRequest { query, variables, options, accepts_packed: is_packed, profile } = request.into_inner();
         let query = self.request(query, variables, options)?;
-        let query = limits.apply(QueryRequest { peer_address, ..query });
+        let query = limits.apply(QueryRequest { peer_address, profile, ..query });
         let parts = coordinator.query(query, limit).await.map_err(|error| limits.status(error))?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
         let messages = ReceiverStream::new(parts).map(move |part| match part {
@@ -106,7 +106,7 @@ pub(super) fn query_from_wire(
         variables: Vec::new(),
         structured_variables: Vec::new(),
         default_container: options.default_container,
-        profile: options.profile,
+        profile: false,
         max_results: options.max_results,
         truncate: options.truncate,
         at: options.at_timestamp,

@@ -8,7 +8,9 @@
 //! whatever is hard to express is left out: a positional predicate is ignored, and a variable whose value is not known
 //! is marked as such. Order and duplicates do not matter.
 
-use super::expressions::{bind_focus, is_call_of, is_empty, is_streaming, local, take, uses_position, with_step};
+use super::expressions::{
+    bind_focus, is_call_of, is_empty, is_streaming, local, reads_focus, take, uses_position, with_step,
+};
 use super::state::Planner;
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
@@ -46,6 +48,11 @@ fn keeps_tuples(clause: &Clause) -> bool {
     is_streaming(clause) || matches!(clause, Clause::OrderBy { .. })
 }
 
+/// Whether an operation such as `string()` can only read a variable through `!`, so that it cannot be taken apart.
+fn keeps_focus(plan: &Plan) -> bool {
+    reads_focus(&plan.op) && !matches!(plan.op, Op::ContextItem | Op::Path(..))
+}
+
 impl Chain<'_> {
     /// Adds what it takes for an expression to yield an item or an update.
     fn produces(&mut self, plan: Plan) {
@@ -69,7 +76,7 @@ impl Chain<'_> {
             }
             Op::SimpleMap(first, mut each) => {
                 let slot = self.bind_each(*first);
-                if !uses_position(&each) {
+                if !uses_position(&each) && !keeps_focus(&each) {
                     bind_focus(&mut each, slot);
                     self.produces(*each);
                 }
@@ -191,8 +198,9 @@ impl Chain<'_> {
     }
 
     fn mapped(&mut self, items: Plan, mut each: Plan) -> Plan {
+        let is_opaque = keeps_focus(&each);
         bind_focus(&mut each, self.bind(items));
-        self.items(each)
+        if is_opaque { each } else { self.items(each) }
     }
 
     fn filtered(&mut self, mut items: Plan, predicates: Vec<Predicate>) -> Plan {

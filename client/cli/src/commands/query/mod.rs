@@ -54,7 +54,6 @@ impl Command for Query {
             at_timestamp: self.cluster.at,
             method: self.method(output).unwrap_or_default().to_owned(),
             indent: self.indent,
-            profile: self.profile,
         };
         let client = global.client()?;
         if self.explain {
@@ -63,9 +62,17 @@ impl Command for Query {
                 Err(error) => refused(error, &source),
             };
         }
-        match client.query_stream(&source.text, variables.clone(), options.clone()).await {
+        let started = match self.profile {
+            true => client.profile(&source.text, variables.clone(), options.clone()).await,
+            false => client.query_stream(&source.text, variables.clone(), options.clone()).await,
+        };
+        match started {
             Ok(stream) => self.print(&out, stream, &source).await,
             Err(error) if is_update(&error) => {
+                // A statement of a transaction reports its shards, but not its operators.
+                if self.profile {
+                    report(client.explain(&source.text, variables.clone(), options.clone()).await?.trim_end());
+                }
                 // Run again in a transaction of its own, which is applied exactly once, even if an answer is lost.
                 match client.execute_with(&source.text, variables, options).await {
                     Ok(result) => {
