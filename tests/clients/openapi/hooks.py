@@ -1,4 +1,4 @@
-"""Adapts schemathesis to the media types of the API, and avoids two kinds of request that are known to get a 5xx."""
+"""Adapts schemathesis to the media types of the API, and avoids a request whose correct answer is a 5xx."""
 
 import schemathesis
 
@@ -13,7 +13,3 @@ def before_call(context: schemathesis.HookContext, case: schemathesis.Case, kwar
     prefix, _, age_ms = str(case.headers.get("Phoenixml-Write-Id", "")).rpartition(".")
     if age_ms.isascii() and age_ms.isdigit():
         case.headers["Phoenixml-Write-Id"] = f"{prefix}.{int(age_ms) % RETRY_WINDOW_MS}"
-    # A shard with one replica has no resolved timestamp before its first write, so stale reads of it fail: 503.
-    for options in (case.query, case.body):
-        if isinstance(options, dict) and options.get("consistency") == "stale":
-            options["consistency"] = "strong"
