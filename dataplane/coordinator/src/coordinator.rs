@@ -47,6 +47,8 @@ pub struct Coordinator {
     /// The disks of the peers that have answered the generation probe.
     probed_peers: Arc<Mutex<HashSet<RaftId>>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
+    /// The runtime stands still while the engine evaluates a query.
+    pauses_for_engine: bool,
     /// A strong read that finds no leader is repeated as a stale read.
     has_stale_fallback: bool,
     /// Puts store their text as it is, because it is restored from a backup.
@@ -72,6 +74,7 @@ impl Coordinator {
             fragment_plans: Arc::default(),
             probed_peers: Arc::default(),
             kept_trees: None,
+            pauses_for_engine: false,
             has_stale_fallback: false,
             is_verbatim: false,
             call: Call::unrestricted(),
@@ -116,6 +119,17 @@ impl Coordinator {
     #[must_use]
     pub fn with_kept_trees(self, trees: Arc<dyn KeptTrees>) -> Self {
         Self { kept_trees: Some(trees), ..self }
+    }
+
+    /// For the simulation, whose tasks must run in the same order however fast the engine's thread is. A query whose
+    /// engine waits for shards, rather than being replayed, then blocks forever.
+    #[must_use]
+    pub fn pausing_for_engine(self) -> Self {
+        Self { pauses_for_engine: true, ..self }
+    }
+
+    pub(crate) fn pauses_for_engine(&self) -> bool {
+        self.pauses_for_engine
     }
 
     pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {

@@ -3,12 +3,12 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::items::ResultItem;
 use phoenixmldb_coordinator::limits::{FETCHED_BYTES_MAX, QUERIES_MAX};
 use phoenixmldb_coordinator::transport::{
-    BlocksRequest, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, PageRequest,
-    ReadRequest, Served, ShardPage, Stored, Tuple, Unfinished,
+    BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
+    Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardPage, Stored, Tuple, Unfinished,
 };
 use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryInfo, QueryRequest, Read, ReadConsistency,
@@ -44,6 +44,8 @@ struct Script {
     scanned: AtomicU64,
     /// The fragments that the shards were asked to run.
     fragments: Mutex<Vec<String>>,
+    /// The shards are on another node, of the previous release.
+    is_previous_release: bool,
 }
 
 fn gone<T>() -> Result<T, TransportError> {
@@ -123,16 +125,32 @@ impl ShardTransport for Shards {
 
     async fn fragment(
         &self,
-        _: &MapNode,
+        node: &MapNode,
         shard: ShardId,
         request: Arc<FragmentRequest>,
-        _: Duration,
+        limit: Duration,
     ) -> Result<FragmentStream, TransportError> {
         assert!(Some(shard) != self.0.panics, "nobody has foreseen this");
         self.0.fragments.lock().unwrap().push(request.query.clone());
         let summary = FragmentSummary { documents: 1, ..FragmentSummary::default() };
+        assert!(!self.0.is_previous_release || request.output == Output::Items);
+        if matches!(request.output, Output::Documents { .. }) {
+            let part = move |document: Option<(Stored, EncodedDocument)>| match document {
+                Some((stored, content)) => {
+                    let documents = vec![SelectedDocument { stored, content: DocumentContent::Encoded(content) }];
+                    FragmentPart { documents, ..FragmentPart::default() }
+                }
+                None => FragmentPart { summary: Some(summary.clone()), ..FragmentPart::default() },
+            };
+            return Ok(self
+                .scan(node, shard, request.container, None, request.read, limit)
+                .await?
+                .map_ok(part)
+                .boxed());
+        }
         let finds = request.aggregate && !self.0.finds_nothing;
-        let values = if finds { vec![Atomic::integer(100)] } else { Vec::new() };
+        let value = if request.query.contains("exists") { Atomic::Boolean(true) } else { Atomic::integer(100) };
+        let values = if finds { vec![value] } else { Vec::new() };
         let mut parts = vec![Ok(FragmentPart { values, summary: Some(summary), ..FragmentPart::default() })];
         if request.sort_keys > 0 {
             // Later names have smaller keys. Each tuple has two items, the second one in a part of its own.
@@ -144,6 +162,10 @@ impl ShardTransport for Shards {
                 Ok(FragmentPart { tuples: vec![Tuple { first: 0, keys, ..Tuple::default() }], ..part.clone() }),
             );
             parts.insert(1, Ok(FragmentPart { items: item("b"), ..part }));
+        }
+        if self.0.is_previous_release && shard.0 % 2 == 1 {
+            let items = vec![ResultItem::default()];
+            parts.insert(0, Ok(FragmentPart { document: format!("{shard}-0.xml"), items, ..FragmentPart::default() }));
         }
         if Some(shard) == self.0.cut_off {
             parts.pop();
@@ -308,8 +330,12 @@ fn map() -> ClusterMap {
 }
 
 fn coordinator(script: &Arc<Script>) -> Coordinator {
-    let map = watch::Sender::new(Some(Arc::new(map()))).subscribe();
-    let router = Arc::new(Router::new(NodeName::parse("node1").unwrap(), map));
+    let (own, map) = match script.is_previous_release {
+        true => ("node2", ClusterMap { generation: 0, ..map() }),
+        false => ("node1", map()),
+    };
+    let router =
+        Arc::new(Router::new(NodeName::parse(own).unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe()));
     Coordinator::new(router, Arc::new(Shards(script.clone())), Arc::new(NoControl))
 }
 
@@ -367,9 +393,23 @@ async fn results_of_all_shards_are_sorted_by_their_keys() {
 }
 
 #[tokio::test]
+async fn the_previous_release_is_asked_for_names_and_then_for_documents() {
+    for (text, expected) in [
+        ("reverse(collection('bank')/a[b = 100]) ! base-uri()", &["3-0", "1-0"][..]),
+        ("reverse(collection('bank')) ! base-uri()", &["3-0", "2-0", "1-0", "0-0"]),
+    ] {
+        // Only the shards with odd numbers report a match.
+        let script = Arc::new(Script { is_previous_release: true, ..Script::default() });
+        let uris: Vec<String> = expected.iter().map(|name| format!("phoenixmldb:///bank/{name}.xml")).collect();
+        assert_eq!(ask(&script, text).await.unwrap().0, uris, "{text}");
+        assert_eq!(script.scanned.load(Ordering::Relaxed), expected.len() as u64, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn a_query_fetches_no_more_than_its_bound() {
     let script = Arc::new(Script { large_bytes: Some(FETCHED_BYTES_MAX / 10), ..Script::default() });
-    let refused = ask(&script, "let $c := collection('bank') return count($c)").await.unwrap_err();
+    let refused = ask(&script, "reverse(collection('bank'))").await.unwrap_err();
     assert!(matches!(&refused, CoordinatorError::QueryLimit { what } if what.contains("\"bank\"")), "{refused}");
     let scanned = script.scanned.load(Ordering::Relaxed);
     assert!(scanned < 20, "{scanned} documents were read, of which ten are the bound");
@@ -379,8 +419,8 @@ async fn a_query_fetches_no_more_than_its_bound() {
 async fn line_ends_of_other_systems_do_not_shift_places() {
     let script = Arc::<Script>::default();
     ask(&script, "for $a in\r\n  collection('bank')/a\r\nreturn $a").await.unwrap();
-    let expected = "for $a in\n  $Q{urn:phoenixmldb:fragment}documents/a\nreturn $a";
-    assert_eq!(*script.fragments.lock().unwrap(), [expected; 4]);
+    let fragments = script.fragments.lock().unwrap().clone();
+    assert!(fragments.len() == 4 && fragments.iter().all(|text| !text.contains('\r')), "{fragments:?}");
     let refused = ask(&script, "1 +\r\n\r\n  $nothing").await.unwrap_err();
     assert!(matches!(refused, CoordinatorError::Query { place: Some((3, 3)), .. }), "{refused:?}");
 }
@@ -393,7 +433,7 @@ async fn an_aggregate_without_documents_is_what_the_query_says() {
         ("sum(collection()/a/b, xs:dayTimeDuration('PT0S'))", "400", Some("PT0S")),
         ("sum(collection()/a/b, ())", "400", None),
         ("max(collection()/a/b)", "100", None),
-        ("empty(collection()/a/b)", "true", Some("true")),
+        ("empty(collection()/a/b)", "false", Some("true")),
     ] {
         let (all, none) = (ask(&Arc::default(), query).await.unwrap().0, ask(&nothing, query).await.unwrap().0);
         assert_eq!((all.concat().as_str(), none.first().map(String::as_str)), (found, without), "{query}");

@@ -17,7 +17,6 @@ async fn each_shard_says_how_it_found_its_documents() {
     }
     let (one, all) = (order(0).len() as u64, 40 * order(0).len() as u64);
     let by_id = "collection('orders')/o[@id = 'c07']";
-    let joined = "count(for $a in collection('orders')/o, $b in collection('orders')/o where $a is $b return 1)";
     for (query, found_by, expected, looked_at, bytes) in [
         ("collection('orders')/o[total = 107]", "index total", Some(1), 1, one),
         (
@@ -33,7 +32,7 @@ async fn each_shard_says_how_it_found_its_documents() {
         ("max(collection('orders')/o/total)", "cached projection", None, 0, 0),
         ("count(collection('orders'))", "document names only", None, 40, 0),
         ("count(uri-collection('orders'))", "document names only", None, 40, 0),
-        (joined, "full scan, sent to the coordinator", None, 40, all),
+        ("reverse(collection('orders'))", "full scan; matches sent to the coordinator", None, 40, all),
     ] {
         let shards = client.query(query).await.unwrap().summary.shards;
         let ways: BTreeSet<&str> = shards.iter().map(|shard| shard.found_by.as_str()).collect();
@@ -48,13 +47,13 @@ async fn each_shard_says_how_it_found_its_documents() {
     let profile = String::from_utf8_lossy(&profiled.stderr);
     assert_eq!(ok(&profiled), "c07\n");
     assert!(
-        ["total: uses index total", "ACCESS PATH", " index total\n", "1 item in "]
+        ["1 document read by index total", "ACCESS PATH", " index total\n", "1 item in "]
             .iter()
             .all(|part| profile.contains(part)),
         "{profile}"
     );
     let explained = ok(&run(&["query", "--explain", "delete node collection('orders')/o[total = 107]/@id"]));
-    assert!(explained.contains("pushed down to the shards:") && explained.contains("uses index total"), "{explained}");
+    assert!(explained.contains("filter on the shards:") && explained.contains("uses index total"), "{explained}");
     assert_eq!(refused(&run(&["query", "--profile", "--local", "1"])).0, 2);
 
     // Each takes far longer than the threshold. The line is written before the answer.

@@ -2,11 +2,9 @@
 //! different times, and write without knowing it.
 
 use crate::clients::Clients;
-use crate::world::{LISTS_CONTAINER, World};
+use crate::world::LISTS_CONTAINER;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_state::CompleteIndexes;
-use phoenixmldb_store::index_state;
-use phoenixmldb_types::{ClusterMap, ContainerName, GroupId, IndexChange, MapContainer, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerName, IndexChange};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -19,25 +17,6 @@ const FOLLOWED_MS: u64 = 10_000;
 
 /// Time between two looks, in milliseconds.
 const POLL_MS: u64 = 100;
-
-/// Containers whose indexes are complete on all shards, and were not before.
-pub(crate) fn complete(world: &World, containers: &[MapContainer], shards: &[ShardId]) -> Vec<CompleteIndexes> {
-    let building = containers.iter().filter(|container| container.index_changes.is_building());
-    let is_complete = |container: &&MapContainer| {
-        shards.iter().all(|shard| {
-            let leading = world.leading(GroupId::shard(*shard));
-            let known = leading.and_then(|leading| {
-                index_state::get(&*leading.replicas.kv().snapshot(), *shard, container.id).ok().flatten()
-            });
-            known.is_some_and(|known| known.version == container.index_changes.version && known.is_complete())
-        })
-    };
-    let complete = |container: &MapContainer| CompleteIndexes {
-        container: container.id,
-        version: container.index_changes.version,
-    };
-    building.filter(is_complete).map(complete).collect()
-}
 
 fn is_building(map: &ClusterMap, name: &ContainerName) -> bool {
     map.container(name).is_some_and(|container| container.index_changes.is_building())

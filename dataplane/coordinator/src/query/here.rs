@@ -194,6 +194,12 @@ impl QueryRun<'_> {
             }
             EngineResult::Ok(Evaluation { batches: vec![writer.batch], is_too_long, changes, parameters })
         });
+        let evaluation = async {
+            if coordinator.pauses_for_engine() {
+                return futures::executor::block_on(tokio::task::coop::unconstrained(evaluation));
+            }
+            evaluation.await
+        };
         // A transaction has to note what was read before its client learns of it.
         let sources = if self.transaction.is_some() { Sources::Unknown } else { compiled.planned.sources() };
         let reader = resolver.reader();

@@ -16,6 +16,7 @@ use crate::shards::transport::{FragmentRequest, Output};
 use parking_lot::Mutex;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Limit, Node};
+use phoenixmldb_xquery::Sources;
 use phoenixmldb_xquery::shards::{DocumentStream, RankedTuple, Row, Shape, ShardRequest, Shards};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -98,6 +99,10 @@ impl Shards for ClusterShards {
             (answers.iter().find(|(known, _)| is_same(known, request)).map(|(_, rows)| rows.clone()), answers.len())
         };
         if let Some(rows) = answer {
+            // The query's only source has been read, so its items may leave. It is not replayed after that.
+            if self.reader.scope.query.as_ref().is_some_and(|query| query.planned.sources() == Sources::One) {
+                self.reader.has_fetched.store(true, Ordering::Relaxed);
+            }
             return self.pushed(request, rows);
         }
         let Some(target) = self.pushed_target(request)? else { return Ok(None) };

@@ -10,8 +10,8 @@
 
 use super::config::{containers, indexes};
 use super::control_votes::change_controllers;
+use super::index_builds::complete_indexes;
 use super::{Node, Running, World};
-use crate::indexes::complete as complete_indexes;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_placement::{PlacementNode, clock_voters, place};

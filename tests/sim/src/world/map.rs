@@ -1,8 +1,8 @@
 //! The cluster map: how it changes, and how nodes learn of it.
 
 use super::config::container;
+use super::index_builds::complete_indexes;
 use super::{MAP_DELAY_MS_MAX, Node, World, controllers};
-use crate::indexes;
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_state::{Command, CompleteIndexes, change_container};
 use phoenixmldb_types::shard_map::Replica;
@@ -97,7 +97,7 @@ impl World {
     pub(crate) fn note_complete_indexes(self: &Arc<Self>) {
         let mut map = ClusterMap::clone(&self.map());
         let shards: Vec<ShardId> = map.shards.shards.iter().map(|shard| shard.id).collect();
-        let all = indexes::complete(self, &map.containers, &shards);
+        let all = complete_indexes(self, &map.containers, &shards);
         if self.config.controllers || all.is_empty() {
             return;
         }

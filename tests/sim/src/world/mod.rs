@@ -27,6 +27,7 @@ mod control_plane;
 mod control_votes;
 pub mod controllers;
 mod disks;
+mod index_builds;
 pub mod links;
 mod lost_disks;
 mod map;

@@ -114,7 +114,8 @@ impl World {
         let links = Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone());
         let timestamps = links.start();
         let router = Arc::new(Router::new(node.name.clone(), node.map.subscribe()));
-        let coordinator = Coordinator::new(router, Arc::new(links), Arc::new(ControlPlaneLink::new(self, at)));
+        let coordinator =
+            Coordinator::new(router, Arc::new(links), Arc::new(ControlPlaneLink::new(self, at))).pausing_for_engine();
         replicas.set_coordinator(coordinator.clone());
         let (tended, asked, fail) = (replicas.clone(), timestamps.clone(), on_fault.clone());
         let tending = tokio::spawn(async move {
