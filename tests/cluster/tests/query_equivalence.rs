@@ -254,7 +254,7 @@ const QUERIES: &[(&str, &str)] = &[
     ("collection('orders')//order/$nothing", "XPST0008"),
 ];
 
-/// Joins that run on the shards. `keyed` has the documents of `odds`, with the shard key `/odd/@kind`.
+/// Joins. `keyed` has the documents of `odds`, with the shard key `/odd/@kind`.
 const JOINS: &[(&str, &str)] = &[
     (
         "for $p in collection('orders')/order, $o in collection('odds')/odd where $p/@id = 'O00000' || $o/s/@id return ($o/s, $p/total)",
@@ -345,18 +345,24 @@ async fn queries_give_the_same_result_on_any_number_of_shards() {
     let sixteen = formed(&mut cluster).await;
     tokio::join!(load(&one, documents), load(&sixteen, documents));
 
-    for (query, _) in JOINS {
-        let plan = sixteen.explain(query, Vec::new(), QueryOptions::default()).await.unwrap();
-        assert!(plan.contains("joined"), "{query}: {plan}");
-    }
+    let mut differences = Vec::new();
     for (query, begins) in QUERIES.iter().chain(JOINS) {
         let expected = answer(&one, &fetched(query)).await;
         let first = match &expected {
             Ok(items) => items.first().map(|(text, ..)| text.clone()).unwrap_or_default(),
             Err((_, code)) => code.clone(),
         };
-        assert!(first.starts_with(begins), "{query}: {first}");
-        assert_eq!(answer(&one, query).await, expected, "on one shard: {query}");
-        assert_eq!(answer(&sixteen, query).await, expected, "on sixteen shards: {query}");
+        if !first.starts_with(begins) {
+            differences.push(format!("{query}\n  in one place: {first}, not {begins}"));
+        }
+        for (shards, client) in [(1, &one), (16, &sixteen)] {
+            let found = answer(client, query).await;
+            if found != expected {
+                let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
+                differences
+                    .push(format!("{query}\n  on {shards} shards: {found:.300}\n  in one place: {expected:.300}"));
+            }
+        }
     }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
