@@ -33,7 +33,7 @@ struct Query {
     name: &'static str,
     /// Selects the values of its parameter.
     kind: &'static str,
-    /// On one line.
+    /// The whole query on one line, as the driver for BaseX reads it.
     text: String,
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// An external variable.
+/// The values that a query is given for one of its external variables.
 #[derive(Clone, Debug)]
 pub struct Variable {
     pub name: String,

@@ -11,6 +11,7 @@ mod queries;
 mod random;
 mod schema;
 mod sharded;
+mod trees;
 
 pub use case::{Answer, Case, Tally, Variable};
 pub use model::Model;

@@ -1,32 +1,17 @@
 //! The reference: all documents in memory, and evaluation by the engine without planner or optimizer.
 
 use crate::case::{Answer, Case};
-use crate::schema::{CONTAINERS, MODULE, Write};
+use crate::schema::Write;
 use crate::sharded::{Cost, Sharded};
+use crate::trees::{Address, Trees};
 use phoenixmldb_xdm::atomic::Moment;
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::update::PendingUpdates;
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, ParseOptions, QName, Sequence, Str, parse_xml};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, ParseOptions, QName, Sequence, parse_xml};
 use phoenixmldb_xquery::{DynamicContext, Options, PlannedQuery, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// A container and the name of a document in it.
-type Address = (&'static str, String);
-
-/// The parsed documents. Trees are ordered by their creation, so all are parsed again after a write.
-pub(crate) struct Trees(BTreeMap<Address, Node>);
-
-impl Trees {
-    /// The names and roots of a container's documents, in the order of their names.
-    pub(crate) fn documents(&self, uri: Option<&str>) -> Result<impl Iterator<Item = (&str, &Node)>> {
-        let known = CONTAINERS.iter().find(|container| Some(container.name) == uri);
-        let name = known.ok_or_else(|| fail("FODC0002", "no such container"))?.name;
-        let documents = self.0.iter().filter(move |((container, _), _)| *container == name);
-        Ok(documents.map(|((_, name), root)| (name.as_str(), root)))
-    }
-}
 
 fn context_of(case: &Case, resolver: Arc<dyn Resolver>) -> Result<DynamicContext> {
     let mut context = DynamicContext::new(Moment::DEFAULT, resolver);
@@ -45,20 +30,6 @@ fn serialized(items: Result<Sequence>) -> Answer {
         _ => item.string_value().map(|text| text.to_string()),
     };
     items.and_then(|items| items.iter().map(text).collect()).map_err(|error| error.to_string())
-}
-
-impl Resolver for Trees {
-    fn is_collection_name(&self, text: &str) -> bool {
-        CONTAINERS.iter().any(|container| container.name == text)
-    }
-
-    fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        Ok(self.documents(uri)?.map(|(_, root)| Item::Node(root.clone())).collect())
-    }
-
-    fn module(&self, _: &str, _: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
-        Ok(vec![(None, MODULE.to_owned())])
-    }
 }
 
 #[derive(Default)]

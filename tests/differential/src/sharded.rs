@@ -2,7 +2,7 @@
 //!
 //! They have no indexes and leave nothing out, so a difference from plain evaluation is a fault of the planner.
 
-use crate::model::Trees;
+use crate::trees::Trees;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str};

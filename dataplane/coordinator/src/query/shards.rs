@@ -80,6 +80,14 @@ impl ClusterShards {
             result => result.map(Some).map_err(|error| self.reader.query_error(error)),
         }
     }
+
+    /// A shard cannot send a QName as a distinct value, and reports it like a sort key that has no order.
+    fn pushed_rows(&self, request: &ShardRequest, shape: &Shape, rows: Fetched<Vec<Row>>) -> Result<Option<Vec<Row>>> {
+        match rows {
+            Err(CoordinatorError::Query { code, .. }) if *shape == Shape::Distinct && code == "XPTY0004" => Ok(None),
+            rows => self.pushed(request, rows),
+        }
+    }
 }
 
 impl Shards for ClusterShards {
@@ -103,14 +111,14 @@ impl Shards for ClusterShards {
             if self.reader.scope.query.as_ref().is_some_and(|query| query.planned.sources() == Sources::One) {
                 self.reader.has_fetched.store(true, Ordering::Relaxed);
             }
-            return self.pushed(request, rows);
+            return self.pushed_rows(request, shape, rows);
         }
         let Some(target) = self.pushed_target(request)? else { return Ok(None) };
         if replays < REPLAYS_MAX && steps <= REPLAYED_STEPS_MAX && !self.reader.has_fetched.load(Ordering::Relaxed) {
             *self.handover.lock() = Some(Handover::Aggregate { target, shape: shape.clone() });
             return Err(Limit::Cancelled.exceeded("the evaluation waits for the shards"));
         }
-        self.pushed(request, self.reader.runtime.block_on(self.reader.partial_rows(&target, shape)))
+        self.pushed_rows(request, shape, self.reader.runtime.block_on(self.reader.partial_rows(&target, shape)))
     }
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {
