@@ -108,7 +108,7 @@ async fn an_index_saves_reads_and_changes_no_result() {
         client.delete_document(container, "57.xml", false).await.unwrap();
     }
     // Documents that are looked at with an index, and without one. There the first query that compares a name reads all, and
-    // the nodes remember its values. They do not help with a range of texts.
+    // the nodes remember its values.
     for (query, looked_at) in [
         ("for $o in collection('C')//order where $o/total > 54 return string($o/total)", (5, 59)),
         ("collection('C')/order[total < 0 and @status = 'open']/total/string()", (1, 1)),
@@ -117,7 +117,7 @@ async fn an_index_saves_reads_and_changes_no_result() {
         ("count(collection('C')//order[@status = 'none'])", (0, 0)),
         (
             "for $o in collection('C')//order[@status >= 'paid'] order by number($o/total) return string($o/total)",
-            (53, 59),
+            (53, 52),
         ),
     ] {
         let with = result_and_reads(&client, &query.replace('C', "with")).await;

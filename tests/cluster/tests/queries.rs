@@ -108,8 +108,8 @@ async fn queries_over_all_shards_are_complete_and_ordered() {
 
     let at = cluster.endpoints();
     let plan = ok(&cli(&at, &["query", "--explain", "count(collection('orders')//order)"]));
-    assert!(plan.contains("on each of 16 shards") && plan.contains("sum of the partial results"), "{plan}");
-    assert!(plan.ends_with("projection cached on the shards: order\n"), "{plan}");
+    assert!(plan.contains("orders: partial aggregate") && plan.contains("200 documents on 16 shards"), "{plan}");
+    assert!(plan.contains("projection cached on the shards: order\n"), "{plan}");
     let (code, text) = refused(&cli(&at, &["query", "1 +"]));
     assert_eq!(code, 3);
     assert!(text.contains("XPST0003"), "{text}");

@@ -44,7 +44,7 @@ export function showIndexes(container) {
         submit: () => request("DELETE", path`/v1/containers/${container}/indexes/${index.name}`).then(refresh),
       });
     return [
-      index.name,
+      index.automatic ? `${index.name} (automatic)` : index.name,
       h("code", "", index.definition),
       badge(index.state, index.state === "complete" ? "good" : index.state === "building" ? "info" : "warn"),
       button(`Drop ${index.name}`, drop, { icon: "trash", kind: "quiet icon-only" }),
