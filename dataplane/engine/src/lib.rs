@@ -255,6 +255,13 @@ impl Snapshot for RocksSnapshot<'_> {
         Ok(value.map(Bytes::from))
     }
 
+    fn get_uncached(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let value = self.snapshot.get_cf_opt(&self.engine.family(cf), key, options).map_err(database("reading"))?;
+        Ok(value.map(Bytes::from))
+    }
+
     fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.pairs(cf, range, IteratorMode::Start)
     }

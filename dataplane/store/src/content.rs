@@ -2,7 +2,7 @@
 
 use crate::document::{EncodedDocument, Placement};
 use crate::kv::{Cf, KvError, Snapshot};
-use crate::limits::BLOCK_BYTES;
+use crate::limits::{BLOCK_BYTES, CACHED_BLOCK_DISTANCE_BYTES, CACHED_DOCUMENT_BYTES_MAX};
 use crate::posting::Postings;
 use crate::references::{BlockReferences, BlockSource};
 use crate::version::VersionInfo;
@@ -34,8 +34,12 @@ pub fn block(
     info: &VersionInfo,
     place: usize,
 ) -> Result<Vec<u8>, DamagedBlock> {
+    let is_cached =
+        info.text_bytes <= CACHED_DOCUMENT_BYTES_MAX || place.is_multiple_of(CACHED_BLOCK_DISTANCE_BYTES / BLOCK_BYTES);
+    let get =
+        |key: Vec<u8>| if is_cached { snapshot.get(Cf::Block, &key) } else { snapshot.get_uncached(Cf::Block, &key) };
     let read = || {
-        let found = key(document, info, place).map(|key| snapshot.get(Cf::Block, &key)).transpose()?.flatten();
+        let found = key(document, info, place).map(get).transpose()?.flatten();
         let found = found.ok_or_else(|| KvError::damaged("block", "it is missing"))?;
         check(&found).map(|()| found.into())
     };

@@ -68,6 +68,11 @@ pub trait Snapshot: Send + Sync {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError>;
     fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_>;
 
+    /// As [`Snapshot::get`], for a value that should not displace others from the database's cache.
+    fn get_uncached(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
+        self.get(cf, key)
+    }
+
     /// As [`Snapshot::scan`], the last key first. A database that can do so without reading the whole range replaces this.
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         Box::new(self.scan(cf, range).collect::<Vec<_>>().into_iter().rev())

@@ -20,3 +20,11 @@ pub const LIST_ENTRIES_MAX: usize = 10_000;
 
 /// Fewest blocks of a document for an update to look for unchanged ones, in blocks: writing fewer costs less than comparing them.
 pub const UNCHANGED_BLOCKS_MIN: usize = 4;
+
+/// Largest document whose blocks are read through the block cache, in bytes of text: the size of the largest cache. Reading a
+/// larger one would evict everything else, and its own first blocks too.
+pub const CACHED_DOCUMENT_BYTES_MAX: u64 = 256 << 20;
+
+/// Distance between the blocks of a larger document that are cached anyway, in bytes: only a cached read keeps the index and filter of
+/// its table file in the cache, and without them every read would load both.
+pub const CACHED_BLOCK_DISTANCE_BYTES: usize = 1 << 20;
