@@ -85,6 +85,8 @@ fn a_lookup_uses_an_index_in_every_spelling() {
         "for $o in O where some $i in $o/@id satisfies $i = $v return $o",
         "for $o in O return if ($o/@id = $v) then $o else ()",
         "for $o in O let $id := $o/@id where $id = $v return $o",
+        "let $k := $v return filter(O, function($o as element()) as xs:boolean { $o/@id = $k })",
+        "for-each(O, function($o) { $o[@id = $v]/total })",
         "(O)[@id = $v][1]",
         "O/@id[. = $v]/..",
         "collection('orders')[order/@id = $v]",
@@ -130,6 +132,7 @@ fn aggregates_and_groups_fetch_no_documents() {
         "let $all := O for $o in $all group by $k := $o/@status return sum($o/total)",
         "for $o in shop:orders() let $t := xs:integer($o/total) group by $k := $o/@status where sum($t) > 1 return max($t)",
         "declare variable $rates := map:merge((1 to 200) ! map { 's' || .: . }); count(for $o in O where map:contains($rates, $o/@status) return $o)",
+        "let $n := 2 return sum(for-each(O/total, function($t as xs:integer) { $t * $n }))",
         "for $o in O order by $o/@status return string($o/@id)",
     ];
     assert_costs(&queries, |cost| cost.documents == 0);

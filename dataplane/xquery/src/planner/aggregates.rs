@@ -10,7 +10,7 @@
 
 use super::distributive::input_of;
 use super::expressions::{call, empty, flwor, integer, literal_argument, local, member, simple_map, take};
-use super::extract::Shipment;
+use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::operators::{Choice, Mode, Test};

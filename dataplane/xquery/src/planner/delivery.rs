@@ -4,8 +4,8 @@
 //! gives its result. A final `order by` is applied to the merged tuples, and is stable.
 
 use super::expressions::{first_access, flwor, take};
-use super::extract::Shipment;
 use super::scans::Detached;
+use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::operators::Delivery;
 use crate::compile::plan::{Clause, Op, Plan, SortKey};

@@ -10,6 +10,7 @@
 
 use super::expressions::{bound_slots, is_call_of, literal_argument, local, reads_focus, size, take, uses_focus};
 use super::print::{FragmentParts, Variable, print};
+use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use super::static_types::is_atomic;
 use crate::compile::operators::{Parameter, Remote};
@@ -21,32 +22,6 @@ use crate::stack::deeper;
 use phoenixmldb_xdm::types::ItemType;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-
-/// What is sent besides the expression.
-#[derive(Clone, Copy)]
-pub(super) struct Shipment<'a> {
-    /// The slot that the expression reads the documents from.
-    pub(super) documents: Slot,
-    /// Slots that stand for further parameters, whose values the operator supplies.
-    pub(super) probes: &'a [Slot],
-    /// The reduction pragma around the body.
-    pub(super) reduction: Option<&'static str>,
-    /// Whether other collections may be broadcast to the shards.
-    pub(super) may_join: bool,
-    /// Whether the shards serialize the items.
-    pub(super) is_serialized: bool,
-}
-
-impl Shipment<'_> {
-    pub(super) const fn of(documents: Slot) -> Self {
-        Self { documents, probes: &[], reduction: None, may_join: false, is_serialized: false }
-    }
-
-    /// For a fragment that computes results, rather than selecting documents.
-    pub(super) const fn computing(documents: Slot, reduction: Option<&'static str>) -> Self {
-        Self { reduction, may_join: true, ..Self::of(documents) }
-    }
-}
 
 /// What an operation reads of an operand.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -6,7 +6,7 @@
 
 use super::chain::Link;
 use super::expressions::{flwor, for_clause, integer, literal_argument, local, take};
-use super::extract::Shipment;
+use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use crate::compile::dependencies;
 use crate::compile::operators::{Access, Collection, LookupKey, Remote};

@@ -13,7 +13,7 @@
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of};
 use super::expressions::{bound_slots, call, flwor, for_clause, local, member, take, uses_focus};
-use super::extract::Shipment;
+use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::operators::{Choice, Mode, Test};
 use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot};

@@ -4,10 +4,12 @@
 //! use the focus, which it would not have had. A global variable that holds a path through a collection equals that
 //! path, because collections are stable.
 
-use super::expressions::{count_where, each_plan_mut, each_slot, is_pinned, size, take, uses_focus};
+use super::expressions::{
+    count_where, each_plan_mut, each_slot, flwor, for_clause, is_call_of, is_pinned, local, size, take, uses_focus,
+};
 use super::state::Planner;
 use crate::compile::children_mut;
-use crate::compile::plan::{Calling, Op, Plan, Slot, Step, shifted};
+use crate::compile::plan::{Calling, Clause, Op, Plan, Slot, Step, shifted};
 use crate::limits::{INLINED_CALLS_MAX, INLINED_OPERATIONS_MAX, INLINED_SMALL_OPERATIONS_MAX};
 use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
@@ -49,8 +51,48 @@ impl Planner {
                     *plan = value;
                 }
             }
+            Op::CallBuiltin(..) => {
+                if let Some(inlined) = self.inlined_loop(plan, calls) {
+                    *plan = inlined;
+                }
+            }
             _ => {}
         }
+    }
+
+    /// The FLWOR expression for `filter` or `for-each` over a collection with an inline function.
+    fn inlined_loop(&mut self, plan: &mut Plan, calls: &mut Vec<usize>) -> Option<Plan> {
+        let is_filter = is_call_of(plan, "filter");
+        (is_filter || is_call_of(plan, "for-each")).then_some(())?;
+        let Op::CallBuiltin(_, arguments, _) = &mut plan.op else { return None };
+        let [input, Plan { op: Op::Closure(function, captures), .. }] = &mut arguments[..] else { return None };
+        let ([declared], Some(body), false) = (&function.params[..], &function.body, function.updating) else {
+            return None;
+        };
+        if !self.declarations.traits(input).mentions_collections || size(body) > INLINED_OPERATIONS_MAX {
+            return None;
+        }
+        let (mut body, parameter) = self.moved_here(body, function.slots, function.module)?;
+        let captured =
+            |slot: Slot| captures.iter().find(|(_, inner)| parameter + inner == slot).map(|(outer, _)| *outer);
+        each_plan_mut(&mut body, &mut |plan| {
+            each_slot(&mut plan.op, &mut |slot, _| *slot = captured(*slot).unwrap_or(*slot))
+        });
+        let item = self.new_slot();
+        self.record_type(item, SequenceType::new(self.type_of(input).item, Occurrence::One));
+        let argument = self.converted(local(item), declared.as_ref());
+        self.record_type(parameter, self.type_of(&argument));
+        self.infer_types(&body);
+        self.inline(&mut body, calls);
+        let body = self.converted(body, function.result.as_ref());
+        let mut clauses = vec![for_clause(item, take(input))];
+        let bound = |body: Plan| Plan::from(Op::Let(parameter, None, Box::new(argument), Box::new(body)));
+        if !is_filter {
+            return Some(flwor(clauses, bound(body)));
+        }
+        let boolean = SequenceType::new(ItemType::Atomic(AtomicType::Boolean), Occurrence::One);
+        clauses.push(Clause::Where(bound(self.converted(body, Some(&boolean)))));
+        Some(flwor(clauses, local(item)))
     }
 
     /// A copy of a plan from another frame, and the slot of this frame that its first slot has become.

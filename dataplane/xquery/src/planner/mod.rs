@@ -30,6 +30,7 @@ mod pages;
 mod print;
 mod scans;
 mod sharing;
+mod shipment;
 mod state;
 mod static_types;
 

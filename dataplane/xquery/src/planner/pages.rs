@@ -12,7 +12,7 @@
 
 use super::delivery::with_sort_keys;
 use super::expressions::{integer, is_call_of, simple_map, take, uses_focus};
-use super::extract::Shipment;
+use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::operators::{Last, Mode, Page};

@@ -12,7 +12,7 @@ mod printer;
 pub(super) use printer::{FragmentParts, Variable};
 
 use super::declarations::Declarations;
-use super::extract::Shipment;
+use super::shipment::Shipment;
 use crate::context::{CODEPOINT_COLLATION, Options, StaticContext};
 use crate::distribute::pragmas::NO_INDEX;
 use crate::fragment::{FRAGMENT_NAMESPACE, Fragment, LIMIT_PLACEHOLDER};
