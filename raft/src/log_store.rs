@@ -494,13 +494,12 @@ impl RaftLogStorage<C> for LogStore {
 mod tests {
     use super::*;
     use crate::memory_log::MemoryLog;
-    use crate::type_config::CommittedLeader;
     use openraft::storage::RaftLogStorageExt;
 
     #[tokio::test]
     async fn entries_to_replicate_never_begin_after_the_requested_index() {
         let mut log = LogStore::open(Arc::new(MemoryLog::default()), GroupId::CONTROL, Arc::default()).unwrap();
-        let log_id = |index| LogId::new(CommittedLeader::default(), index);
+        let log_id = |index| openraft::LogId::<CommittedLeader>::new_term_index(1, index);
         let entries = (0..10).map(|index| Entry { log_id: log_id(index), payload: openraft::EntryPayload::Blank });
         log.blocking_append(entries.collect::<Vec<_>>()).await.unwrap();
         log.purge(log_id(4)).await.unwrap();

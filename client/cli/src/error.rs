@@ -183,6 +183,7 @@ mod tests {
             Code::ShuttingDown,
             Code::Internal,
             Code::QueryNotFound,
+            Code::WriteIdReused,
         ];
         assert_eq!(failed, chosen);
     }

@@ -271,7 +271,9 @@ mod tests {
     #[test]
     fn automatic_and_declared_indexes_have_separate_limits() {
         let mut container = orders();
-        (0..=AUTOMATIC_INDEXES_MAX).for_each(|number| drop(observe(&mut container, &[&format!("a{number}")])));
+        for number in 0..=AUTOMATIC_INDEXES_MAX {
+            observe(&mut container, &[&format!("a{number}")]);
+        }
         (1..INDEXES_MAX).for_each(|number| assert!(done(&mut container, &create(&format!("b{number}")))));
         assert_eq!(container.all_indexes().len(), AUTOMATIC_INDEXES_MAX + INDEXES_MAX);
     }

@@ -38,6 +38,8 @@ impl<K: Eq + Hash, V: Clone> Cache<K, V> {
         let options = OptionsBuilder::new()
             .shards(1)
             .weight_capacity(bytes_max)
+            // A new working set is admitted only if all of its keys are remembered until they are requested again.
+            .ghost_allocation(1.0)
             .estimated_items_capacity(usize::try_from(bytes_max / typical_bytes).unwrap_or(usize::MAX).max(1))
             .build()
             .expect("both capacities are set");
@@ -117,8 +119,8 @@ mod tests {
     #[test]
     fn part_of_a_repeated_scan_that_exceeds_the_cache_stays() {
         let cache = cache();
-        scan(&cache, 0..200);
-        let hits: Vec<usize> = (0..5).map(|_| scan(&cache, 0..200)).collect();
+        scan(&cache, 0..300);
+        let hits: Vec<usize> = (0..5).map(|_| scan(&cache, 0..300)).collect();
         assert!(hits.iter().all(|hits| *hits >= 90), "{hits:?}");
     }
 
