@@ -146,7 +146,7 @@ impl PlannedQuery {
 
     /// Whether the query calls `fn:collection` anywhere.
     #[must_use]
-    pub const fn reads_collections(&self) -> bool {
+    pub const fn mentions_collections(&self) -> bool {
         self.traits.mentions_collections
     }
 

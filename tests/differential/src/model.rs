@@ -7,8 +7,9 @@ use crate::trees::{Address, Trees};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::serialize::xml::to_xml;
+use phoenixmldb_xdm::serialize::{Parameters, sequence};
 use phoenixmldb_xdm::update::PendingUpdates;
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, ParseOptions, QName, Sequence, parse_xml};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, NodeKind, ParseOptions, QName, Sequence, parse_xml};
 use phoenixmldb_xquery::{DynamicContext, Options, PlannedQuery, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,10 @@ fn context_of(case: &Case, resolver: Arc<dyn Resolver>) -> Result<DynamicContext
 
 fn serialized(items: Result<Sequence>) -> Answer {
     let text = |item: Item| match &item {
+        // This declares the namespaces that the element inherits.
+        Item::Node(node) if node.kind() == NodeKind::Element => {
+            sequence(&Sequence::One(item.clone()), &Parameters::default())
+        }
         Item::Node(node) => Ok(to_xml(node)),
         _ => item.string_value().map(|text| text.to_string()),
     };

@@ -99,7 +99,7 @@ impl ClusterReader {
     pub(crate) fn new(coordinator: Coordinator, scope: ReadScope) -> Self {
         let planned = scope.query.as_ref().map(|query| &query.planned);
         let retention = Retention {
-            is_ordered_by_name: planned.is_none_or(|planned| planned.reads_collections()),
+            is_ordered_by_name: planned.is_none_or(|planned| planned.mentions_collections()),
             keeps_all: planned.is_some_and(|planned| planned.generates_ids()),
         };
         Self {

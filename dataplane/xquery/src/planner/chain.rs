@@ -58,7 +58,8 @@ impl Chain<'_> {
     fn produces(&mut self, plan: Plan) {
         deeper(|| match plan.op {
             Op::Flwor(clauses, result) => {
-                if self.clauses(clauses) {
+                let reaches_result = self.clauses(clauses);
+                if reaches_result {
                     self.produces(*result);
                 }
             }
