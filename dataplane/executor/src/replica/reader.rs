@@ -218,11 +218,13 @@ impl<'a> View<'a> {
         T: HeapSize,
     {
         let ReadyReplica { shard, read_ts, guard, .. } = &self.reader.replica;
-        let last_commit = meta::timestamp(&*self.snapshot, *shard, MetaTag::LastCommit).map_err(failed)?;
-        // An entry from after the reader's timestamp is valid only if nothing was committed in between.
-        if entry.at > *read_ts && last_commit > *read_ts {
+        let last_commit_in = |view: &dyn Snapshot| meta::timestamp(view, *shard, MetaTag::LastCommit).map_err(failed);
+        // An entry from after the reader's timestamp is valid only if nothing was committed in between. That takes a new
+        // view to tell, because the entry can be more recent than this one.
+        if entry.at > *read_ts && last_commit_in(&*self.reader.view()?.snapshot)? > *read_ts {
             return Ok(None);
         }
+        let last_commit = last_commit_in(&*self.snapshot)?;
         let changed = guard.commits().between(&*self.snapshot, last_commit, self.reader.place(), (entry.at, *read_ts));
         let changed = changed.map_err(failed)?;
         if last_commit > entry.at && changed.as_ref().is_some_and(BTreeSet::is_empty) {
