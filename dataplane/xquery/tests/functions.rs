@@ -42,7 +42,9 @@ const ARRAY: &str = "append 2, filter 2, flatten 1, fold-left 3, fold-right 3, f
     insert-before 3, join 1, put 3, remove 2, reverse 1, size 1, sort 1 2 3, subarray 2 3, tail 1";
 
 /// Functions that ask the database.
-const DATABASE: &str = "metadata 1 2, http 1";
+const DATABASE: &str = "metadata 1 2";
+/// The error code that sets the status of an HTTP response.
+const ENDPOINTS: &str = "http 1";
 const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, score 2, select 2 3 4 5 6 7, stem 1 2, tokenize 1";
 /// The same function, for queries that call it without a prefix.
 const UNPREFIXED: &str = "doc-metadata 2";
@@ -57,6 +59,7 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::FN_NAMESPACE, FN),
         (phoenixmldb_xquery::context::FN_NAMESPACE, UNPREFIXED),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, DATABASE),
+        (phoenixmldb_xquery::context::DATABASE_NAMESPACE, ENDPOINTS),
         (phoenixmldb_xquery::context::SLEEPYCAT_NAMESPACE, DATABASE),
         (phoenixmldb_xquery::context::FULL_TEXT_NAMESPACE, FULL_TEXT),
         (phoenixmldb_xquery::context::MATH_NAMESPACE, MATH),
