@@ -19,7 +19,7 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     public bool IsRetryable => Retry is "after" or "elsewhere";
 
-    /// <summary>An election, a restart or a busy cluster, which ends without intervention. A lost quorum does not.</summary>
+    /// <summary>An election, a restart or a busy cluster, which ends by itself. A lost quorum does not.</summary>
     public bool IsTransient =>
         Code is "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "OVERLOADED" or "SHUTTING_DOWN" or "FORMING"
         || (Code == "NO_QUORUM" && CountNames("answering") > CountNames("silent"));

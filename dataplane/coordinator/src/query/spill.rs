@@ -336,7 +336,7 @@ mod tests {
                 "$a, $b collation 'http://www.w3.org/2005/xpath-functions/collation/html-ascii-case-insensitive'",
             ][..]),
         ) {
-            let row = |(number, (first, text, mixed, items)): (usize, (Vec<Atomic>, Vec<Atomic>, Vec<Atomic>, usize))| {
+            let row = |(number, (first, text, mixed, items)): (usize, (_, _, _, usize))| {
                 let item = |at: usize| ResultItem { text: format!("{number}.{at}"), kind: "k".into(), document: "d".into() };
                 Row { keys: vec![first, if is_mixed { mixed } else { text }], items: (0..items).map(item).collect() }
             };
