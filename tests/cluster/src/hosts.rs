@@ -270,10 +270,20 @@ impl Hosts {
 
     /// Waits until a host sees a healthy and balanced cluster. Returns its status.
     pub async fn healthy(&self) -> String {
+        self.wait_for("balanced")
+    }
+
+    /// Waits until the cluster is healthy again after faults. Leaders may remain uneven, because the failback to a node
+    /// that has failed repeatedly is delayed by up to five minutes.
+    pub async fn recovered(&self) {
+        self.wait_for("healthy");
+    }
+
+    fn wait_for(&self, state: &str) -> String {
         let deadline = Instant::now() + Duration::from_secs(60);
-        while self.run(1, "phoenixmldb-cluster status --wait balanced --timeout 5s").0 != 0 {
+        while self.run(1, &format!("phoenixmldb-cluster status --wait {state} --timeout 5s")).0 != 0 {
             if Instant::now() > deadline {
-                panic!("not healthy within 60 s: {}", self.describe());
+                panic!("not {state} within 60 s: {}", self.describe());
             }
         }
         self.run(1, "phoenixmldb-cluster status").1

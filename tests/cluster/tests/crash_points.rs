@@ -245,7 +245,7 @@ impl Drill {
             assert_eq!(seen.0, old, "{told_of}");
         }
         self.hosts.start(victim, &server_with_crash_points(victim, &self.point_files));
-        self.hosts.healthy().await;
+        self.hosts.recovered().await;
         assert!(!self.ok("txn list").contains(id), "{case}: something is left after its return");
         assert_eq!((self.value(&first), self.value(&second)), seen, "{case}: after its return");
         gone

@@ -73,5 +73,5 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     let get = "phoenixmldb-cluster --endpoint node3:5432 get c 42.xml --timeout 5s";
     until("a node that starts on a full disk serves reads", || async { hosts.run(3, get).0 == 0 }).await;
     fill(&hosts, 3, None);
-    hosts.healthy().await;
+    hosts.recovered().await;
 }

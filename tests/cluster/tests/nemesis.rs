@@ -141,7 +141,7 @@ async fn transactions_keep_their_isolation_under_faults() {
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(report["committed"].as_u64().unwrap() > 0 && report["audits"].as_u64().unwrap() > 0, "{report}");
     assert!(report["calls"].as_u64().unwrap() > 0, "{report}");
-    hosts.healthy().await;
+    hosts.recovered().await;
     let (code, checked, error) = hosts.run(1, "phoenixmldb-cluster check --shards");
     assert_eq!((code, checked.matches("3 equal").count()), (0, 16), "{checked}{error}");
     within(LOCKS_GONE_WITHIN, "every node says that no document is locked", || async {

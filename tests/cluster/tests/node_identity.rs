@@ -61,7 +61,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     // The copy starts while the original runs.
     copy(3, 4);
     hosts.start(3, &line(3));
-    hosts.healthy().await;
+    hosts.recovered().await;
     let before = logs(4);
     hosts.start(4, &line(3));
     within(LONG, "the copy ends", || std::future::ready(hosts.has_ended(4))).await;
@@ -69,7 +69,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     assert!(said.contains("node3 is already running at node3:5433: another process"), "{said}");
     assert_eq!(logs(4), before, "its Raft logs were opened");
     assert!(log(&hosts, 3).contains("another process at 10.0.0.4:5433 has the identity of node3"));
-    hosts.healthy().await;
+    hosts.recovered().await;
 
     // The copy starts together with the whole cluster, before there is a leader. The later of the two is refused.
     (1..=4).for_each(|host| hosts.kill(host));
@@ -80,7 +80,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     within(LONG, "one of them ends", || std::future::ready(hosts.has_ended(3) || hosts.has_ended(4))).await;
     let (late, stays) = if hosts.has_ended(4) { (4, 3) } else { (3, 4) };
     assert_eq!(logs(late), before, "its Raft logs were opened");
-    hosts.healthy().await;
+    hosts.recovered().await;
     assert!(!hosts.has_ended(stays));
 
     // When no other process has the identity, the disk may start at another address.
@@ -93,7 +93,7 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
         hosts.run(1, "phoenixmldb-cluster members -o wide").1.contains(address)
     })
     .await;
-    hosts.healthy().await;
+    hosts.recovered().await;
 }
 
 #[tokio::test]

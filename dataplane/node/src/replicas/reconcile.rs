@@ -200,7 +200,7 @@ impl Replicas {
     async fn fail_back(&self, group: &RaftGroup, placed: &Shard, term: u64) {
         let Some(preferred) = placed.replicas.first().filter(|first| first.node != self.own) else { return };
         let status = group.status();
-        let is_due = self.failbacks.lock().entry(placed.id).or_default().is_due(term);
+        let is_due = self.failbacks.lock().entry(placed.id).or_default().is_due(term, preferred.raft_id);
         let caught_up = status.matched.get(&preferred.raft_id.0).is_some_and(|index| *index == status.last_index);
         if !is_due || !caught_up || !status.voters.contains_key(&preferred.raft_id.0) {
             return;
