@@ -14,7 +14,7 @@ use crate::{
     access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, restores,
     settings,
 };
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created or deleted a container changes nothing more: it gets its first
@@ -82,9 +82,11 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let id = ContainerId(state.next_container);
             let ContainerOptions { strip_whitespace, shard_key_path, indexes } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
-            let (name_in_map, index_changes) = (name.clone(), IndexChanges::default());
+            let extends_first =
+                !indexes.is_empty() && state.cluster_generation() >= Feature::AutomaticIndexes.generation();
+            let index_changes = IndexChanges { extends_first, ..IndexChanges::default() };
             let container = MapContainer {
-                name: name_in_map,
+                name: name.clone(),
                 id,
                 created_ms,
                 strip_whitespace,

@@ -130,7 +130,7 @@ pub struct MapContainer {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub indexes: BTreeSet<Index>,
     /// What has changed since.
-    #[serde(default, skip_serializing_if = "IndexChanges::is_none")]
+    #[serde(default, skip_serializing_if = "IndexChanges::is_empty")]
     pub index_changes: IndexChanges,
 }
 
@@ -148,7 +148,10 @@ impl MapContainer {
     /// All indexes, complete or not.
     #[must_use]
     pub fn all_indexes(&self) -> Vec<DeclaredIndex> {
-        let first = self.indexes.iter().map(|index| DeclaredIndex::new(index.clone().into(), index.first_key(), 0));
+        let first = self.indexes.iter().map(|index| DeclaredIndex {
+            is_extended: self.index_changes.extends_first,
+            ..DeclaredIndex::new(index.clone().into(), index.first_key(), 0)
+        });
         first.chain(self.index_changes.added.iter().cloned()).collect()
     }
 
@@ -184,7 +187,7 @@ impl MapContainer {
         let is_related = |other: &IndexDefinition| other.covers(wanted) || wanted.covers(other);
         added.iter().filter(|index| index.is_automatic()).count() < AUTOMATIC_INDEXES_MAX
             && !declined.iter().any(|declined| is_related(&declined.definition))
-            && !added.iter().any(|index| index.is_extended && index.definition.covers(wanted))
+            && !self.all_indexes().iter().any(|index| index.is_extended && index.definition.covers(wanted))
     }
 
     /// True if a value in each document decides its shard, and not the document's name.

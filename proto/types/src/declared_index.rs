@@ -385,6 +385,9 @@ pub struct IndexChanges {
     /// When the last hour of operation was counted, in milliseconds since 1970.
     #[serde(skip_serializing_if = "is_zero")]
     pub aged_ms: u64,
+    /// The indexes that the container was created with are [extended](DeclaredIndex::is_extended).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub extends_first: bool,
 }
 
 impl IndexChanges {
@@ -392,6 +395,12 @@ impl IndexChanges {
     #[must_use]
     pub const fn is_none(&self) -> bool {
         self.version == 0
+    }
+
+    /// Whether the cluster map can omit this record.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.is_none() && !self.extends_first
     }
 
     /// Whether some indexes are not complete yet.
