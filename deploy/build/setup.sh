@@ -45,6 +45,10 @@ need_rocksdb() {
         say rocksdb "compiling RocksDB once, about 7 minutes on two cores"
         deploy/build/rocksdb.sh "$lib" && cp deploy/build/rocksdb.sh "$lib/built-by.sh" || return 1
     fi
+    # The linker searches this directory first, so the binaries do not depend on the system's libstdc++ at run time.
+    local cxx_library
+    cxx_library=$(g++ -print-file-name=libstdc++.a)
+    [ ! -f "$cxx_library" ] || [ "$lib/libstdc++.a" -ef "$cxx_library" ] || ln -sf "$cxx_library" "$lib/"
     export ROCKSDB_LIB_DIR="$lib" ROCKSDB_STATIC=1
 }
 
