@@ -1,0 +1,95 @@
+{{/* The parts that the pods of nodes and jobs have in common. */}}
+
+{{- define "phoenixmldb.podSettings" -}}
+automountServiceAccountToken: false
+{{- /* A Service named phoenixmldb would otherwise set PHOENIXMLDB_PORT to a URL. */}}
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "phoenixmldb.containerSettings" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  {{- toYaml .Values.securityContext | nindent 2 }}
+{{- end }}
+
+{{/*
+The pod template of a job that runs phoenixmldb-cluster once. Takes a dict:
+  root, component, args, resources
+  endpoints      default: the client Service
+  apiKeySecret   default: log in as admin
+  claim          mounted at /backups
+*/}}
+{{- define "phoenixmldb.jobPod" -}}
+{{- $values := .root.Values -}}
+{{- $service := printf "%s:%d" (include "phoenixmldb.serviceHost" .root) (int $values.service.port) -}}
+metadata:
+  labels:
+    {{- include "phoenixmldb.selector" .root | nindent 4 }}
+    app.kubernetes.io/component: {{ .component }}
+spec:
+  restartPolicy: Never
+  {{- include "phoenixmldb.podSettings" .root | nindent 2 }}
+  {{- with $values.nodeSelector }}
+  nodeSelector:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  containers:
+    - name: {{ .component }}
+      {{- include "phoenixmldb.containerSettings" .root | nindent 6 }}
+      command: [/bin/phoenixmldb-cluster]
+      args:
+        {{- toYaml .args | nindent 8 }}
+      env:
+        - {name: PHOENIXMLDB_ENDPOINTS, value: {{ .endpoints | default $service | quote }}}
+        {{- if $values.auth.enabled }}
+        - {name: PHOENIXMLDB_TLS_CA, value: /etc/phoenixmldb/ca/ca.crt}
+        - {name: PHOENIXMLDB_SECRET_FILE, value: /etc/phoenixmldb/login/secret}
+        {{- if not .apiKeySecret }}
+        - {name: PHOENIXMLDB_USER, value: admin}
+        {{- end }}
+        {{- end }}
+      resources:
+        {{- toYaml .resources | nindent 8 }}
+      volumeMounts:
+        - {name: tmp, mountPath: /tmp}
+        {{- if .claim }}
+        - {name: backups, mountPath: /backups}
+        {{- end }}
+        {{- if $values.auth.enabled }}
+        - {name: ca, mountPath: /etc/phoenixmldb/ca, readOnly: true}
+        - {name: login, mountPath: /etc/phoenixmldb/login, readOnly: true}
+        {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    {{- with .claim }}
+    - name: backups
+      persistentVolumeClaim: {claimName: {{ quote . }}}
+    {{- end }}
+    {{- if $values.auth.enabled }}
+    - name: ca
+      secret: {secretName: {{ include "phoenixmldb.name" .root }}-ca}
+    - name: login
+      secret:
+        secretName: {{ .apiKeySecret | default (include "phoenixmldb.adminSecret" .root) | quote }}
+        defaultMode: 288 # 0440
+        items:
+          - {key: {{ if .apiKeySecret }}api-key{{ else }}password{{ end }}, path: secret}
+    {{- end }}
+{{- end }}

@@ -1,0 +1,57 @@
+{{- /* Rules that values.schema.json cannot express. Renders nothing. */}}
+{{- $name := include "phoenixmldb.name" . }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %s must start with a letter and have at most 40 letters, digits and hyphens; choose another release name, or set fullnameOverride" $name) }}
+{{- end }}
+
+{{- /* Kubernetes appends 11 characters to the names of StatefulSets and CronJobs, and uses the result as a label. */}}
+{{- $names := list }}
+{{- range include "phoenixmldb.sets" . | fromJsonArray }}
+{{- $names = append $names .name }}
+{{- end }}
+{{- if .Values.backup.enabled }}
+{{- range .Values.backup.schedules }}
+{{- $names = append $names (printf "%s-%s" $name .name) }}
+{{- end }}
+{{- end }}
+{{- range $names }}
+{{- if gt (len .) 52 }}
+{{- fail (printf "the name %s is longer than the 52 characters that Kubernetes allows; set a shorter fullnameOverride" .) }}
+{{- end }}
+{{- if gt (sub (len $names) (len (without $names .))) 1 }}
+{{- fail (printf "the name %s is used twice; give every zone and backup schedule its own name" .) }}
+{{- end }}
+{{- end }}
+
+{{- if gt (int .Values.cluster.replicationFactor) (int .Values.replicas) }}
+{{- fail "cluster.replicationFactor exceeds replicas, so every shard would be under-replicated; raise replicas or lower the factor" }}
+{{- end }}
+{{- if gt (len .Values.zones) (int .Values.replicas) }}
+{{- fail "there are more zones than replicas, so a zone would be empty; raise replicas or list fewer zones" }}
+{{- end }}
+{{- range keys .Values.podLabels }}
+{{- if has . (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "phoenixmldb.io/zone") }}
+{{- fail (printf "podLabels sets %s, by which the chart selects its pods; use another label" .) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.ingress.enabled (not .Values.ingress.host) }}
+{{- fail "ingress.enabled requires ingress.host; set it to the name that clients will use" }}
+{{- end }}
+{{- if and (or .Values.backup.enabled .Values.backup.restoreFrom) (not .Values.backup.claim) }}
+{{- fail "backups need a volume; create a PersistentVolumeClaim and set backup.claim to its name" }}
+{{- end }}
+{{- if and .Values.auth.enabled .Values.backup.enabled (not .Values.backup.apiKeySecret) }}
+{{- fail "backups of a secured cluster need a login; store the API key of a user with the reader and monitor roles in a Secret, and set backup.apiKeySecret" }}
+{{- end }}
+{{- if and .Values.auth.enabled .Values.monitoring.serviceMonitor.enabled (not .Values.monitoring.serviceMonitor.apiKeySecret) }}
+{{- fail "the metrics of a secured cluster need a login; store the API key of a user with the monitor role in a Secret, and set monitoring.serviceMonitor.apiKeySecret" }}
+{{- end }}
+
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-bootstrap" $name)).data }}
+{{- if ne (int .shards) (int $.Values.cluster.shards) }}
+{{- fail (printf "the number of shards is fixed; set cluster.shards=%s, or restore a backup into a new release" .shards) }}
+{{- end }}
+{{- if ne (hasKey . "controllers") $.Values.controllers.separate }}
+{{- fail "controllers.separate cannot be changed, because the control group would lose its voters; revert it, or restore a backup into a new release" }}
+{{- end }}
+{{- end }}

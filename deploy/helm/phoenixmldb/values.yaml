@@ -1,0 +1,157 @@
+# See docs/operate/kubernetes.md for procedures. Unknown keys are rejected.
+
+# Prefix of all object names. Default: RELEASE-phoenixmldb, or RELEASE if it contains "phoenixmldb".
+fullnameOverride: ""
+
+image:
+  # The image is not published. Push it to a registry that your cluster can reach, and name that here.
+  repository: phoenixmldb/server
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets with registry credentials.
+  pullSecrets: []
+
+# Number of data nodes, over all zones. Create join tokens before raising it, and run remove-node before lowering it.
+replicas: 3
+
+# Values of the node label topology.kubernetes.io/zone. Each zone gets its own StatefulSet, and the replicas of a shard are
+# spread across zones. Pods then restart only when you delete them. Set this at installation.
+zones: []
+
+# Settings with which the cluster is bootstrapped.
+cluster:
+  # Cannot be changed later.
+  shards: 16
+  # To change it later, run `phoenixmldb-cluster config set` as well.
+  replicationFactor: 3
+
+# The Kubernetes cluster's DNS domain.
+clusterDomain: cluster.local
+
+# Caches and request limits scale with the memory limit.
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Kubernetes does not allow these to change after installation. An empty class selects the default one.
+persistence:
+  size: 20Gi
+  storageClass: ""
+
+controllers:
+  # Run dedicated controllers in a StatefulSet of their own. Set this at installation.
+  separate: false
+  replicas: 3
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 512Mi}
+  persistence:
+    size: 2Gi
+    storageClass: ""
+
+auth:
+  # Enable TLS and authentication when the cluster is bootstrapped. Disabling this later does not unsecure a cluster.
+  enabled: true
+  # A Secret whose key `password` holds the password of the user admin (at least 12 bytes). Default: a generated one.
+  # Required if manifests are rendered without access to the cluster, as Argo CD does.
+  existingSecret: ""
+
+tls:
+  # Additional host names or IP addresses for the node certificates, such as those of a load balancer.
+  extraNames: []
+
+# Refuse an upgrade that would delete the pod of a member, or add a pod that has no join token.
+scalingGuard:
+  enabled: true
+
+# The content of the nodes' configuration file; see docs/reference/configuration.md.
+config: {}
+# These apply to data nodes and controllers.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Time for a graceful shutdown. Kubernetes kills the pod 10 seconds later.
+shutdownTimeoutSeconds: 30
+# Time for which a restarted pod must be ready before it counts as available.
+minReadySeconds: 10
+# None by default: restarting a busy node makes an overload worse.
+livenessProbe: {}
+
+# `required` never runs two data nodes, or two controllers, on one host. `preferred` also fits a single-host test cluster.
+hostAntiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+# These defaults meet the `restricted` Pod Security Standard.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+service:
+  type: ClusterIP
+  port: 5432
+  annotations: {}
+
+podDisruptionBudget:
+  enabled: true
+
+networkPolicy:
+  # Limits the Raft port to this release's nodes.
+  enabled: true
+  # NetworkPolicy peers that may reach the client port, in addition to this release's pods. Default: everyone.
+  clientsFrom: []
+
+# Exposes the HTTP API and the console. With auth.enabled, configure the ingress controller to use HTTPS to the backend.
+ingress:
+  enabled: false
+  className: ""
+  host: ""
+  # The Secret with the certificate for that host. Default: the ingress controller's certificate.
+  tlsSecret: ""
+  annotations: {}
+
+# Objects for the Prometheus Operator.
+monitoring:
+  serviceMonitor:
+    enabled: false
+    interval: 15s
+    # A Secret whose key `api-key` belongs to a user with the monitor role. Required with auth.enabled.
+    apiKeySecret: ""
+  # The rules cover every cluster that a Prometheus server scrapes, so enable them in one release only.
+  alerts:
+    enabled: false
+  # Labels by which your Prometheus selects these objects.
+  labels: {}
+
+backup:
+  enabled: false
+  # An existing PersistentVolumeClaim for the backup files.
+  claim: ""
+  # A Secret whose key `api-key` belongs to a user with the reader and monitor roles. Required with auth.enabled.
+  apiKeySecret: ""
+  # Each entry is a CronJob that replaces the file NAME.tar once its new backup is complete.
+  schedules:
+    - {name: daily, cron: "0 2 * * 1-6"}
+    - {name: weekly, cron: "0 2 * * 0"}
+  timeZone: Etc/UTC
+  # A backup or restore that takes longer is aborted.
+  deadlineSeconds: 21600
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 1Gi}
+  # A file on the claim. Renders a Job that restores it; meant for `helm template --show-only templates/restore.yaml`.
+  restoreFrom: ""

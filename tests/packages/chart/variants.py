@@ -1,0 +1,49 @@
+"""Sets of values that together reach every template."""
+
+from tools import Object
+
+BACKUP: Object = {"enabled": True, "claim": "backups", "apiKeySecret": "backup-key"}
+
+EVERYTHING: Object = {
+    "image": {"repository": "registry.example.com/phoenixmldb", "tag": "1", "pullSecrets": ["registry"]},
+    "auth": {"existingSecret": "my-admin"},
+    "tls": {"extraNames": ["lb.example.com", "2001:db8::1"]},
+    "clusterDomain": "k8s.example",
+    "persistence": {"storageClass": "fast"},
+    "config": {"query": {"maxResults": 5000000}, "http": {"hosts": ["*.example.org"]}},
+    "extraArgs": ["--audit-writes"],
+    "extraEnv": [{"name": "PHOENIXMLDB_LOG", "value": "debug"}],
+    "extraVolumes": [{"name": "scratch", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "scratch", "mountPath": "/scratch"}],
+    "livenessProbe": {"httpGet": {"path": "/live", "port": "client"}},
+    "hostAntiAffinity": "required",
+    "nodeSelector": {"kubernetes.io/os": "linux"},
+    "tolerations": [{"key": "database", "operator": "Exists"}],
+    "priorityClassName": "database",
+    "podAnnotations": {"note": "1"},
+    "podLabels": {"team": "shop"},
+    "service": {"type": "LoadBalancer", "port": 443, "annotations": {"note": "1"}},
+    "networkPolicy": {"clientsFrom": [{"namespaceSelector": {"matchLabels": {"team": "shop"}}}]},
+    "ingress": {"enabled": True, "className": "edge", "host": "db.example.com", "tlsSecret": "db-tls"},
+    "backup": BACKUP | {"restoreFrom": "daily.tar"},
+}
+
+# Its objects are custom resources, for which the tests have no schema.
+MONITORING: Object = {
+    "serviceMonitor": {"enabled": True, "apiKeySecret": "monitor-key"},
+    "alerts": {"enabled": True},
+    "labels": {"release": "prometheus"},
+}
+
+VARIANTS: dict[str, Object] = {
+    "default": {},
+    "split": {"controllers": {"separate": True}},
+    "zones": {"zones": ["1", "2", "3"], "replicas": 5},
+    "unsecured": {
+        "auth": {"enabled": False},
+        "networkPolicy": {"enabled": False},
+        "podDisruptionBudget": {"enabled": False},
+        "backup": {"enabled": True, "claim": "backups"},
+    },
+    "everything": EVERYTHING,
+}
