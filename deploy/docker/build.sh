@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the container image from release binaries, without a registry: build.sh [TAG...]
 # The default tag is phoenixmldb/server:local. PHOENIXMLDB_PROGRAMS names a directory of binaries to use instead.
+# shellcheck disable=SC2031 # binaries.sh sets these variables outside its subshell too
 set -euo pipefail
 # shellcheck source=deploy/build/binaries.sh
 . "$(dirname "$0")/../build/binaries.sh"

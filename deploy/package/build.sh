@@ -15,9 +15,10 @@
 #   PHOENIXMLDB_MAINTAINER     "Name <address>" for the Debian packages
 #   PHOENIXMLDB_COMPRESSION    `best` (the default), or `fast` for tests
 #   SOURCE_DATE_EPOCH          the modification time of packaged files; by default, that of the last commit
+# shellcheck disable=SC2031 # the subshell in binaries.sh does not run
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-usage() { sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; }
+usage() { sed -n '/^# shellcheck/q; 2,$s/^# \{0,1\}//p' "$0"; }
 bad_usage() {
     printf 'error: %s\n\n%s\n' "$1" "$(usage)" >&2
     exit 2
@@ -41,7 +42,7 @@ wants() { [[ " ${artifacts[*]} " =~ \ ($1)\  ]]; }
 
 case ${PHOENIXMLDB_COMPRESSION:-best} in
 best) gzip_level=-9 deb_compression=(-Zxz) ;;
-fast) gzip_level=-1 deb_compression=(-Znone) ;;
+fast) gzip_level=-1 deb_compression=(-Zgzip -z1) ;;
 *) bad_usage "PHOENIXMLDB_COMPRESSION must be best or fast" ;;
 esac
 
@@ -102,7 +103,7 @@ build_image() {
     local tags=("phoenixmldb/server:$version" phoenixmldb/server:latest)
     [ -z "${PHOENIXMLDB_IMAGE:-}" ] || tags=("$PHOENIXMLDB_IMAGE")
     deploy/docker/build.sh "${tags[@]}" >/dev/null
-    docker save "${tags[@]}" | gzip --no-name $gzip_level >"$out/phoenixmldb-image-$version-linux-$(uname -m).tar.gz"
+    docker save "${tags[@]}" | gzip --no-name $gzip_level >"$out/image-phoenixmldb-$version-linux-$(uname -m).tar.gz"
 }
 
 build_chart() {
@@ -132,6 +133,6 @@ for artifact in "${artifacts[@]}"; do
         mv "$file" "$dist/"
         [[ $file = *.sha256 ]] || echo "$dist/${file##*/}"
     done
-    (cd "$dist" && find . -maxdepth 1 -type f -iname 'phoenixmldb*' ! -name '*.sha256' -printf '%P\0' | sort -z |
+    (cd "$dist" && find . -maxdepth 1 -type f -iname '*phoenixmldb*' ! -name '*.sha256' -printf '%P\0' | sort -z |
         xargs -0 sha256sum >SHA256SUMS)
 done

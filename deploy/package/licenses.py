@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the license texts of the third-party code in the binaries of some workspace packages: licenses.py PACKAGE..."""
+"""Prints the license texts of the third-party code in the binaries of Cargo packages: licenses.py PACKAGE..."""
 
 import json
 import re

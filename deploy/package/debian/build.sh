@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # Builds the Debian packages from staged trees. ../build.sh sources this file.
 
-deb_version=$version-1
 maintainer=${PHOENIXMLDB_MAINTAINER:-PhoenixmlDb Cluster maintainers <maintainers@phoenixmldb.invalid>}
 
 build_deb() {
@@ -51,22 +50,20 @@ pack_deb() {
     local doc=$root/usr/share/doc/$package
     mkdir -p "$root/DEBIAN"
     install -m 644 deploy/package/debian/copyright "$doc/"
-    rm -f "$doc/CHANGELOG.md"
-    gzip --no-name -9 <CHANGELOG.md >"$doc/changelog.gz"
-    printf 'phoenixmldb (%s) stable; urgency=medium\n\n  * Release %s. See changelog.gz for the changes.\n\n -- %s  %s\n' \
-        "$deb_version" "$version" "$maintainer" "$(date --utc --rfc-email --date="@$SOURCE_DATE_EPOCH")" |
-        gzip --no-name -9 >"$doc/changelog.Debian.gz"
+    printf 'phoenixmldb (%s) stable; urgency=medium\n\n  * Release %s. See CHANGELOG.md in phoenixmldb-cli.\n\n -- %s  %s\n' \
+        "$version" "$version" "$maintainer" "$(date --utc --rfc-email --date="@$SOURCE_DATE_EPOCH")" |
+        gzip --no-name -9 >"$doc/changelog.gz"
 
     architecture=$(dpkg --print-architecture)
     libraries=$(library_dependencies "$root")
     # `du` would depend on the file system.
     size_kib=$(find "$root" -type f -printf '%s\n' | awk '{ total += int(($1 + 1023) / 1024) } END { print total }')
     {
-        printf '%s: %s\n' Package "$package" Source phoenixmldb Version "$deb_version" Architecture "$architecture" \
+        printf '%s: %s\n' Package "$package" Source phoenixmldb Version "$version" Architecture "$architecture" \
             Maintainer "$maintainer" Installed-Size "$size_kib" Section database Priority optional
-        sed "s/@LIBRARIES@/$libraries/; s/@VERSION@/$deb_version/" "deploy/package/debian/$package.control"
+        sed "s/@LIBRARIES@/$libraries/; s/@VERSION@/$version/" "deploy/package/debian/$package.control"
     } >"$root/DEBIAN/control"
     (cd "$root" && find . -type f ! -path './DEBIAN/*' ! -path './etc/*' -printf '%P\0' | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
     normalize "$root"
-    dpkg-deb --root-owner-group "${deb_compression[@]}" --build "$root" "$out/${package}_${deb_version}_$architecture.deb" >/dev/null
+    dpkg-deb --root-owner-group "${deb_compression[@]}" --build "$root" "$out/${package}_${version}_$architecture.deb" >/dev/null
 }

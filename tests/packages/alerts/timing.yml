@@ -1,0 +1,55 @@
+# What tests/cluster/tests/alerts cannot cover without Prometheus: waiting periods, and rules that compare values over time.
+rule_files:
+  - ../../../deploy/observability/alerts.yml
+tests:
+  - name: a restart is not an outage, but a node that stays down is
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_node_up{cluster="c", node="restarted"}', values: 1 0 1 1}
+      - {series: 'phoenixmldb_node_up{cluster="c", node="failed"}', values: 1 0 0 0}
+    promql_expr_test:
+      - expr: &down count by (node) (ALERTS{alertname="PhoenixmlDbNodeDown", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: *down
+        eval_time: 2m
+        exp_samples: [{labels: '{node="failed"}', value: 1}]
+
+  - name: re-replication has fifteen minutes
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_shards{cluster="c", state="under-replicated"}', values: 4+0x20}
+    promql_expr_test:
+      - expr: &under count(ALERTS{alertname="PhoenixmlDbShardsUnderReplicated", alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: *under
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - name: only repeated elections are unstable
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_raft_elections_won_total{cluster="c", group="started"}', values: 0 1 3+0x20}
+      - {series: 'phoenixmldb_raft_elections_won_total{cluster="c", group="flapping"}', values: 0+1x20}
+    promql_expr_test:
+      - expr: count by (group) (ALERTS{alertname="PhoenixmlDbLeadersUnstable", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{group="flapping"}', value: 1}]
+
+  - name: a disk is slow when its p99 sync latency stays above half a second
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="fast", le="0.1"}', values: 0+999x20}
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="fast", le="1"}', values: 0+1000x20}
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="fast", le="+Inf"}', values: 0+1000x20}
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="slow", le="0.1"}', values: 0+900x20}
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="slow", le="1"}', values: 0+1000x20}
+      - {series: 'phoenixmldb_wal_fsync_seconds_bucket{cluster="c", instance="slow", le="+Inf"}', values: 0+1000x20}
+    promql_expr_test:
+      - expr: &slow count by (instance) (ALERTS{alertname="PhoenixmlDbDiskSlow", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: *slow
+        eval_time: 12m
+        exp_samples: [{labels: '{instance="slow"}', value: 1}]

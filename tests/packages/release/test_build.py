@@ -1,0 +1,66 @@
+"""build.sh rejects bad input, and writes complete, reproducible artifacts."""
+
+import os
+import sys
+import zipfile
+
+import pytest
+
+from artifacts import BINARIES, BUILD, VERSION, attempt, build, run
+
+
+def checksums(dist):
+    run("sha256sum", "--check", "SHA256SUMS", cwd=dist)
+    return dict(reversed(line.split()) for line in (dist / "SHA256SUMS").read_text().splitlines())
+
+
+@pytest.mark.parametrize(
+    ("arguments", "variables", "message"),
+    [
+        ([], {}, "name at least one artifact"),
+        (["tarball", "floppy"], {}, "unknown artifact floppy"),
+        (["deb"], {"PHOENIXMLDB_COMPRESSION": "zip"}, "must be best or fast"),
+        (["deb"], {"SOURCE_DATE_EPOCH": "yesterday"}, "must be a number"),
+    ],
+)
+def test_bad_usage_builds_nothing(tmp_path, arguments, variables, message):
+    result = attempt(BUILD, *arguments, env=os.environ | variables | {"PHOENIXMLDB_DIST": str(tmp_path)})
+    assert result.returncode == 2
+    assert message in result.stderr
+    assert not any(tmp_path.iterdir())
+
+
+def test_binaries_of_another_version_are_rejected(tmp_path):
+    for binary in BINARIES:
+        (tmp_path / binary).write_text(f"#!/bin/sh\necho {binary} 0.0.1\n")
+        (tmp_path / binary).chmod(0o755)
+    variables = {"PHOENIXMLDB_PROGRAMS": ".", "PHOENIXMLDB_DIST": "dist"}
+    result = attempt(BUILD, "tarball", cwd=tmp_path, env=os.environ | variables)
+    assert result.returncode == 1
+    assert f"has version 0.0.1, but this checkout is {VERSION}" in result.stderr
+
+
+def test_the_wheel_is_importable_and_listed(tmp_path):
+    [wheel] = build(tmp_path, "python")
+    assert list(checksums(tmp_path)) == [f"phoenixmldb-{VERSION}-py3-none-any.whl"]
+    script = "import phoenixmldb; print(phoenixmldb.__file__)"
+    assert run(sys.executable, "-c", script, env={"PYTHONPATH": str(wheel)}).startswith(str(wheel))
+
+
+@pytest.mark.slow
+def test_all_artifacts_are_listed_and_reproducible(tmp_path):
+    first, second, tag = tmp_path / "first", tmp_path / "second", f"phoenixmldb/server:test-{os.getpid()}"
+    # The default would change with a commit between the two builds.
+    epoch = "1790000000"
+    try:
+        files = build(first, "all", PHOENIXMLDB_IMAGE=tag, SOURCE_DATE_EPOCH=epoch)
+    finally:
+        untagged = attempt("docker", "rmi", tag)
+    assert untagged.returncode == 0
+    assert len(files) == 7
+    assert set(checksums(first)) == {file.name for file in files}
+    with zipfile.ZipFile(first / f"PhoenixmlDb.Cluster.{VERSION}.nupkg") as package:
+        assert "lib/net10.0/PhoenixmlDb.Cluster.dll" in package.namelist()
+
+    build(second, "tarball", "deb", "chart", "python", "dotnet", umask=0o077, SOURCE_DATE_EPOCH=epoch, TZ="Asia/Tokyo")
+    assert checksums(second) == {name: value for name, value in checksums(first).items() if "image" not in name}
