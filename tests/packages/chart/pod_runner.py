@@ -47,6 +47,8 @@ class PodRunner:
         self.containers: dict[str, Container] = {}
         # The time, pod and state of each change: started, ready, unready, stopping or crashed.
         self.history: list[tuple[float, str, str]] = []
+        # Pods that do not start yet, as if their image were still being pulled.
+        self.held: set[str] = set()
         self._pods: dict[str, Object] = {}
         self._stopping = threading.Event()
         self._threads = ThreadPoolExecutor(max_workers=32)
@@ -77,8 +79,10 @@ class PodRunner:
             raise socket.gaierror(socket.EAI_NONAME, f"no pod has the name {name}")
         return found
 
-    def log(self, pod_prefix: str) -> str:
-        """The output of the containers that have ended."""
+    def output(self, pod_prefix: str) -> str:
+        """The log of the running pod with this name, or else those of the ended pods whose names begin with it."""
+        if pod_prefix in self.containers:
+            return run("sh", "-c", 'docker logs "$0" 2>&1', f"{self.network}-{pod_prefix}")
         return "".join(path.read_text() for path in sorted(self.directory.glob(f"{pod_prefix}*.log")))
 
     def _watch(self) -> None:
@@ -86,7 +90,7 @@ class PodRunner:
         while not self._stopping.wait(POLL_INTERVAL_S):
             self._pods = {pod["metadata"]["uid"]: pod for pod in self.release.get("pods")["items"]}
             for uid, pod in self._pods.items():
-                if uid not in seen and pod["spec"].get("nodeName"):
+                if uid not in seen and pod["spec"].get("nodeName") and pod["metadata"]["name"] not in self.held:
                     seen.add(uid)
                     self._tasks.append(self._threads.submit(self._run_pod, pod))
 

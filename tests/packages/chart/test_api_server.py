@@ -88,6 +88,12 @@ def test_password_and_claims_survive_upgrade_and_uninstall(kubernetes):
     release.install()
     assert state() == before
 
+    release.helm("uninstall", "db")
+    selector = "app.kubernetes.io/name=phoenixmldb,app.kubernetes.io/instance=db"
+    release.kubectl("delete", "pvc,secret", "-l", selector, "--wait=false")
+    assert release.all("secrets") == {}
+    assert all("deletionTimestamp" in claim["metadata"] for claim in release.all("persistentvolumeclaims").values())
+
 
 @pytest.mark.parametrize(
     ("changes", "reason"),

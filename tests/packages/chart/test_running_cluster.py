@@ -60,7 +60,7 @@ class Cluster(Release):
             return self.kubectl("get", "job", name, "-o", "jsonpath={.status.conditions[*].type}").split()
 
         wait_for(f"the Job {name}", lambda: {"Complete", "Failed"} & set(conditions()))
-        assert "Complete" in conditions(), self.runner.log(name)
+        assert "Complete" in conditions(), self.runner.output(name)
 
     @contextlib.contextmanager
     def restarting_one_at_a_time(self, *groups):
@@ -91,7 +91,7 @@ def install(kubernetes, image, tmp_path, monkeypatch):
     """Installs a release, waits for it, and publishes its CA certificate as the notes say."""
     with contextlib.ExitStack() as stack:
 
-        def installed(namespace, values):
+        def installed(namespace, values, late=None):
             cluster = Cluster(kubernetes, namespace, {"image": image} | values)
             cluster.runner = runner = PodRunner(cluster, Path(tempfile.mkdtemp(prefix=namespace, dir=tmp_path)))
             runner.start()
@@ -104,7 +104,12 @@ def install(kubernetes, image, tmp_path, monkeypatch):
                 return [found for one in hosts for found in lookup(one, *arguments, **options)]
 
             monkeypatch.setattr(socket, "getaddrinfo", cluster_dns)
-            cluster.notes = cluster.install(*WAIT)
+            if late:
+                runner.held.add(late)
+                cluster.install()
+                wait_for("the others to bootstrap", lambda: "member of cluster" in runner.output(f"{NAME}-1"))
+                runner.held.clear()
+            cluster.notes = cluster.upgrade({}, "--install", *WAIT)
             if values.get("auth", {}).get("enabled", True):
                 cluster.follow(cluster.notes, "publish the CA certificate")
             return cluster
@@ -132,7 +137,7 @@ def shrink(cluster, changes, leaving):
     before = set(cluster.all("pods"))
     with pytest.raises(CommandError, match="scaling-guard"):
         cluster.upgrade(changes)
-    assert f"remove-node {' '.join(leaving)}" in cluster.runner.log(f"{NAME}-scaling-guard")
+    assert f"remove-node {' '.join(leaving)}" in cluster.runner.output(f"{NAME}-scaling-guard")
     assert before <= cluster.runner.containers.keys()
 
     cluster.cli(f"remove-node {' '.join(leaving)} --timeout 10m --yes")
@@ -203,6 +208,13 @@ def test_zones_restart_one_node_at_a_time_and_replace_a_lost_volume(install):
         cluster.kubectl("delete", f"pvc/data-{lost}", f"pod/{lost}")
         cluster.cli(f"rebuild-node {lost} --timeout 10m --yes")
         assert cluster.members().keys() == zones.keys()
+
+
+def test_a_pod_that_starts_late_joins_without_a_token(install):
+    cluster = install("late", {"cluster": {"shards": 4}}, late=f"{NAME}-2")
+    assert_secured(cluster)
+    assert list(cluster.members()) == pods(3)
+    wait_for("three voters", lambda: all(node["controlRole"] != "data" for node in cluster.members().values()))
 
 
 def test_a_scheduled_backup_restores(install):
