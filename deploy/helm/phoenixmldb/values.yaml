@@ -51,7 +51,7 @@ controllers:
     storageClass: ""
 
 auth:
-  # Enable TLS and authentication when the cluster is bootstrapped. Disabling this later does not unsecure a cluster.
+  # Enable TLS and authentication. You can turn this on later, but turning it off does not unsecure a cluster.
   enabled: true
   # A Secret whose key `password` holds the password of the user admin (at least 12 bytes). Default: a generated one.
   # Required if manifests are rendered without access to the cluster, as Argo CD does.

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import socket
+import ssl
 import tempfile
 from pathlib import Path
 
@@ -44,6 +45,9 @@ class Cluster(Release):
     def members(self):
         self.cli("status --wait balanced --timeout 10m")
         return {node["name"]: node for node in json.loads(self.cli("status --json"))["nodes"]}
+
+    def voters(self):
+        return [name for name, node in self.members().items() if node["controlRole"] in ("leader", "follower")]
 
     def client(self, **login):
         if not login:
@@ -153,7 +157,11 @@ def test_a_secured_cluster_rolls_grows_and_shrinks_under_load(install):
 
     with cluster.client() as db:
         with Load(db, "roll"), cluster.restarting_one_at_a_time(pods(3)):
-            cluster.upgrade(RESTART, *WAIT)
+            cluster.upgrade(RESTART | {"tls": {"extraNames": ["lb.example.com"]}}, *WAIT)
+        tls = ssl.create_default_context(cafile=cluster.runner.directory / "ca.crt")
+        for container in list(cluster.runner.containers.values()):
+            with socket.create_connection((container.address, 5432)) as plain:
+                tls.wrap_socket(plain, server_hostname="lb.example.com").close()
 
         with Load(db, "grow"):
             grow(cluster, {"replicas": 5})
@@ -166,7 +174,7 @@ def test_a_secured_cluster_rolls_grows_and_shrinks_under_load(install):
             assert list(cluster.members()) == pods(3)
         documents = len(list(db.container("roll").list()))
 
-    assert not [pod for _, pod, state in cluster.runner.history if state == "crashed" and pod in pods(3)]
+    assert not [pod for _, pod, state in cluster.runner.history if state == "crashed"]
 
     # All nodes return at once, with new addresses.
     cluster.helm("uninstall", "db", *WAIT)
@@ -189,6 +197,12 @@ def test_a_split_cluster_rolls_grows_and_shrinks_under_load(install):
         cluster.upgrade({"replicas": 4}, *WAIT)
         assert sorted(cluster.members()) == pods(4) + controllers
         shrink(cluster, {"replicas": 3}, pods(4)[3:])
+
+        more_controllers = pods(5, f"{NAME}-controller")
+        grow(cluster, {"controllers": {"separate": True, "replicas": 5}})
+        wait_for("five voters", lambda: cluster.voters() == more_controllers)
+        shrink(cluster, {"controllers": {"separate": True, "replicas": 3}}, more_controllers[3:])
+        assert cluster.voters() == controllers
 
 
 def test_zones_restart_one_node_at_a_time_and_replace_a_lost_volume(install):
@@ -214,7 +228,22 @@ def test_a_pod_that_starts_late_joins_without_a_token(install):
     cluster = install("late", {"cluster": {"shards": 4}}, late=f"{NAME}-2")
     assert_secured(cluster)
     assert list(cluster.members()) == pods(3)
-    wait_for("three voters", lambda: all(node["controlRole"] != "data" for node in cluster.members().values()))
+    wait_for("three voters", lambda: cluster.voters() == pods(3))
+
+
+def test_only_one_node_can_be_evicted_at_a_time(install):
+    cluster = install("drained", {"auth": {"enabled": False}, "cluster": {"shards": 1}})
+
+    def evict(pod):
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
+        cluster.kubernetes.call("POST", f"namespaces/drained/pods/{pod}/eviction", eviction)
+
+    allowed = ("get", "pdb", f"{NAME}-server", "-o", "jsonpath={.status.disruptionsAllowed}")
+    wait_for("the budget", lambda: cluster.kubectl(*allowed) == "1")
+    cluster.runner.held.add(f"{NAME}-2")
+    evict(f"{NAME}-2")
+    with pytest.raises(RuntimeError, match="disruption budget"):
+        evict(f"{NAME}-1")
 
 
 def test_a_scheduled_backup_restores(install):
@@ -249,10 +278,15 @@ def test_a_scheduled_backup_restores(install):
         assert db.container("orders").get("order.xml").xml().text == "second"
 
 
-def test_an_unsecured_cluster_serves_its_service_name_and_is_guarded(install):
+def test_an_unsecured_cluster_scales_and_can_be_secured_later(install):
     cluster = install("open", {"auth": {"enabled": False}, "cluster": {"shards": 4}})
     with phoenixmldb.Client(cluster.service, discovery=False) as db:
         db.create_container("orders").put("order.xml", "<order/>")
     cluster.upgrade({"replicas": 4}, *WAIT)
     assert list(cluster.members()) == pods(4)
     shrink(cluster, {"replicas": 3}, pods(4)[3:])
+
+    cluster.follow(cluster.upgrade({"auth": {"enabled": True}}, *WAIT), "publish the CA certificate")
+    assert_secured(cluster)
+    with cluster.client() as db:
+        assert db.container("orders").exists("order.xml")
