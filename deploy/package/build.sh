@@ -89,6 +89,7 @@ build_tarball() {
     name=phoenixmldb-$version-linux-$(uname -m)
     local root=$stage/$name
     copy_binaries "$root/bin"
+    stage_help "$root" "${SHIPPED_BINARIES[@]}"
     stage_documentation "$root" "${SHIPPED_PACKAGES[@]}"
     install -D -t "$root/share/phoenixmldb/systemd" -m 644 deploy/systemd/*
     install -D -t "$root/share/phoenixmldb/config" -m 644 deploy/package/config/*

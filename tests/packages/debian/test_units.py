@@ -34,6 +34,7 @@ def system_calls(name):
     return set().union(*(system_calls(member) for member in members if member and not member.startswith("#")))
 
 
+@pytest.mark.slow
 def test_lintian_reports_no_error_or_warning(packages):
     run("lintian", "--fail-on", "error,warning", *packages)
 
