@@ -245,3 +245,19 @@ async fn a_message_for_another_group_cluster_or_identity_is_refused() {
     assert_eq!(groups.rejected_total(), 2);
     assert_eq!(groups.incoming_snapshots.available_permits(), SNAPSHOTS_ARRIVING_MAX);
 }
+
+#[tokio::test]
+async fn a_lagging_replica_knows_the_commit_index_of_its_leader() {
+    let (_groups, group, ..) = follower(Arc::new(MemoryLog::default())).await;
+    assert_eq!(group.leader_commit(), None);
+    for (term, expected) in [(1, Some(900)), (2, None)] {
+        assert!(is_success(&group.receive(Kind::Append, &append(term, 0..=10, 900)).await));
+        let wait = group.raft().wait(Some(std::time::Duration::from_secs(60)));
+        wait.metrics(|metrics| metrics.current_term == term && metrics.cluster_committed.is_some(), "heard")
+            .await
+            .unwrap();
+        group.contact().follow_leader(Leadership { term, leader: term + 1 });
+        // The leader of term 2 has not committed an entry of its own yet.
+        assert_eq!(group.leader_commit(), expected, "term {term}");
+    }
+}

@@ -55,6 +55,7 @@
 //! | `pace` | keeps snapshots on their way below a rate |
 //! | `log_budget` | limits the disk space of all logs together |
 //! | `log_size` | how many bytes a log has |
+//! | `leader_commit` | the leader's commit index, as a lagging replica knows it |
 //! | `lost_entries` | copies whose disk lacks entries that they had |
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
@@ -87,6 +88,7 @@ mod inbound;
 #[cfg(all(test, feature = "testing"))]
 mod inbound_test;
 mod last_contact;
+mod leader_commit;
 mod leadership_transfer;
 pub mod limits;
 mod log_budget;

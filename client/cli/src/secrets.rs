@@ -4,19 +4,12 @@
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use phoenixmldb_usage::only_line;
 use std::io::{IsTerminal, Read};
 use std::path::Path;
 
 /// Longest file with a secret, in bytes: a larger one is another file.
 const SECRET_BYTES_MAX: u64 = 4_096;
-
-/// The secret in a text: without the end of its line, and without the mark with which some editors begin a file.
-fn only_line(text: &str) -> Option<&str> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let line = text.strip_suffix('\n').unwrap_or(text);
-    let line = line.strip_suffix('\r').unwrap_or(line);
-    (!line.is_empty() && !line.contains(['\n', '\r'])).then_some(line)
-}
 
 /// Reads a secret from a file; `-` stands for standard input. `flag` is what named the file, for errors.
 pub(crate) fn read(flag: &str, path: &Path) -> Result<String, CliError> {
@@ -69,21 +62,5 @@ impl Global {
             true => Ok(typed),
             false => Err(CliError::new(Exit::Refused, "the two entries do not match").next("try again")),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_secret_is_the_only_line_however_it_was_saved() {
-        for text in ["two words", "two words\n", "two words\r\n", "\u{feff}two words\r\n"] {
-            assert_eq!(only_line(text), Some("two words"), "{text:?}");
-        }
-        for wrong in ["", "\n", "a\nb\n"] {
-            assert_eq!(only_line(wrong), None, "{wrong:?}");
-        }
-        assert_eq!(only_line(" with blanks \n"), Some(" with blanks "), "they belong to it");
     }
 }

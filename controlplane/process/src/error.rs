@@ -27,6 +27,8 @@ pub enum StartError {
     /// The certificate of the client port cannot be used.
     #[error("{0}")]
     Tls(TlsError),
+    #[error("--secure-with {}: {reason}", path.display())]
+    AdminPassword { path: PathBuf, reason: String },
     /// `--advertise` cannot be resolved.
     #[error("--advertise {0}: cannot resolve the host name")]
     Advertise(String),
@@ -60,6 +62,9 @@ impl StartError {
             ),
             Self::Port { .. } => "choose another --port or --raft-port".to_owned(),
             Self::Tls(error) => error.help(),
+            Self::AdminPassword { .. } => {
+                "specify a readable file that contains only the password for the user admin".to_owned()
+            }
             Self::Advertise(_) => {
                 "specify a host name or address that the other nodes can reach: --advertise host:port".to_owned()
             }

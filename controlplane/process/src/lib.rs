@@ -25,6 +25,7 @@
 //! | `hand_over` | a node in maintenance lets others lead |
 //! | [`control_plane`] | calls to the control leader; registration, cluster map, heartbeats |
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
+//! | `catch_up`, `service_manager` | whether the replicas have caught up; notifications for systemd |
 //! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
 //! | [`standalone`] | a process that has only the controller role |
 //! | [`error`], [`limits`] | why a node does not start; bounds |
@@ -33,6 +34,7 @@
 
 mod audit;
 mod ballast;
+mod catch_up;
 pub mod config;
 pub mod control_plane;
 pub mod data_dir;
@@ -54,6 +56,7 @@ mod raft_settings;
 pub mod readiness;
 pub mod rpc;
 pub mod security;
+mod service_manager;
 pub mod signals;
 pub mod standalone;
 pub mod verify;

@@ -237,3 +237,16 @@ pub const AUDIT_WAITING_MAX: usize = 10_000;
 /// Most bytes of the users, roles and keys in a backup: they are restored by one message, and gRPC takes 4 MiB. 10,000 users with a
 /// key each have about 3 MiB.
 pub const EXPORTED_ACCESS_BYTES_MAX: usize = (4 << 20) - 4_096;
+
+/// Time between two checks of whether the replicas have caught up, in milliseconds. It is also the lag that the check
+/// tolerates, because a follower under continuous load always trails its leader.
+pub const CATCH_UP_LAG_MS: u64 = 500;
+
+/// Time between two status updates for systemd, in milliseconds: only people read them.
+pub const SERVICE_STATUS_MS: u64 = 500;
+
+/// Time between two checks for a join token in a directory, in milliseconds: an operator waits for the node to join.
+pub const JOIN_TOKEN_POLL_MS: u64 = 1_000;
+
+/// Most additional names in a node's certificate, in names: the certificate is sent in every handshake.
+pub const TLS_NAMES_MAX: usize = 64;

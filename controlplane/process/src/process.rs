@@ -5,6 +5,7 @@
 //!  folder and ports   greetings       raftdb                                             all services on both ports
 //! ```
 
+use crate::catch_up;
 use crate::config::{Given, OpenTo, Origin, ProcessConfig, check_settings};
 use crate::control_plane::client::ControlClient;
 use crate::control_plane::link::Link;
@@ -27,7 +28,7 @@ use crate::ports::health::{self, DataNodes};
 use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
 use crate::ports::port::{Port, Users};
 use crate::raft_settings::{follow_settings, tuning};
-use crate::readiness::Readiness;
+use crate::readiness::{Milestone, Readiness};
 use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
 use crate::rpc::control::{ControlRpc, Rejections};
@@ -36,8 +37,10 @@ use crate::security::certificate_files::CertificateFiles;
 use crate::security::follow::Follower;
 use crate::security::given_users;
 use crate::security::node_security::NodeSecurity;
+use crate::security::secure_with::SecureWith;
 use crate::security::signer::Signer;
 use crate::security::user_reset;
+use crate::service_manager::ServiceManager;
 use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
@@ -50,6 +53,7 @@ use phoenixmldb_proto::internal::control_service_server::ControlServiceServer;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
 use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, Peer, rpc};
 use phoenixmldb_raft_rocks::RocksLog;
+use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{ClusterMap, Settings, boxed};
@@ -96,6 +100,8 @@ pub struct Process {
     descriptors: Descriptors,
     shutdown_deadline: OnceLock<Instant>,
     security: Arc<NodeSecurity>,
+    secure_with: Option<SecureWith>,
+    service_manager: ServiceManager,
     /// The node knows which cluster to join or to form, from its configuration or from `init` or `join`.
     pub(crate) prepared: bool,
 }
@@ -111,6 +117,7 @@ impl Process {
         let dir = Arc::new(DataDir::open(&config.data)?);
         let identity = dir.identity(&config.node_id)?;
         let readiness = Readiness::new("starting", config.clock.clone());
+        readiness.set_pending(Milestone::CaughtUp, "catching up: waiting for the cluster map");
         let member = Member {
             name: config.node_id.clone(),
             raft_id: identity.raft_id,
@@ -153,14 +160,15 @@ impl Process {
         let saved = dir.read::<ClusterMap>("map.json")?;
         let security =
             NodeSecurity::open(dir.path(), saved.as_ref(), protects, ports.0, ports.1).map_err(StartError::Tls)?;
+        let secure_with = match &config.callers.secure_with {
+            Some(file) => SecureWith::prepare(file, dir.path(), saved.as_ref())?,
+            None => None,
+        };
         let requires_login = config.callers.require_auth
             || config.access.is_some()
             || saved.is_some_and(|map| map.access.requires_login);
-        let token = config.tls.join_token.as_deref();
-        security.use_token(token, &config.node_id, config.clock.wall_ms()).map_err(StartError::Tls)?;
-        if let Some(files) = CertificateFiles::show(&config.tls, &security).map_err(StartError::Tls)? {
-            tokio::spawn(files.follow(security.clone(), config.clock.clone()));
-        }
+        let service_manager = ServiceManager::default();
+        follow_credential_files(&config, &security, &service_manager).map_err(StartError::Tls)?;
         let found = advertised(&config, client_port.address().port(), peer_port.address().port())?;
         tracing::info!("listening on {} for clients, and on {} for other nodes", found.client, found.peer);
         if dir.is_open_to_all() {
@@ -169,7 +177,7 @@ impl Process {
         let ports = [&client_port, &peer_port];
         if ports.into_iter().any(|port| !is_loopback(&port.address().to_string())) {
             let lacks = security.lacks(requires_login).join(", ");
-            if !lacks.is_empty() {
+            if !lacks.is_empty() && secure_with.is_none() {
                 let answers = if answers_near_only { "private networks" } else { "all networks" };
                 tracing::warn!("open to {answers}: {lacks}; to secure the cluster: phoenixmldb-cluster secure");
             }
@@ -195,6 +203,7 @@ impl Process {
             own.member.clone()
         };
         let (client_address, addresses) = (found.client, Addresses::default());
+        service_manager.started(readiness.clone());
         Ok(Self {
             config,
             dir,
@@ -209,6 +218,8 @@ impl Process {
             descriptors,
             shutdown_deadline: OnceLock::new(),
             security,
+            secure_with,
+            service_manager,
             prepared,
         })
     }
@@ -342,6 +353,7 @@ impl Process {
     pub fn serve(
         &self,
         groups: &Arc<Groups>,
+        membership: &Membership,
         controller: OwnController,
         link: &Link,
         data_role: DataRole<'_>,
@@ -353,9 +365,14 @@ impl Process {
         tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone()));
         let (own, maintained) = (self.own.raft_id, link.maintained());
         tokio::spawn(hand_over_in_maintenance(Arc::downgrade(groups), own, maintained, link.map()));
+        tokio::spawn(catch_up::follow(Arc::downgrade(groups), own, link.map(), self.readiness.clone()));
+        if let Some(secure_with) = self.secure_with.clone() {
+            secure_with.start(membership, link.clone(), self.readiness.clone());
+        }
         let signer = Signer::new(self.dir.path());
         let follower = Follower {
             own: (self.own.name.clone(), self.own.raft_id),
+            names: self.config.tls.names.clone(),
             security: self.security.clone(),
             signer: signer.clone(),
             client: link.client().clone(),
@@ -457,6 +474,7 @@ impl Process {
     #[boxed]
     pub async fn resign(&self, groups: &Groups) {
         self.readiness.set_waiting(STOPPING);
+        self.service_manager.stopping();
         tracing::info!("shutting down: transferring leadership; send a second signal to exit immediately");
         let left = self.shutdown_deadline().saturating_duration_since(Instant::now());
         let kept = groups.resign(left.min(Duration::from_millis(HAND_OVER_MS_MAX))).await;
@@ -470,6 +488,7 @@ impl Process {
     /// of this node.
     pub async fn stop(self, groups: Option<&Groups>) {
         self.readiness.set_waiting(STOPPING);
+        self.service_manager.stopping();
         let deadline = self.shutdown_deadline().min(Instant::now() + Duration::from_millis(FINISH_MS_MAX));
         self.client_port.stop(deadline).await;
         self.peer_port.stop(deadline.max(Instant::now() + Duration::from_millis(FINISH_PEERS_MS_MIN))).await;
@@ -477,6 +496,26 @@ impl Process {
             groups.shutdown().await;
         }
     }
+}
+
+/// Loads the join token and the certificate of the client port, and follows changes to their files.
+fn follow_credential_files(
+    config: &ProcessConfig,
+    security: &Arc<NodeSecurity>,
+    service_manager: &ServiceManager,
+) -> Result<(), TlsError> {
+    match config.tls.join_token.as_deref() {
+        Some(directory) if directory.is_dir() => {
+            tokio::spawn(security.clone().follow_tokens(directory, config.node_id.clone(), config.clock.clone()));
+        }
+        file => security.use_token(file, &config.node_id, config.clock.wall_ms())?,
+    }
+    let reloads = service_manager.reloads();
+    match CertificateFiles::show(&config.tls, security)? {
+        Some(files) => tokio::spawn(files.follow(security.clone(), config.clock.clone(), reloads)),
+        None => tokio::spawn(reloads.acknowledge()),
+    };
+    Ok(())
 }
 
 /// Whether a node is one of the first voters of the control group.

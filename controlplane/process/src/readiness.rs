@@ -5,6 +5,8 @@
 //!
 //! A node that was ready stays so until it has lost the quorum of all its groups. It answers even then, with stale
 //! reads.
+//!
+//! `/ready?caught-up` also waits for each [`Milestone`], which a process passes only once.
 
 use crate::limits::{
     CUT_OFF_POLL_MS, CUT_OFF_STEADY_MS, LOGGED_AGAIN_AFTER_MS, LOGGED_APART_MS, MEMBERSHIP_WAIT_MS_MAX,
@@ -13,6 +15,7 @@ use parking_lot::Mutex;
 use phoenixmldb_raft::Groups;
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::clock::Clock;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,6 +26,13 @@ pub const NOT_INITIALISED: &str = "not initialised: run init or join";
 
 /// The reason of a node that was ready and has lost the quorum of all its groups.
 const CUT_OFF: &str = "cut off: no quorum of any group within reach; reads are stale";
+
+/// What a process has to achieve once before the next node of a rolling restart may stop.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Milestone {
+    Secured,
+    CaughtUp,
+}
 
 /// Whether the node is ready, and why not. Cheap to clone.
 #[derive(Clone)]
@@ -44,6 +54,8 @@ struct State {
     since: Duration,
     /// Why the node will not become ready before an operator does something.
     refused: Option<String>,
+    /// The milestones that lie ahead, each with what it waits for.
+    pending: BTreeMap<Milestone, String>,
     cluster_id: Option<String>,
     logged: Option<Logged>,
 }
@@ -201,6 +213,20 @@ impl Readiness {
     #[must_use]
     pub fn reason(&self) -> Option<String> {
         self.state.lock().reason().cloned()
+    }
+
+    pub(crate) fn set_pending(&self, milestone: Milestone, reason: impl Into<String>) {
+        self.state.lock().pending.insert(milestone, reason.into());
+    }
+
+    pub(crate) fn set_reached(&self, milestone: Milestone) {
+        self.state.lock().pending.remove(&milestone);
+    }
+
+    /// Why the node is not ready or has not passed every [`Milestone`]; `None` if it has.
+    pub(crate) fn caught_up_reason(&self) -> Option<String> {
+        let state = self.state.lock();
+        state.reason().or_else(|| state.pending.values().next()).cloned()
     }
 
     /// Whether the node is ready, and every change of that.

@@ -21,7 +21,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         let groups = process.open_groups(&membership, end_on_fatal())?;
         let controller = process.start_controller(&groups, &membership).await?;
         let link = process.link(&membership, controller.get().is_some())?;
-        process.serve(&groups, controller, &link, DataRole::absent())?;
+        process.serve(&groups, &membership, controller, &link, DataRole::absent())?;
         Ok::<_, StartError>((groups, link, membership))
     };
     let served = tokio::select! { served = serving => Some(served?), none = stop => none };

@@ -55,6 +55,7 @@ pub(crate) enum Verb {
     /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
     Config(ConfigVerb<Flags>),
+    Completion(phoenixmldb_usage::Completion),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -360,6 +361,12 @@ mod tests {
         assert_eq!(node.raft_bind, "127.0.0.1");
         let node = configure("ps --cluster --node-id node1 --bind 127.0.0.1 --raft-bind [::1]").unwrap();
         assert_eq!((node.bind.as_str(), node.raft_bind.as_str()), ("127.0.0.1", "::1"));
+    }
+
+    #[test]
+    fn secure_with_implies_require_auth() {
+        assert!(!configure("ps").unwrap().callers.require_auth);
+        assert!(configure("ps --secure-with password").unwrap().callers.require_auth);
     }
 
     #[test]

@@ -31,6 +31,9 @@ const RAFT_THREADS_MAX: usize = 4;
 fn main() -> ExitCode {
     let matches = phoenixmldb_usage::parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let Some(Verb::Completion(completion)) = &program.verb {
+        return phoenixmldb_usage::print_completion(completion, Program::command());
+    }
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
         return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {
@@ -128,7 +131,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         add_peer_services: &|routes| node.add_peer_services(routes),
         http_api: Some(http_api),
     };
-    process.serve(&groups, controller, &link, data_role)?;
+    process.serve(&groups, &membership, controller, &link, data_role)?;
     let (readiness, mut map) = (process.readiness().clone(), link.map());
     let serving = async {
         readiness.set_waiting("waiting for the control plane");

@@ -10,11 +10,19 @@
 //! `clap` parses the command line. Its kinds of errors are kept, but its texts are replaced by these three lines.
 #![allow(missing_docs)] // Only programs of this workspace import this crate: a comment that repeats a name helps nobody.
 
+mod completion;
+mod manual;
+mod secret;
+
+pub use completion::{Completion, Shell, completion_script};
+pub use secret::only_line;
+
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
 use phoenixmldb_types::PROTOCOL_VERSION;
 use std::ffi::OsString;
 use std::io::Write;
+use std::process::ExitCode;
 use std::sync::LazyLock;
 
 /// Exit code of a program whose command line is wrong.
@@ -66,17 +74,46 @@ pub fn error_text(what: &str, why: &str, next: &str) -> String {
 
 /// Parses the command line of this process. It ends the process if there is nothing to run: with 0 after printing help
 /// or a version, with [`EXIT_CODE`] after printing an error.
+///
+/// It also runs `manual DIRECTORY`, with which packagers generate the man pages. That command is not part of `grammar`,
+/// because completion scripts would offer it even if it were hidden.
 #[must_use]
 pub fn parse_args(grammar: Command) -> ArgMatches {
     let line: Vec<OsString> = std::env::args_os().collect();
-    parse_line(grammar, &line).unwrap_or_else(|nothing_to_run| match nothing_to_run {
+    if line.get(1).is_none_or(|word| word != manual::COMMAND) {
+        return parse_or_exit(grammar, &line);
+    }
+    let matches = parse_or_exit(manual::grammar(&grammar), &line);
+    if let Err(error) = manual::run(grammar, &matches) {
+        let next = "specify a directory that you can write to";
+        exit_with(&error_text("write the man pages", &error.to_string(), next), 1);
+    }
+    std::process::exit(0)
+}
+
+fn parse_or_exit(grammar: Command, line: &[OsString]) -> ArgMatches {
+    parse_line(grammar, line).unwrap_or_else(|nothing_to_run| match nothing_to_run {
         NothingToRun::Help(error) => error.exit(),
-        NothingToRun::Error(text) => {
-            // If standard error cannot be written, there is nowhere to report that.
-            drop(std::io::stderr().lock().write_all(text.as_bytes()));
-            std::process::exit(i32::from(EXIT_CODE))
-        }
+        NothingToRun::Error(text) => exit_with(&text, EXIT_CODE),
     })
+}
+
+fn exit_with(error: &str, status: u8) -> ! {
+    // If standard error cannot be written, there is nowhere to report that.
+    drop(std::io::stderr().lock().write_all(error.as_bytes()));
+    std::process::exit(i32::from(status))
+}
+
+/// Runs the `completion` command of a binary that has no output layer of its own.
+#[must_use]
+pub fn print_completion(completion: &Completion, grammar: Command) -> ExitCode {
+    match std::io::stdout().lock().write_all(completion_script(completion.shell, grammar).as_bytes()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+            let next = "check the file that standard output is redirected to";
+            exit_with(&error_text("print a completion script", &error.to_string(), next), 1)
+        }
+        _ => ExitCode::SUCCESS,
+    }
 }
 
 /// Why a command line gives no command to run.

@@ -72,3 +72,4 @@ mod tls;
 mod transaction_failover;
 mod transactions;
 mod tutorial;
+mod unattended;

@@ -98,6 +98,8 @@ def test_the_daemon_notifies_reloads_and_stays_within_its_filter(tree, tmp_path,
             socket.create_connection(("127.0.0.1", port)).close()
             pid = int(Path(f"/proc/{tracer.pid}/task/{tracer.pid}/children").read_text())
             os.kill(pid, signal.SIGHUP)
+            expect("RELOADING=1")
+            expect("READY=1")
             if daemon == "server":
                 run(*client, "status", "--wait", "healthy")
                 run(*client, "container", "create", "orders")

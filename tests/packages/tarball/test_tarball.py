@@ -73,7 +73,7 @@ def test_every_command_has_a_valid_man_page(tree):
     assert len(commands) > 50
     expected = {command.replace(" ", "-") for command in commands + BINARIES}
     assert expected - {page.stem for page in pages} == set()
-    run("mandoc", "-T", "lint", "-W", "error", *pages)
+    run("mandoc", "-T", "lint", "-W", "warning", *pages)
 
 
 @pytest.mark.parametrize("binary", BINARIES)

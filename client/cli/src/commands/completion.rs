@@ -13,7 +13,7 @@ Examples:
   phoenixmldb-cluster completion zsh")]
 pub(crate) struct Completion {
     /// Target shell
-    shell: clap_complete::Shell,
+    shell: phoenixmldb_usage::Shell,
 }
 
 impl Command for Completion {
@@ -22,9 +22,7 @@ impl Command for Completion {
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
-        let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut (global.grammar)(), "phoenixmldb-cluster", &mut script);
-        global.out()?.text(&String::from_utf8_lossy(&script))?;
+        global.out()?.text(&phoenixmldb_usage::completion_script(self.shell, (global.grammar)()))?;
         Ok(Exit::Ok)
     }
 }

@@ -47,6 +47,7 @@ enum Verb {
     /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
     Config(ConfigVerb<Flags>),
+    Completion(phoenixmldb_usage::Completion),
 }
 
 #[derive(clap::Args, Clone, Debug)]
@@ -165,6 +166,9 @@ fn refused(error: &ConfigError) -> ExitCode {
 fn main() -> ExitCode {
     let matches = phoenixmldb_usage::parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let Some(Verb::Completion(completion)) = &program.verb {
+        return phoenixmldb_usage::print_completion(completion, Program::command());
+    }
     if let Some(Verb::Config(verb)) = &program.verb {
         let shown = matches.subcommand_matches("config").and_then(|config| config.subcommand_matches("show"));
         return match config::run(verb, |flags| flags.rows(shown.unwrap_or(&matches))) {

@@ -5,6 +5,7 @@ use super::http::HttpRules;
 use super::section::Section;
 use clap::builder::BoolishValueParser;
 use serde_json::Value;
+use std::path::PathBuf;
 
 /// The rules of one node. Flags and the file have the same ones; what either switches on is on.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
@@ -12,6 +13,10 @@ pub struct CallerRules {
     /// Require authentication regardless of the cluster setting; until a user exists, accept only local clients
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_AUTH", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub require_auth: bool,
+    /// Secure a cluster that never had a user: enable TLS and add the user admin with the password in this file; implies
+    /// --require-auth
+    #[arg(long, env = "PHOENIXMLDB_SECURE_WITH", hide_env_values = true, value_name = "FILE")]
+    pub secure_with: Option<PathBuf>,
     /// Require a client certificate from clients on other machines
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_CLIENT_CERT", hide_env_values = true, value_parser = BoolishValueParser::new())]
     pub require_client_cert: bool,
@@ -42,6 +47,7 @@ impl CallerRules {
     /// Reads its keys of the section `server`.
     pub(super) fn read_server(&mut self, server: &mut Section<'_>) -> Result<(), ConfigError> {
         self.require_auth = switch(server, "requireAuth")?;
+        self.secure_with = server.text("secureWith", |text| Ok(PathBuf::from(text)))?;
         self.allow_plain_passwords = switch(server, "allowPlainPasswords")?;
         self.open_metrics = switch(server, "openMetrics")?;
         self.max_connections = server.number("maxConnections")?;
@@ -59,8 +65,10 @@ impl CallerRules {
     /// These rules of the flags, together with those of the file.
     #[must_use]
     pub fn over(&self, file: &Self) -> Self {
+        let secure_with = self.secure_with.clone().or_else(|| file.secure_with.clone());
         Self {
-            require_auth: self.require_auth || file.require_auth,
+            require_auth: self.require_auth || file.require_auth || secure_with.is_some(),
+            secure_with,
             require_client_cert: self.require_client_cert || file.require_client_cert,
             allow_plain_passwords: self.allow_plain_passwords || file.allow_plain_passwords,
             open_metrics: self.open_metrics || file.open_metrics,
@@ -73,10 +81,16 @@ impl CallerRules {
 
     /// Each rule with its key, its flag and its value, for `config show`.
     #[must_use]
-    pub fn shown(&self) -> [(&'static str, &'static str, String); 10] {
+    pub fn shown(&self) -> [(&'static str, &'static str, String); 11] {
+        let auth_flag = if self.secure_with.is_some() { "secure_with" } else { "require_auth" };
         [
             ("server.tls.clientCertificates", "require_client_cert", self.require_client_cert.to_string()),
-            ("server.requireAuth", "require_auth", self.require_auth.to_string()),
+            ("server.requireAuth", auth_flag, self.require_auth.to_string()),
+            (
+                "server.secureWith",
+                "secure_with",
+                self.secure_with.iter().map(|path| path.display().to_string()).collect(),
+            ),
             ("server.allowPlainPasswords", "allow_plain_passwords", self.allow_plain_passwords.to_string()),
             ("server.openMetrics", "open_metrics", self.open_metrics.to_string()),
             (

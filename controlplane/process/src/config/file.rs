@@ -12,6 +12,7 @@ use super::settings::check_settings;
 use super::tls::TlsConfig;
 use super::users::GivenAccess;
 use super::{comments, unique_keys};
+use crate::security::tls_names::tls_names;
 use clap::ValueEnum;
 use phoenixmldb_state::settings::{Read, in_section};
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
@@ -43,6 +44,8 @@ pub struct FileConfig {
     pub advertise_raft: Option<String>,
     pub zone: Option<String>,
     pub tls: TlsConfig,
+    pub tls_names: Vec<String>,
+    pub join_token_file: Option<PathBuf>,
     pub callers: CallerRules,
     /// Users and roles for a cluster that has no users. `None`: the file does not ask for logins.
     pub access: Option<GivenAccess>,
@@ -145,6 +148,9 @@ impl FileConfig {
             config.zone = section.text("zone", |text| Ok(text.to_owned()))?;
             config.slow_query_ms = section.text("slowQuery", slow_query_ms)?;
             config.auto_index = section.get("autoIndex", "true or false", Value::as_bool)?;
+            let names = section.strings("tlsNames")?;
+            config.tls_names = tls_names(&names).map_err(|rule| wrong("server.tlsNames", rule))?;
+            config.join_token_file = section.text("joinTokenFile", |text| Ok(PathBuf::from(text)))?;
             config.callers.read_server(&mut section)?;
             config.ignore(&mut section, &["connectionTimeout"]);
             config.read_tls(&mut section)?;
@@ -234,6 +240,7 @@ impl FileConfig {
             is_required: switch(&mut tls, "required")?,
             open_to: None,
             join_token: None,
+            names: Vec::new(),
         };
         self.callers.require_client_cert |= switch(&mut tls, "clientCertificates")?;
         if read.certificate.is_none() || read.key.is_none() {
@@ -395,6 +402,8 @@ mod tests {
             (r#"{"cluster":{"peers":["node2:99999"]}}"#, "cluster.peers", "1 to 65535"),
             (r#"{"cluster":{"roles":["data","king"]}}"#, "cluster.roles", "a list of roles (controller, data)"),
             (r#"{"server":{"advertise":"::1"}}"#, "server.advertise", "needs brackets"),
+            (r#"{"server":{"tlsNames":"db"}}"#, "server.tlsNames", "a list of strings"),
+            (r#"{"server":{"tlsNames":["db:5432"]}}"#, "server.tlsNames", "without a port"),
             (r#"{"raft":{"profile":"moon"}}"#, "raft.profile", "\"moon\" is not lan or wan"),
             (r#"{"server":{"bind":"::1","host":"::"}}"#, "server.host", "set only one of them"),
             (

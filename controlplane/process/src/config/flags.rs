@@ -11,6 +11,7 @@ use super::log::{LogConfig, log_filter, log_level};
 use super::settings::{SettingFlags, check_settings, notes};
 use super::tls::{OpenTo, TlsConfig};
 use crate::limits::SHUTDOWN_TIMEOUT_MS_DEFAULT;
+use crate::security::tls_names::{tls_name, tls_names};
 use phoenixmldb_types::intent::{CLIENT_PORT_DEFAULT, PEER_PORT_DEFAULT};
 use phoenixmldb_types::{ClusterId, NodeName, Settings, units};
 use std::path::{Path, PathBuf};
@@ -61,6 +62,9 @@ pub struct NodeFlags {
     /// Private key for --tls-cert; must not be readable by other users
     #[arg(long, env = "PHOENIXMLDB_TLS_KEY", hide_env_values = true, value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
+    /// Additional DNS name or IP address for this node's certificate, such as that of a load balancer; can be repeated
+    #[arg(long, env = "PHOENIXMLDB_TLS_NAME", hide_env_values = true, value_name = "NAME", value_delimiter = ',', value_parser = tls_name)]
+    pub tls_name: Vec<String>,
     /// Reject clients that do not use TLS, except for health checks
     #[arg(long, env = "PHOENIXMLDB_REQUIRE_TLS", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub require_tls: bool,
@@ -69,7 +73,8 @@ pub struct NodeFlags {
     pub open_to: Option<OpenTo>,
     #[command(flatten)]
     pub callers: CallerRules,
-    /// File containing a join token, required by clusters that use mutual TLS between nodes
+    /// File containing a join token, required by clusters that use mutual TLS between nodes; or a directory in which
+    /// the node looks for a file with its name
     #[arg(long, env = "PHOENIXMLDB_JOIN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub join_token_file: Option<PathBuf>,
     /// Failure domain of this node, such as a rack or availability zone; replicas are spread across zones
@@ -168,10 +173,16 @@ impl NodeFlags {
 
     /// The key, flag and value of each setting that both programs show in the same way.
     #[must_use]
-    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 4] {
+    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 6] {
         let log = self.log(file);
         let level_flag = if self.log.is_some() { "log" } else { "log_level" };
         [
+            ("server.tlsNames", "tls_name", self.tls_names(file).join(",")),
+            (
+                "server.joinTokenFile",
+                "join_token_file",
+                self.join_token(file).iter().map(|path| path.display().to_string()).collect(),
+            ),
             ("server.raftBind", "raft_bind", self.raft_listens_on(file).unwrap_or_default()),
             ("server.shutdownTimeout", "shutdown_timeout", format!("{}ms", self.shutdown_timeout(file).as_millis())),
             ("logging.level", level_flag, log.level),
@@ -179,8 +190,23 @@ impl NodeFlags {
         ]
     }
 
-    /// The certificate of the client port. Errors: one of the two files is missing, or TLS is required without them.
+    fn tls_names<'a>(&'a self, file: &'a FileConfig) -> &'a [String] {
+        if self.tls_name.is_empty() { &file.tls_names } else { &self.tls_name }
+    }
+
+    fn join_token(&self, file: &FileConfig) -> Option<PathBuf> {
+        self.join_token_file.clone().or_else(|| file.join_token_file.clone())
+    }
+
+    /// The certificates of the node. Errors: one of the two files is missing, TLS is required without them, or the first
+    /// user has two sources.
     pub fn tls(&self, file: &FileConfig) -> Result<TlsConfig, ConfigError> {
+        if file.access.is_some() && self.callers.over(&file.callers).secure_with.is_some() {
+            return Err(wrong(
+                "--secure-with",
+                "conflicts with the users in the configuration file; remove one of the two",
+            ));
+        }
         let certificate = self.tls_cert.clone().or_else(|| file.tls.certificate.clone());
         let key = self.tls_key.clone().or_else(|| file.tls.key.clone());
         let is_required = self.require_tls || file.tls.is_required;
@@ -193,7 +219,8 @@ impl NodeFlags {
                 key,
                 is_required,
                 open_to: self.open_to,
-                join_token: self.join_token_file.clone(),
+                join_token: self.join_token(file),
+                names: tls_names(self.tls_names(file)).map_err(|rule| wrong("--tls-name", rule))?,
             }),
         }
     }

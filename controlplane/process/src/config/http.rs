@@ -2,7 +2,6 @@
 
 use super::error::{ConfigError, wrong};
 use super::section::Section;
-use serde_json::Value;
 
 /// A flag replaces the list in the file.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
@@ -47,8 +46,7 @@ fn list(
     key: &'static str,
     parse: fn(&str) -> Result<String, String>,
 ) -> Result<Vec<String>, ConfigError> {
-    let strings = |value: &Value| value.as_array()?.iter().map(|entry| entry.as_str().map(str::to_owned)).collect();
-    let entries: Vec<String> = section.get(key, "a list of strings", strings)?.unwrap_or_default();
+    let entries = section.strings(key)?;
     let parsed =
         |entry: &String| parse(entry).map_err(|rule| wrong(format!("http.{key}"), format!("{entry:?}: {rule}")));
     entries.iter().map(parsed).collect()

@@ -53,6 +53,12 @@ impl<'a> Section<'a> {
         read(&text).map(Some).map_err(|rule| wrong(path, rule))
     }
 
+    /// A list of strings, which is empty if the key is missing.
+    pub(super) fn strings(&mut self, key: &'static str) -> Result<Vec<String>, ConfigError> {
+        let read = |value: &Value| value.as_array()?.iter().map(|entry| entry.as_str().map(str::to_owned)).collect();
+        Ok(self.get(key, "a list of strings", read)?.unwrap_or_default())
+    }
+
     pub(super) fn number(&mut self, key: &'static str) -> Result<Option<u64>, ConfigError> {
         self.get(key, "a non-negative integer", Value::as_u64)
     }

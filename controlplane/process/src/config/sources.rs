@@ -110,12 +110,13 @@ impl<'a> Sources<'a> {
     }
 
     fn is_in_file(&self, key: &str) -> bool {
-        let dotnet_key = match key {
+        let other_key = match key {
             "server.data" => "storage.path",
             "server.autoIndex" => "indexing.autoIndex",
+            "server.requireAuth" => "server.secureWith",
             _ => key,
         };
-        self.file.given.contains(key) || self.file.given.contains(dotnet_key)
+        self.file.given.contains(key) || self.file.given.contains(other_key)
     }
 
     /// The settings of the cluster that were given explicitly.

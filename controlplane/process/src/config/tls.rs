@@ -20,6 +20,8 @@ pub struct TlsConfig {
     pub is_required: bool,
     /// Who may call as long as nothing protects the ports. `None`: as the folder says.
     pub open_to: Option<OpenTo>,
-    /// The file with a join token, for a node that has no certificate of its cluster yet.
+    /// The file with a join token, or a directory of such files, for a node that has no certificate of its cluster yet.
     pub join_token: Option<PathBuf>,
+    /// Additional DNS names and IP addresses for the certificate that the cluster issues to this node.
+    pub names: Vec<String>,
 }

@@ -402,13 +402,20 @@ impl ControlClient {
     }
 
     /// Gets a certificate for the key of this node.
-    pub async fn certify(&self, node: &NodeName, raft_id: RaftId, key: &[u8]) -> Result<String, PublicError> {
+    pub async fn certify(
+        &self,
+        node: &NodeName,
+        raft_id: RaftId,
+        names: &[String],
+        key: &[u8],
+    ) -> Result<String, PublicError> {
         let request = CertifyRequest {
             cluster_id: self.cluster_id.clone(),
             incarnation: self.incarnation.clone(),
             node: node.to_string(),
             raft_id: raft_id.0,
             key: Bytes::copy_from_slice(key),
+            names: names.to_vec(),
         };
         let answer = self.ask(Self::search(), |mut client| {
             let request = request.clone();

@@ -3,7 +3,7 @@
 use crate::readiness::{NOT_INITIALISED, Readiness};
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use phoenixmldb_controller::time_span::span;
@@ -94,8 +94,12 @@ async fn health(State(pages): State<Pages>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
 }
 
-async fn ready(State(pages): State<Pages>) -> Response {
-    match pages.readiness.reason() {
+async fn ready(State(pages): State<Pages>, uri: Uri) -> Response {
+    // Some probes and proxies rewrite a bare parameter as `caught-up=`.
+    let mut keys = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split('=').next());
+    let wants_caught_up = keys.any(|key| key == "caught-up");
+    let reason = if wants_caught_up { pages.readiness.caught_up_reason() } else { pages.readiness.reason() };
+    match reason {
         None => (StatusCode::OK, "ready\n").into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
@@ -160,6 +164,28 @@ pub(super) fn page_not_found(path: &str) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::readiness::Milestone;
+
+    #[tokio::test]
+    async fn only_the_caught_up_check_waits_for_milestones() {
+        let readiness = Readiness::new("starting", Arc::new(phoenixmldb_types::clock::SystemClock));
+        let pages = forming_routes(readiness.clone());
+        let status = async |path: &str| {
+            let request = Request::builder().uri(path).body(axum::body::Body::empty()).unwrap();
+            tower::ServiceExt::oneshot(pages.clone(), request).await.unwrap().status().as_u16()
+        };
+        readiness.set_pending(Milestone::CaughtUp, "catching up");
+        readiness.set_ready();
+        for (path, expected) in
+            [("/ready", 200), ("/ready?other", 200), ("/ready?caught-up", 503), ("/ready?a&caught-up=", 503)]
+        {
+            assert_eq!(status(path).await, expected, "{path}");
+        }
+        readiness.set_reached(Milestone::CaughtUp);
+        assert_eq!(status("/ready?caught-up").await, 200);
+        readiness.set_waiting("shutting down");
+        assert_eq!(status("/ready?caught-up").await, 503);
+    }
 
     #[tokio::test]
     async fn a_starting_node_tells_nodes_and_clients_what_to_do() {

@@ -6,6 +6,7 @@ use super::control::ControlRpc;
 use crate::control_plane::client::hello;
 use crate::forming::greeting::hello_to_wire;
 use crate::security::signer::host;
+use crate::security::tls_names::tls_names;
 use phoenixmldb_controller::Controller;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SecurityView;
@@ -95,7 +96,8 @@ impl ControlRpc {
             self.check_asks(&member, &request.key).await?;
         }
         let Some((cluster, _)) = &state.identity else { return Err(forming()) };
-        self.signer()?.sign((cluster, &state.security), &member, &request.key, controller.now_ms())
+        let names = tls_names(&request.names).map_err(|rule| PublicError::new(Code::InvalidArgument, rule))?;
+        self.signer()?.sign((cluster, &state.security), &member, &names, &request.key, controller.now_ms())
     }
 
     /// Asks a member at its address whether it wants a certificate for this key. Otherwise anybody could get one in its name.

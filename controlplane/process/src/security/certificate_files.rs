@@ -4,12 +4,12 @@
 use super::node_security::NodeSecurity;
 use crate::config::TlsConfig;
 use crate::limits::{CERTIFICATE_LOOK_MS, CERTIFICATE_WARN_MS};
+use crate::service_manager::Reloads;
 use phoenixmldb_tls::{Pair, TlsError};
 use phoenixmldb_types::clock::Clock;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 pub(crate) struct CertificateFiles {
     certificate: PathBuf,
@@ -46,8 +46,7 @@ impl CertificateFiles {
 
     /// Follows the files for as long as the process runs. SIGHUP has them read at once. File events would miss the mounts of
     /// container platforms.
-    pub(crate) async fn follow(mut self, security: Arc<NodeSecurity>, clock: Arc<dyn Clock>) {
-        let mut asked = signal(SignalKind::hangup()).ok();
+    pub(crate) async fn follow(mut self, security: Arc<NodeSecurity>, clock: Arc<dyn Clock>, mut reloads: Reloads) {
         let mut last = String::new();
         loop {
             let problem = match self.renew(&security, clock.wall_ms()) {
@@ -66,15 +65,9 @@ impl CertificateFiles {
                 tracing::warn!("{problem}");
             }
             last = problem;
-            let hangup = async {
-                match &mut asked {
-                    Some(asked) => drop(asked.recv().await),
-                    None => std::future::pending().await,
-                }
-            };
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(CERTIFICATE_LOOK_MS)) => {}
-                () = hangup => {}
+                () = reloads.next() => {}
             }
         }
     }

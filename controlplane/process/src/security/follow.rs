@@ -18,11 +18,20 @@ use tokio::sync::watch;
 
 pub(crate) struct Follower {
     pub(crate) own: (NodeName, RaftId),
+    /// The additional names for the node's certificate.
+    pub(crate) names: Vec<String>,
     pub(crate) security: Arc<NodeSecurity>,
     pub(crate) signer: Signer,
     pub(crate) client: Arc<ControlClient>,
     pub(crate) greeting: GreetingState,
     pub(crate) clock: Arc<dyn Clock>,
+}
+
+/// A new certificate and its key, both in PEM form and parsed.
+struct Issued {
+    certificate: String,
+    key: String,
+    pair: Pair,
 }
 
 fn fault(error: &dyn std::fmt::Display) -> PublicError {
@@ -48,7 +57,9 @@ impl Follower {
             let done = match &map {
                 Some(map) => self.step(map).await,
                 // Without a certificate of its own, the node gets no map.
-                None if self.security.is_newcomer() => self.renew(None).await.map(|()| true),
+                None if self.security.is_newcomer() => {
+                    self.request(None).await.and_then(|new| self.install(new)).map(|()| true)
+                }
                 None => Ok(true),
             };
             let pause_ms = match done {
@@ -79,9 +90,19 @@ impl Follower {
         self.security.folder.write_certificates(&map.security.node_authorities).map_err(|error| fault(&error))?;
         let soon_ms = self.clock.wall_ms() + CERTIFICATE_RENEW_MS;
         let own = map.nodes.iter().find(|node| node.raft_id == self.own.1);
-        let has_other_hosts = own.is_some_and(|own| !self.security.has_hosts(&hosts(own, &map.security.chain)));
-        if has_other_hosts || self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms) {
-            self.renew(Some(map)).await?;
+        let wanted = own.map(|own| hosts(own, &self.names, &map.security.chain));
+        let is_due = self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms);
+        if is_due || wanted.is_some_and(|wanted| !self.security.has_hosts(&wanted)) {
+            let issued = self.request(Some(map)).await?;
+            // A control leader of an earlier release omits the additional names. Installing its certificate at every
+            // attempt would reopen all connections to other nodes each time.
+            if is_due || !self.security.has_hosts(&issued.pair.certificate().hosts) {
+                self.install(issued)?;
+            } else {
+                tracing::warn!(
+                    "the control leader issued a certificate without the names in --tls-name; upgrade the controllers"
+                );
+            }
         }
         let others = map.nodes.iter().map(|node| node.peer_address.clone()).collect();
         encrypt_the_rest(&others).await;
@@ -103,24 +124,28 @@ impl Follower {
 
     /// Gets a certificate for a new key. A controller signs its own one: so a cluster whose certificates have all ended while it
     /// was off comes back, although no node would answer another.
-    async fn renew(&self, map: Option<&ClusterMap>) -> Result<(), PublicError> {
+    async fn request(&self, map: Option<&ClusterMap>) -> Result<Issued, PublicError> {
         let (key, public) = new_key().map_err(|error| fault(&error))?;
         let (name, raft_id) = &self.own;
         let signing = map.filter(|map| self.signer.is_ready(&map.security));
         let own = signing.and_then(|map| Some((map, map.nodes.iter().find(|node| node.raft_id == *raft_id)?)));
         let certificate = match own {
             Some((map, own)) => {
-                self.signer.sign((&map.cluster_id, &map.security), own, &public, self.clock.wall_ms())?
+                self.signer.sign((&map.cluster_id, &map.security), own, &self.names, &public, self.clock.wall_ms())?
             }
             None => {
                 // The signer asks for it at the address of this node.
                 self.greeting.want_certificate(&public);
-                self.client.certify(name, *raft_id, &public).await?
+                self.client.certify(name, *raft_id, &self.names, &public).await?
             }
         };
-        self.security.folder.write_own(&certificate, &key).map_err(|error| fault(&error))?;
-        let own = Pair::from_text(&certificate, &key).map_err(|error| fault(&error))?;
-        self.security.use_own(own).map_err(|error| fault(&error))?;
+        let pair = Pair::from_text(&certificate, &key).map_err(|error| fault(&error))?;
+        Ok(Issued { certificate, key, pair })
+    }
+
+    fn install(&self, issued: Issued) -> Result<(), PublicError> {
+        self.security.folder.write_own(&issued.certificate, &issued.key).map_err(|error| fault(&error))?;
+        self.security.use_own(issued.pair).map_err(|error| fault(&error))?;
         tracing::info!("this node has a new certificate");
         Ok(())
     }

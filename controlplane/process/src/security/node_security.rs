@@ -2,17 +2,20 @@
 
 use super::callers::Callers;
 use super::tls_folder::TlsFolder;
+use crate::limits::JOIN_TOKEN_POLL_MS;
 use crate::ports::encryption::Encryption;
 use parking_lot::Mutex;
 use phoenixmldb_raft::encryption::{self, Rule};
 use phoenixmldb_tls::{
     Acceptor, Chain, Connector, JoinToken, Pair, TlsError, Trust, authorities_from_text, check_private,
 };
+use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::{ClusterMap, NodeName, RaftId, Security, SecurityLevel};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -25,6 +28,8 @@ struct Known {
     removed: Arc<BTreeSet<RaftId>>,
     /// There are users, and rules for callers without a login.
     has_users: bool,
+    /// The level and the authorities come from a join token, because no cluster map has named any yet.
+    trusts_token: bool,
 }
 
 impl Known {
@@ -32,6 +37,17 @@ impl Known {
         self.security = map.security.clone();
         self.removed = Arc::new(map.removed.clone());
         self.has_users = !map.access.is_open();
+        self.trusts_token = false;
+    }
+
+    /// Whether the node has a valid certificate, as opposed to none, an expired one or a join token.
+    fn is_certified(&self, now_ms: u64) -> bool {
+        self.own.as_ref().is_some_and(|own| own.certificate().ends_ms > now_ms) && !self.is_newcomer()
+    }
+
+    fn is_newcomer(&self) -> bool {
+        let subject = self.own.as_ref().and_then(|own| own.certificate().subject.as_ref());
+        subject.is_some_and(|subject| subject.identity.newcomer().is_some())
     }
 }
 
@@ -61,6 +77,7 @@ impl NodeSecurity {
         raft_port: Arc<watch::Sender<Encryption>>,
     ) -> Result<Arc<Self>, TlsError> {
         let folder = TlsFolder::of(data);
+        folder.restrict_keys();
         let known = Mutex::new(Known { own: folder.own()?, ..Known::default() });
         let open = Self {
             known,
@@ -81,7 +98,7 @@ impl NodeSecurity {
     pub(crate) fn use_token(&self, given: Option<&Path>, own: &NodeName, now_ms: u64) -> Result<(), TlsError> {
         let left = Some(self.folder.token_path()).filter(|left| left.exists());
         let Some(path) = given.map(Path::to_owned).or(left) else { return Ok(()) };
-        if self.known.lock().own.as_ref().is_some_and(|own| own.certificate().ends_ms > now_ms) {
+        if self.known.lock().is_certified(now_ms) {
             return Ok(());
         }
         let wrong = |reason: String| TlsError::JoinToken { path: path.clone(), reason };
@@ -94,9 +111,18 @@ impl NodeSecurity {
         if token.ends_ms <= now_ms {
             return Err(wrong("this token has expired".to_owned()));
         }
+        if self.known.lock().own.as_ref().is_some_and(|own| own.same(&token.pair)) {
+            return Ok(());
+        }
+        tracing::info!("joining with the token in {}", path.display());
         self.change(|known| {
+            // The certificate may have arrived while the file was read.
+            if known.is_certified(now_ms) {
+                return;
+            }
             known.own = Some(token.pair);
-            if known.security.node_authorities.is_empty() {
+            if known.trusts_token || known.security.node_authorities.is_empty() {
+                known.trusts_token = true;
                 // Until the cluster says more, this node trusts nobody else.
                 let (level, node_authorities) = (SecurityLevel::Peers, token.authorities);
                 known.security = Security { level, node_authorities, ..Security::default() };
@@ -104,11 +130,35 @@ impl NodeSecurity {
         })
     }
 
+    /// Uses the token in `directory/NODE` whenever the node needs one. The file may appear or change at any time, so a
+    /// missing or invalid one does not end the process. Checks once before it returns, and then in the returned future.
+    pub(crate) fn follow_tokens(
+        self: Arc<Self>,
+        directory: &Path,
+        own: NodeName,
+        clock: Arc<dyn Clock>,
+    ) -> impl Future<Output = ()> + use<> {
+        let path = directory.join(own.as_str());
+        let mut logged = None;
+        let mut check = move || {
+            let error = self.use_token(path.exists().then_some(path.as_path()), &own, clock.wall_ms()).err();
+            if let Some(error) = error.as_ref().filter(|_| error != logged) {
+                tracing::warn!("{error}; {}", error.help());
+            }
+            logged = error;
+        };
+        check();
+        async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(JOIN_TOKEN_POLL_MS)).await;
+                check();
+            }
+        }
+    }
+
     /// Whether the node has a join token, and no certificate of its own yet.
     pub(crate) fn is_newcomer(&self) -> bool {
-        let known = self.known.lock();
-        let subject = known.own.as_ref().and_then(|own| own.certificate().subject.as_ref());
-        subject.is_some_and(|subject| subject.identity.newcomer().is_some())
+        self.known.lock().is_newcomer()
     }
 
     /// The client port shows this certificate from now on, and not that of the cluster.
@@ -180,7 +230,7 @@ impl NodeSecurity {
         let mut known = self.known.lock();
         let before = (known.security.level, known.own.clone());
         change(&mut known);
-        let Known { given, own, security, removed, has_users } = &*known;
+        let Known { given, own, security, removed, has_users, .. } = &*known;
         let nodes = authorities_from_text(&security.node_authorities)?;
         let users = authorities_from_text(&security.user_authorities)?;
         let chained = own.as_ref().map(|own| own.with_chain(&security.chain)).transpose()?;

@@ -28,11 +28,13 @@ pub(crate) fn host(address: &str) -> String {
     host.parse::<IpAddr>().map_or_else(|_| host.to_owned(), |address| address.to_string())
 }
 
-/// The names and addresses by which others reach a node. Its own machine may also use the loopback address. Names that
-/// the chain of an external CA does not permit are omitted, because clients would reject the whole certificate.
-pub(super) fn hosts(node: &MapNode, chain: &str) -> Vec<String> {
+/// The names and addresses by which others reach a node, including the additional `names` that it requests. Its own
+/// machine may also use the loopback address. Names that the chain of an external CA does not permit are omitted,
+/// because clients would reject the whole certificate.
+pub(super) fn hosts(node: &MapNode, names: &[String], chain: &str) -> Vec<String> {
     let mut hosts = vec![host(&node.client_address), host(&node.peer_address), node.name.to_string()];
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    hosts.extend_from_slice(names);
     hosts.retain(|host| !host.is_empty() && Chain::permits(chain, host));
     hosts.sort();
     hosts.dedup();
@@ -95,12 +97,13 @@ impl Signer {
         &self,
         (cluster, security): (&ClusterId, &Security),
         node: &MapNode,
+        names: &[String],
         key: &[u8],
         now_ms: u64,
     ) -> Result<String, PublicError> {
         let identity = Identity::Node { name: node.name.clone(), raft_id: node.raft_id };
         let subject = Subject { cluster: cluster.clone(), identity };
-        let signed = self.known(security)?.nodes.sign(&subject, &hosts(node, &security.chain), key, now_ms);
+        let signed = self.known(security)?.nodes.sign(&subject, &hosts(node, names, &security.chain), key, now_ms);
         signed.map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))
     }
 
@@ -198,19 +201,21 @@ mod tests {
             zone: String::new(),
         };
         let (key, public) = new_key().unwrap();
-        let certificate = again.sign((&cluster, &security), &member, &public, 1_000_000_000).unwrap();
+        let names = ["lb.example", "node2"].map(str::to_owned);
+        let certificate = again.sign((&cluster, &security), &member, &names, &public, 1_000_000_000).unwrap();
         let subject = Pair::from_text(&certificate, &key).unwrap().certificate().subject.clone().unwrap();
         assert_eq!(subject.to_string(), "phoenixmldb://c/node/node2/0000000000000002");
-        assert_eq!(Pair::from_text(&certificate, &key).unwrap().certificate().hosts, hosts(&member, ""));
-        assert_eq!(hosts(&member, ""), ["127.0.0.1", "::1", "fd00::2", "host2.example", "localhost", "node2"]);
-        assert!(again.sign((&cluster, &security), &member, b"no key", 0).is_err());
+        assert_eq!(Pair::from_text(&certificate, &key).unwrap().certificate().hosts, hosts(&member, &names, ""));
+        let expected = ["127.0.0.1", "::1", "fd00::2", "host2.example", "lb.example", "localhost", "node2"];
+        assert_eq!(hosts(&member, &names, ""), expected);
+        assert!(again.sign((&cluster, &security), &member, &[], b"no key", 0).is_err());
 
         // New authorities count once the cluster has agreed on them.
         let (next, _) = one.make((&cluster, &security), 1_000_000_000).unwrap();
         let agreed = Security { node_authorities: vec![next.clone(), node.clone()], ..security.clone() };
         for (trusts, newest) in [(&security, &node), (&agreed, &next), (&security, &node)] {
             let (key, public) = new_key().unwrap();
-            let signed = one.sign((&cluster, trusts), &member, &public, 1_000_000_000).unwrap();
+            let signed = one.sign((&cluster, trusts), &member, &[], &public, 1_000_000_000).unwrap();
             assert!(Pair::from_text(&signed, &key).unwrap().is_signed_by(newest));
         }
         assert!(!other.is_ready(&agreed));

@@ -86,6 +86,25 @@ impl TlsFolder {
         fs::set_permissions(self.0.join(name), Permissions::from_mode(0o600))
     }
 
+    /// Restricts key files that other users can access. Kubernetes makes every file of a volume group-writable when it
+    /// applies `fsGroup`, and the node would otherwise reject its own keys.
+    pub(crate) fn restrict_keys(&self) {
+        let keys = [OWN, AUTHORITIES, AUTHORITIES_BEFORE].map(|name| self.0.join(name));
+        for path in keys.into_iter().chain([self.token_path()]) {
+            if !matches!(check_private(&path), Err(TlsError::KeyIsReadable { .. })) {
+                continue;
+            }
+            match fs::set_permissions(&path, Permissions::from_mode(0o600)) {
+                Ok(()) => tracing::warn!(
+                    "{} was accessible to other users; changed its mode to 0600. If an untrusted user may have read it, \
+                     rotate the CA",
+                    path.display()
+                ),
+                Err(error) => tracing::warn!("{error}; make the user of this process the owner of that file"),
+            }
+        }
+    }
+
     /// The node's own certificate. `None`: it has none yet.
     pub(crate) fn own(&self) -> std::result::Result<Option<Pair>, TlsError> {
         let path = self.0.join(OWN);
@@ -128,5 +147,32 @@ impl TlsFolder {
             self.write(AUTHORITIES_BEFORE, &serde_json::to_vec_pretty(&Written::from(trusted))?)?;
         }
         self.write(AUTHORITIES, &serde_json::to_vec_pretty(&Written::from(new))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_key_files_are_restricted() {
+        let data = tempfile::tempdir().unwrap();
+        let folder = TlsFolder::of(data.path());
+        fs::create_dir(&folder.0).unwrap();
+        let files = [
+            folder.0.join(OWN),
+            folder.0.join(AUTHORITIES),
+            folder.token_path(),
+            folder.0.join(AUTHORITY_CERTIFICATES),
+        ];
+        for file in &files {
+            fs::write(file, "").unwrap();
+            fs::set_permissions(file, Permissions::from_mode(0o660)).unwrap();
+        }
+        folder.restrict_keys();
+        assert_eq!(
+            files.map(|file| file.metadata().unwrap().permissions().mode() & 0o777),
+            [0o600, 0o600, 0o600, 0o660]
+        );
     }
 }

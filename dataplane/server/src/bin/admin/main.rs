@@ -46,6 +46,7 @@ enum Verb {
     Check(check::Check),
     /// Create the data directory of a single-node database from a backup
     Restore(restore::Restore),
+    Completion(phoenixmldb_usage::Completion),
 }
 
 fn main() -> ExitCode {
@@ -55,6 +56,7 @@ fn main() -> ExitCode {
     let (aim, result) = match &program.verb {
         Verb::Check(check) => (format!("verify {}", check.data.display()), check.run(program.json)),
         Verb::Restore(restore) => (format!("restore {}", restore.data.display()), restore.run(program.json)),
+        Verb::Completion(completion) => return phoenixmldb_usage::print_completion(completion, Program::command()),
     };
     let Err(failure) = result else { return ExitCode::SUCCESS };
     let text = phoenixmldb_usage::error_text(&aim, &failure.why, &failure.next);
