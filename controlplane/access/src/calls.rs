@@ -43,7 +43,6 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
         &[
             ("PutDocument", container(&[Put])),
             ("PutDocuments", container(&[Put])),
-            ("RestoreDocuments", container(&[Put])),
             ("GetDocument", container(&[Get])),
             ("PutDocumentStream", container(&[Put])),
             ("GetDocumentStream", container(&[Get])),
@@ -92,8 +91,6 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("ListTransactions", Need::Login),
         ],
     ),
-    // Each call on the stream passes the gate again, with the needs of its own method.
-    ("phoenixmldb.v1.MultiplexService", &[("Multiplex", Need::Login)]),
     (
         "phoenixmldb.v1.RestoreService",
         &[

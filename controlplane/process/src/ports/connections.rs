@@ -133,10 +133,6 @@ pub(crate) struct Follows {
     pub(crate) stopping: watch::Receiver<bool>,
 }
 
-/// In the extensions of each request: becomes true when its connection begins to close.
-#[derive(Clone)]
-pub(crate) struct Closing(pub(crate) watch::Receiver<bool>);
-
 /// How a client begins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Begins {
@@ -251,21 +247,15 @@ impl Server {
         let encrypted = encrypt(PeerStream::new(stream, direction), begins, peer, &rules);
         let Some((stream, came_by)) = encrypted.await else { return };
         let (server, kept) = (self.clone(), came_by.clone());
-        let (close, closing) = watch::channel(false);
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(Closing(closing.clone()));
-            server.answer(request, &came_by)
-        });
+        let service = service_fn(move |request| server.answer(request, &came_by));
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = stopped(self.stopping.clone()) => {
-                close.send_replace(true);
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
             () = self.until_rules(|now| now.outdates(&rules, self.users, &kept)) => {
-                close.send_replace(true);
                 connection.as_mut().graceful_shutdown();
                 // Streams that never end are cut: their caller opens new ones in the way that is wanted now.
                 let cut = async {

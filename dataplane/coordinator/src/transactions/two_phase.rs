@@ -20,7 +20,7 @@ use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{Epoch, Feature, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{Epoch, ShardId, Timestamp, TxnHandle, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,10 +73,7 @@ impl CommitDriver {
         if touched.len() == 1 && self.commit_stamp.is_none() {
             return answer(self.commit_on_one_shard().await);
         }
-        let mut protocol = match self.lets_anchor_commit_last() {
-            true => CommitProtocol::anchor_last(self.txn, writers),
-            false => CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect()),
-        };
+        let mut protocol = CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect());
         let participants = protocol.participants();
         let mut running = FuturesUnordered::new();
         let mut answer = Some(answer);
@@ -94,7 +91,6 @@ impl CommitDriver {
                     | Action::TakeTimestamp
                     | Action::Refresh(..)
                     | Action::Decide(_)
-                    | Action::CommitLast
                     | Action::Abort
                     | Action::Resolve(..)) => running.push(self.perform(action, &participants)),
                 }
@@ -103,38 +99,6 @@ impl CommitDriver {
             if let Some(event) = event {
                 actions = protocol.on(event);
             }
-        }
-    }
-
-    /// Reads are validated at the commit timestamp before the decision, and the retries of a write id rely on the anchor's
-    /// locks, so both need the anchor to prepare.
-    fn lets_anchor_commit_last(&self) -> bool {
-        self.reads.is_empty()
-            && self.stamp.is_none()
-            && self.commit_stamp.is_none()
-            && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::AnchorLastCommits))
-    }
-
-    async fn commit_last(&self, participants: &[ShardId]) -> Event {
-        let step = |epoch| TxnCommand::CommitLast {
-            txn: self.txn,
-            epoch,
-            commit_ts: Timestamp::ZERO,
-            deadline: self.expires,
-            participants: participants.to_vec(),
-            intents: self.intents(self.txn.anchor),
-        };
-        let verdict = match self.step_in_epoch(self.txn.anchor, step, self.deadline).await {
-            Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Event::Decided(status),
-            Ok(Outcome::Refused(refusal)) => Verdict::Refused(refusal),
-            Ok(outcome) => Verdict::Unreachable(unexpected_outcome(&outcome).to_string()),
-            Err(error) => Verdict::Unreachable(error.to_string()),
-        };
-        // Another copy of the step may have committed before, or may still commit.
-        match self.abort_unless_committed("the anchor did not confirm the commit").await {
-            Ok(status @ TxnStatus::Committed { .. }) => Event::Decided(status),
-            Ok(TxnStatus::Aborted | TxnStatus::Pending { .. } | TxnStatus::Absent) => Event::Failed(verdict),
-            Err(_) => Event::DecisionLost,
         }
     }
 
@@ -357,7 +321,6 @@ impl CommitDriver {
             Action::TakeTimestamp => "timestamp",
             Action::Refresh(..) => "refresh",
             Action::Decide(_) => "decide",
-            Action::CommitLast => "commit",
             Action::Abort => "abort",
             Action::Answer(_) => "answer",
             Action::Resolve(shard, _) if at_anchor(shard) => "resolve-anchor",
@@ -369,7 +332,6 @@ impl CommitDriver {
         let txn = self.txn;
         match action {
             Action::Prepare(shard) => Some(self.prepare(shard, participants).await),
-            Action::CommitLast => Some(self.commit_last(participants).await),
             Action::TakeTimestamp => {
                 let left = self.deadline.saturating_duration_since(Instant::now());
                 Some(match self.coordinator.transport().timestamp(left).await {

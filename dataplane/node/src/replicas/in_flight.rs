@@ -29,8 +29,6 @@ struct Writes {
     next: u64,
     /// Undecided writes by number; `None` until the write has its timestamp.
     open: BTreeMap<u64, Option<Timestamp>>,
-    /// The start timestamps of the transactions that some of these writes commit.
-    commits: BTreeMap<u64, Timestamp>,
 }
 
 /// A registered write. Drop it when the write is decided.
@@ -63,18 +61,6 @@ impl InFlight {
         Ticket { shard: self.clone(), number }
     }
 
-    /// Waits until no registered write can commit the transaction that began at `start_ts`. Cancel safe.
-    pub(crate) async fn wait_commit_decided(&self, start_ts: Timestamp) {
-        let registered = self.writes.lock().next;
-        loop {
-            let changed = self.changed.notified();
-            if !self.writes.lock().commits.range(..registered).any(|(_, start)| *start == start_ts) {
-                return;
-            }
-            changed.await;
-        }
-    }
-
     /// Waits until no write can commit at or below `at`. Call it after `at` was given out. Cancel safe.
     pub(crate) async fn wait_decided(&self, at: Timestamp) {
         self.wait_decided_except(None, at).await;
@@ -101,16 +87,6 @@ impl InFlight {
             }
             changed.await;
         }
-    }
-
-    /// Waits for the right to write these documents, which are sorted: all writers latch in the same order, so that they
-    /// cannot deadlock. Cancel safe.
-    pub(crate) async fn latch_all(self: &Arc<Self>, documents: &[(ContainerId, DocumentName)]) -> Vec<Latch> {
-        let mut latches = Vec::with_capacity(documents.len());
-        for (container, name) in documents {
-            latches.push(self.latch(*container, name).await);
-        }
-        latches
     }
 
     /// Waits for the right to write a document. Cancel safe.
@@ -145,11 +121,6 @@ impl Drop for CountedWaiter<'_> {
 }
 
 impl Ticket {
-    /// Notes that the write commits a transaction. Call it before asking for the write's timestamp.
-    pub(crate) fn set_transaction(&self, start_ts: Timestamp) {
-        self.shard.writes.lock().commits.insert(self.number, start_ts);
-    }
-
     pub(crate) fn set_timestamp(&self, ts: Timestamp) {
         self.shard.writes.lock().open.insert(self.number, Some(ts));
         self.shard.changed.notify_waiters();
@@ -158,10 +129,7 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        let mut writes = self.shard.writes.lock();
-        writes.open.remove(&self.number);
-        writes.commits.remove(&self.number);
-        drop(writes);
+        self.shard.writes.lock().open.remove(&self.number);
         self.shard.changed.notify_waiters();
     }
 }

@@ -101,19 +101,10 @@ impl Replicas {
         group: &RaftGroup,
         at: Timestamp,
     ) -> Result<(), TransportError> {
-        self.while_committing(shard, group, self.in_flight(shard).wait_decided(at)).await
-    }
-
-    /// Waits for `decided`, or fails once the replica can commit nothing.
-    pub(crate) async fn while_committing(
-        &self,
-        shard: ShardId,
-        group: &RaftGroup,
-        decided: impl Future<Output = ()>,
-    ) -> Result<(), TransportError> {
+        let in_flight = self.in_flight(shard);
         tokio::select! {
             biased;
-            () = decided => Ok(()),
+            () = in_flight.wait_decided(at) => Ok(()),
             error = super::contact::wait_rejected(group) => Err(error),
             () = self.wait_cut_off(shard) => Err(self.group_error(group, &GroupError::NoQuorum)),
         }
@@ -127,7 +118,8 @@ impl Replicas {
     /// The newest timestamp of which this replica knows that nothing will commit at or below it. Error: the replica
     /// knows none yet, or a snapshot is replacing it.
     fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
-        match self.newest_resolved(shard).map_err(|error| failed(&error))? {
+        let resolved = meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::Resolved);
+        match resolved.map_err(|error| failed(&error))? {
             Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
             resolved => Ok(resolved),
         }
@@ -155,7 +147,6 @@ impl Replicas {
             bytes_max.map(|bytes_max| content::load(view, &document, info, bytes_max)).transpose()
         };
         let (info, content) = {
-            let announced = self.announced_resolved(shard);
             let view = self.kv.snapshot();
             check_view(&*view, &guard, (shard, container), at)?;
             let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
@@ -163,7 +154,6 @@ impl Replicas {
                 // Report a timestamp at which a later read finds the same version: nothing can commit at or below the
                 // resolved timestamp, and no write to this document can commit below its newest record.
                 let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved).map_err(|error| failed(&error))?;
-                let resolved = resolved.max(announced);
                 served.read_ts = record.as_ref().map_or(resolved, |record| record.commit_ts().max(resolved));
             }
             let Some(info) = record.and_then(|record| record.into_put()) else { return Ok((None, served)) };

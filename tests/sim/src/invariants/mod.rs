@@ -7,7 +7,6 @@ pub mod copies;
 pub mod counter;
 pub mod epochs;
 pub mod leader;
-pub mod lease;
 pub mod locks;
 pub mod log;
 pub mod postings;
