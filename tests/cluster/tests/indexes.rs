@@ -66,6 +66,15 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
     let orders = writer.await.unwrap();
     healthy(&client).await;
 
+    // A node uses the index once its own copy of the cluster map lists it as complete. Explaining runs no query.
+    for endpoint in &endpoints {
+        let explain = ["query", "--explain", "collection('orders')//order[total = 5]"];
+        until(&format!("{endpoint} uses the index"), || async {
+            ok(&cli(std::slice::from_ref(endpoint), &explain)).contains("total: uses index total")
+        })
+        .await;
+    }
+
     let expected = |total: u64| (0..orders).filter(|number| number % 100 == total).count() as u64;
     for total in [7, 99, 100] {
         // Before any query has learned the values. Writes of a node that had not heard of the index are looked at as well.
@@ -73,8 +82,6 @@ async fn an_index_is_built_while_clients_write_and_a_node_restarts() {
         assert_eq!(found, expected(total), "total {total}");
         assert!(looked_at < orders / 4, "{looked_at} of {orders} documents were looked at");
     }
-    let plan = ok(&cli(&endpoints, &["query", "--explain", "collection('orders')//order[total = 5]"]));
-    assert!(plan.contains("total: uses index total"), "{plan}");
 
     // An index of its own name over elements and attributes, built anew, and gone.
     let created = ok(&cli(&endpoints, &["index", "create", "orders", "numbers: price, @id"]));

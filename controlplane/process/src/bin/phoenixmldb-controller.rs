@@ -43,6 +43,7 @@ struct Program {
 }
 
 #[derive(Subcommand)]
+#[allow(clippy::large_enum_variant, reason = "parsed once, at startup")]
 enum Verb {
     /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
