@@ -48,8 +48,10 @@ fn pages(program: Command, date: &str) -> io::Result<Vec<(String, Vec<u8>)>> {
             .date(date)
             .source(concat!("PhoenixmlDb ", env!("CARGO_PKG_VERSION")))
             .manual("PhoenixmlDb Manual");
-        let mut page = Vec::new();
-        man.render(&mut page)?;
+        let mut rendered = Vec::new();
+        man.render(&mut rendered)?;
+        // clap_mangen surrounds the blank line before a list of values with line breaks, which mandoc warns about.
+        let mut page = String::from_utf8_lossy(&rendered).replace("\n.br\n\n.br\n", "\n.sp\n").into_bytes();
         if let Some(text) = command.get_after_help() {
             closing_sections(&text.to_string()).to_writer(&mut page)?;
         }
