@@ -51,6 +51,7 @@ pub(crate) struct Program {
 }
 
 #[derive(Subcommand, Debug)]
+#[allow(clippy::large_enum_variant, reason = "parsed once, at startup")]
 pub(crate) enum Verb {
     /// Show or validate the configuration
     #[command(subcommand, after_help = CONFIG_EXAMPLES)]
