@@ -6,7 +6,7 @@
 //! A node that was ready stays so until it has lost the quorum of all its groups. It answers even then, with stale
 //! reads.
 //!
-//! `/ready?caught-up` also waits for each [`Milestone`], which a process passes only once.
+//! `/ready?caught-up` also waits for each milestone, which a process passes only once.
 
 use crate::limits::{
     CUT_OFF_POLL_MS, CUT_OFF_STEADY_MS, LOGGED_AGAIN_AFTER_MS, LOGGED_APART_MS, MEMBERSHIP_WAIT_MS_MAX,
@@ -223,7 +223,7 @@ impl Readiness {
         self.state.lock().pending.remove(&milestone);
     }
 
-    /// Why the node is not ready or has not passed every [`Milestone`]; `None` if it has.
+    /// Why the node is not ready or has not passed every milestone; `None` if it has.
     pub(crate) fn caught_up_reason(&self) -> Option<String> {
         let state = self.state.lock();
         state.reason().or_else(|| state.pending.values().next()).cloned()
