@@ -216,6 +216,14 @@ pub const SCANNED_NAMES_BYTES_MAX: usize = 8 << 20;
 /// queries at once, and large enough that a gigabyte makes only a few runs.
 pub const SORT_MEMORY_BYTES_MAX: u64 = 64 << 20;
 
+/// Partitions of spilled groups, of which a query holds one in memory at a time: enough for groups that are 256 times as
+/// large as that memory, and few enough that each still gets a large write.
+pub const GROUP_PARTITIONS_MAX: usize = 256;
+
+/// Memory of all queries per byte of partial groups that one query keeps in memory, in bytes: the engine needs several
+/// times their size to finish them.
+pub const QUERY_MEMORY_PER_GROUP_BYTES: u64 = 16;
+
 /// Items in one record of a spilled run, in bytes: the merge holds a record and a read buffer of this size for each run.
 pub const SPILL_RECORD_BYTES: usize = 64 << 10;
 

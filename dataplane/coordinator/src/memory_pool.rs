@@ -60,6 +60,11 @@ impl MemoryReservation {
         self.bytes.load(Ordering::Relaxed)
     }
 
+    /// The size of the pool, in bytes.
+    pub(crate) fn pool_bytes_max(&self) -> u64 {
+        self.pool.bytes_max
+    }
+
     /// Grows or shrinks the reservation to `bytes`. Must not be called by two threads at once.
     ///
     /// Error: [`CoordinatorError::Overloaded`] if the pool has no room for a larger reservation, which then stays as it

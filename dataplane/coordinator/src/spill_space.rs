@@ -26,7 +26,7 @@ pub(crate) struct SpillFile {
 }
 
 fn io_error(error: &std::io::Error) -> CoordinatorError {
-    CoordinatorError::QueryLimit { what: format!("the temporary file for sorting the result is unusable: {error}") }
+    CoordinatorError::QueryLimit { what: format!("the temporary file of the query is unusable: {error}") }
 }
 
 /// Whether a disk can take more bytes without coming close to the point at which the node stops accepting writes.
@@ -53,7 +53,7 @@ impl SpillFile {
         let end = offset + bytes.len() as u64;
         if self.length.resize(end).is_err() {
             let max = bytes_text(self.space.bytes_max);
-            let what = format!("sorting the result would exceed this node's limit of {max} of temporary files");
+            let what = format!("sorting or grouping would exceed this node's limit of {max} of temporary files");
             let is_alone_too_large = end > self.space.bytes_max;
             return Err(match is_alone_too_large {
                 true => CoordinatorError::QueryLimit { what },
@@ -63,7 +63,8 @@ impl SpillFile {
         if let Ok(disk) = rustix::fs::fstatvfs(&self.file)
             && !has_room(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, bytes.len() as u64)
         {
-            let what = "the result is too large to sort in memory, and this node's disk is nearly full".to_owned();
+            let what =
+                "the data is too large to sort or group in memory, and this node's disk is nearly full".to_owned();
             return Err(CoordinatorError::QueryLimit { what });
         }
         self.overwrite(offset, bytes)?;

@@ -56,6 +56,18 @@ pub enum Shape {
 /// A partial result. All shapes but [`Shape::Columns`] have one column.
 pub type Row = Vec<Vec<Atomic>>;
 
+/// The numbers of some partitions of partial groups, for [`Shards::partition`]. No group spans two partitions.
+pub type Partitions = std::ops::Range<usize>;
+
+/// What the shards have computed for an operator.
+#[derive(Clone, Debug)]
+pub enum PartialResults {
+    /// All results, in memory.
+    Rows(Vec<Row>),
+    /// Too many groups for memory. Only for a shape with a [`Column::Key`].
+    Partitioned(Partitions),
+}
+
 /// A tuple that may belong to a page.
 #[derive(Clone, Debug)]
 pub struct RankedTuple {
@@ -81,7 +93,10 @@ pub trait Shards {
     fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>>;
 
     /// The partial results of all shards. `steps` is the work that the evaluation has done so far.
-    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<Vec<Row>>>;
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<PartialResults>>;
+
+    /// The partial groups in one of the partitions that [`Self::partial_results`] has named.
+    fn partition(&self, partition: usize) -> Result<Vec<Row>>;
 
     /// At least the tuples with the first `limit` items of each shard, in document order.
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>>;

@@ -127,3 +127,23 @@ async fn queries_over_all_shards_are_complete_and_ordered() {
         "{refusal}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn groups_that_do_not_fit_into_memory_are_complete() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_node, client) = phoenixmldb_cluster_tests::single(folder.path()).await;
+    client.create_container("ranges", ContainerOptions::default(), false).await.unwrap();
+    // Each range shares its last number with the next one. With the padding, the keys take 100 MB.
+    for number in 0..20 {
+        let range = format!("<range from='{}' to='{}'/>", number * 2_500, (number + 1) * 2_500);
+        client.put_document("ranges", &format!("{number}.xml"), range).await.unwrap();
+    }
+    let query = format!(
+        "for $r in collection('ranges')/range, $i in xs:integer($r/@from) to xs:integer($r/@to) \
+         group by $n := $i, $padded := $i || '{}' where count($r) > 1 order by $n return $n",
+        "x".repeat(2_000)
+    );
+    let shared: Vec<String> = (1..20).map(|number| (number * 2_500).to_string()).collect();
+    assert_eq!(texts(&client, &query).await, shared);
+}

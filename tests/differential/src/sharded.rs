@@ -4,11 +4,15 @@
 
 use crate::trees::Trees;
 use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::atomic::compare::{Comparison, grouping_key};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str};
 use phoenixmldb_xquery::distribute::{FragmentPlan, Runner, joined_variable};
-use phoenixmldb_xquery::shards::{DocumentStream, RankedTuple, Row, Shape, ShardRequest, Shards};
+use phoenixmldb_xquery::shards::{
+    Column, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+};
 use phoenixmldb_xquery::{DynamicContext, NoResolver, PlannedQuery, Resolver};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 const SHARDS: usize = 3;
@@ -29,6 +33,7 @@ pub(crate) struct Sharded {
     trees: Arc<Trees>,
     cost: Mutex<Cost>,
     delivered: Mutex<Option<(ShardRequest, usize)>>,
+    partitions: Mutex<Vec<Vec<Row>>>,
 }
 
 /// The result of a fragment for one document.
@@ -51,7 +56,23 @@ fn atomized(members: &[Sequence]) -> Result<Row> {
 
 impl Sharded {
     pub(crate) fn new(trees: Arc<Trees>) -> Self {
-        Self { trees, cost: Mutex::default(), delivered: Mutex::default() }
+        Self { trees, cost: Mutex::default(), delivered: Mutex::default(), partitions: Mutex::default() }
+    }
+
+    /// Gives each group its own partition, which preserves their order.
+    fn partitioned(&self, rows: Vec<Row>, keys: usize) -> PartialResults {
+        let mut partitions = self.partitions.lock().expect("no panic is caught");
+        let first = partitions.len();
+        let mut places = HashMap::new();
+        for row in rows {
+            let key = |values: &Vec<_>| values.first().map(|value| grouping_key(value, &Comparison::default()));
+            let place = *places.entry(row[..keys].iter().map(key).collect::<Vec<_>>()).or_insert_with(|| {
+                partitions.push(Vec::new());
+                partitions.len() - 1
+            });
+            partitions[place].push(row);
+        }
+        PartialResults::Partitioned(first..partitions.len())
     }
 
     pub(crate) fn cost(&self) -> Cost {
@@ -135,7 +156,7 @@ impl Shards for Sharded {
         Ok(Box::new(Selected { shards: self, roots: roots.into_iter() }))
     }
 
-    fn partial_results(&self, request: &ShardRequest, shape: &Shape, _: u64) -> Result<Option<Vec<Row>>> {
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, _: u64) -> Result<Option<PartialResults>> {
         if !Self::accepts(request) {
             return Ok(None);
         }
@@ -157,7 +178,19 @@ impl Shards for Sharded {
                 rows.push(atomized(&members(&tuple)[..columns])?);
             }
         }
-        Ok(Some(rows))
+        let keys = match shape {
+            Shape::Columns(columns) if !columns.contains(&Column::CollatedKey) => {
+                columns.iter().take_while(|column| **column == Column::Key).count()
+            }
+            _ => 0,
+        };
+        // About half of all groupings are treated as too large for memory.
+        let is_spilled = keys > 0 && rows.len() % 2 == 1;
+        Ok(Some(if is_spilled { self.partitioned(rows, keys) } else { PartialResults::Rows(rows) }))
+    }
+
+    fn partition(&self, partition: usize) -> Result<Vec<Row>> {
+        Ok(self.partitions.lock().expect("no panic is caught")[partition].clone())
     }
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, _: u64) -> Result<Option<Vec<RankedTuple>>> {

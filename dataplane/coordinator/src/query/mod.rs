@@ -14,7 +14,7 @@
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
-//! | `results`, `spill`, `partial_groups` | merges and sorts the results of the shards, and hands them to the reader |
+//! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
 //! | `updates` | turns the updates of a query into writes |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
@@ -30,6 +30,7 @@ pub(crate) mod evaluate;
 mod explain;
 mod explain_indexes;
 mod fan_out;
+mod group_spill;
 mod held_documents;
 mod here;
 mod interface;

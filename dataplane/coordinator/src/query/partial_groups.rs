@@ -7,7 +7,10 @@
 //!
 //! Keys that are equal but spelled differently stay apart. The query groups them afterwards.
 
+use crate::error::CoordinatorError;
+use crate::limits::FETCHED_BYTES_MAX;
 use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::budget::bytes_text;
 use phoenixmldb_xdm::{Atomic, AtomicType, Str, size};
 use phoenixmldb_xquery::distribute::{Combine, SortKeys};
 use std::collections::HashMap;
@@ -17,10 +20,18 @@ use std::collections::HashMap;
 pub(crate) enum PartialColumn {
     /// Part of the group's key.
     Key,
+    /// Part of the group's key, with a collation.
+    CollatedKey,
     /// Partial results of an aggregate.
     Combined(Combine),
     /// The values are concatenated.
     Listed,
+}
+
+impl PartialColumn {
+    fn is_key(self) -> bool {
+        matches!(self, Self::Key | Self::CollatedKey)
+    }
 }
 
 /// A partial result, and its place in the order of documents.
@@ -43,13 +54,22 @@ impl Partial {
     }
 }
 
+/// Error: these bytes exceed the memory of one query.
+pub(super) fn check_size(what: &str, bytes: u64) -> Result<(), CoordinatorError> {
+    if bytes <= FETCHED_BYTES_MAX {
+        return Ok(());
+    }
+    let what = format!("the {what} of the query exceed the memory limit of {}", bytes_text(FETCHED_BYTES_MAX));
+    Err(CoordinatorError::QueryLimit { what })
+}
+
 pub(super) fn sort_by_document(partials: &mut [Partial]) {
     partials.sort_by(|one, other| (&one.document, one.number).cmp(&(&other.document, other.number)));
 }
 
 /// The keys as types and lexical forms; `None` if those do not identify them.
 fn spelling(partial: &Partial, columns: &[PartialColumn]) -> Option<Vec<Option<(AtomicType, Str)>>> {
-    let keys = partial.columns.iter().zip(columns).filter(|(_, column)| **column == PartialColumn::Key);
+    let keys = partial.columns.iter().zip(columns).filter(|(_, column)| column.is_key());
     let spelled = |values: &[Atomic]| match values {
         [] => Some(None),
         [value] if value.type_of().local_name() != "QName" => Some(Some((value.type_of(), value.to_str()))),
@@ -71,7 +91,7 @@ pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], curr
             continue;
         };
         for ((all, more), column) in group.columns.iter_mut().zip(partial.columns).zip(columns) {
-            if *column != PartialColumn::Key {
+            if !column.is_key() {
                 all.extend(more);
             }
         }

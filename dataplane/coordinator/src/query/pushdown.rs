@@ -4,20 +4,21 @@ use crate::limits::FAN_OUT_MAX;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::request::Summary;
 use crate::query::requests::Target;
-use crate::query::results::{Merge, PartialColumn, cut_off};
+use crate::query::results::{Grouping, Merge, PartialColumn, Partials, cut_off};
 use crate::query::statistics::Work;
 use crate::shards::transport::{DocumentContent, FragmentPart, FragmentRequest, Output, SelectedDocument};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::size;
 use phoenixmldb_xquery::distribute::Combine;
-use phoenixmldb_xquery::shards::{Column, RankedTuple, Row, Shape};
+use phoenixmldb_xquery::shards::{Column, RankedTuple, Shape};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
 const fn partial_column(column: Column) -> PartialColumn {
     match column {
-        Column::Key | Column::CollatedKey => PartialColumn::Key,
+        Column::Key => PartialColumn::Key,
+        Column::CollatedKey => PartialColumn::CollatedKey,
         Column::Sum => PartialColumn::Combined(Combine::Sum),
         Column::Min => PartialColumn::Combined(Combine::Min),
         Column::Max => PartialColumn::Combined(Combine::Max),
@@ -60,30 +61,37 @@ impl ClusterReader {
         Ok(summary)
     }
 
-    pub(crate) async fn partial_rows(&self, target: &Target, shape: &Shape) -> Fetched<Vec<Row>> {
+    pub(crate) async fn partial_results(&self, target: &Target, shape: &Shape) -> Fetched<Partials> {
         let begun = Instant::now();
         let request = self.fragment_request(target, Output::Items, None);
         let mut summary = Summary::default();
-        let mut rows = Vec::new();
-        if let Shape::Aggregate | Shape::Exists = shape {
+        let partials = if let Shape::Aggregate | Shape::Exists = shape {
+            let mut rows = Vec::new();
             let add = |_, part: FragmentPart| {
                 rows.extend((!part.values.is_empty()).then(|| vec![part.values]));
                 Ok(())
             };
             summary = self.each_part(target, FragmentRequest { aggregate: true, ..request }, add).await?;
+            Partials::InMemory(rows)
         } else {
             let columns = if let Shape::Columns(columns) = shape { &columns[..] } else { &[Column::Listed] };
             let request = FragmentRequest { sort_keys: columns.len(), names_in_tuples: true, ..request };
             let merge = Merge::new(self.start(target, request).await?, self.error_mapper(&target.request));
             let memory = self.coordinator.queries().reservation();
             let columns: Vec<PartialColumn> = columns.iter().copied().map(partial_column).collect();
-            rows = match shape {
-                Shape::Distinct => merge.partial_results(true, &memory, &mut summary).await?,
-                _ => merge.partial_groups(&columns, self.scope.current, &memory, &mut summary).await?,
-            };
-        }
-        self.record(target, Work::Aggregate, Summary { items: rows.len() as u64, ..summary }, begun);
-        Ok(rows)
+            let grouping =
+                Grouping { columns: &columns, current: self.scope.current, space: self.coordinator.spill_space() };
+            match shape {
+                Shape::Distinct => Partials::InMemory(merge.distinct_values(&memory, &mut summary).await?),
+                _ => merge.partial_groups(grouping, &memory, &mut summary).await?,
+            }
+        };
+        let items = match &partials {
+            Partials::InMemory(rows) => rows.len() as u64,
+            Partials::Spilled(_) => summary.shards.iter().map(|(_, shard)| shard.items).sum(),
+        };
+        self.record(target, Work::Aggregate, Summary { items, ..summary }, begun);
+        Ok(partials)
     }
 
     /// The tuples of a fragment in document order, with their keys and the number of their items.

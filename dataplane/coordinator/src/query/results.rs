@@ -6,18 +6,21 @@
 //!  shard C ─┘                                     └─► all tuples, sorted by their keys ─► ResultSender
 //! ```
 //!
-//! Merging keeps one part of each shard in memory, and a slow reader makes the shards wait. A sort that exceeds its
-//! share of memory spills to disk.
+//! Merging keeps one part of each shard in memory, and a slow reader makes the shards wait. A sort or a grouping that
+//! exceeds its share of memory spills to disk.
 
 use crate::coordinator::Coordinator;
 use crate::error::CoordinatorError;
 use crate::item_size;
-use crate::limits::{FETCHED_BYTES_MAX, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN};
+use crate::limits::{
+    FETCHED_BYTES_MAX, QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN,
+};
 use crate::memory_pool::MemoryReservation;
 use crate::query::batch::ItemBatch;
 use crate::query::evaluate::run_engine;
+use crate::query::group_spill::SpilledGroups;
 pub(crate) use crate::query::partial_groups::PartialColumn;
-use crate::query::partial_groups::{Partial, folded, size_of_tuple, sort_by_document};
+use crate::query::partial_groups::{Partial, check_size, folded, size_of_tuple, sort_by_document};
 use crate::query::request::{ResultPart, Summary};
 use crate::query::spill::{Order, Row, SpilledRows};
 use crate::running_queries::Sent;
@@ -27,7 +30,6 @@ use crate::spill_space::SpillSpace;
 use futures::StreamExt;
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::atomic::Moment;
-use phoenixmldb_xdm::budget::bytes_text;
 use phoenixmldb_xdm::{AtomicType, Str};
 use phoenixmldb_xquery::distribute::{SortKeys, Sorting};
 use std::collections::HashMap;
@@ -105,14 +107,6 @@ pub(crate) fn cut_off(shard: ShardId) -> CoordinatorError {
     CoordinatorError::ShardUnavailable { shard, tried: "the shard's result stream was interrupted".to_owned() }
 }
 
-fn check_size(what: &str, bytes: u64) -> Result<(), CoordinatorError> {
-    if bytes <= FETCHED_BYTES_MAX {
-        return Ok(());
-    }
-    let what = format!("the {what} of the query exceed the memory limit of {}", bytes_text(FETCHED_BYTES_MAX));
-    Err(CoordinatorError::QueryLimit { what })
-}
-
 /// The result of one shard.
 struct ShardResult {
     shard: ShardId,
@@ -165,32 +159,10 @@ impl Merge {
         Ok(least.and_then(|result| result.next.take()))
     }
 
-    /// Partial results in the order of their documents. With `is_distinct`, only the first of equal ones is kept. Error:
-    /// they exceed the memory of one query, or what is left of the memory of all queries.
-    pub(crate) async fn partial_results(
-        self,
-        is_distinct: bool,
-        memory: &MemoryReservation,
-        summary: &mut Summary,
-    ) -> Result<Vec<SortKeys>, CoordinatorError> {
-        self.partials(if is_distinct { Repeats::Dropped } else { Repeats::Kept }, memory, summary).await
-    }
-
-    /// Like [`Self::partial_results`], for partial groups. When memory runs short, those with identical keys are folded;
-    /// the caller still has to group the result.
-    pub(crate) async fn partial_groups(
-        self,
-        columns: &[PartialColumn],
-        current: Moment,
-        memory: &MemoryReservation,
-        summary: &mut Summary,
-    ) -> Result<Vec<SortKeys>, CoordinatorError> {
-        self.partials(Repeats::Folded { columns, current }, memory, summary).await
-    }
-
-    async fn partials(
+    /// The first of each value, in the order of the documents. Error: the values exceed the memory of one query, or what
+    /// is left of the memory of all queries.
+    pub(crate) async fn distinct_values(
         mut self,
-        repeats: Repeats<'_>,
         memory: &MemoryReservation,
         summary: &mut Summary,
     ) -> Result<Vec<SortKeys>, CoordinatorError> {
@@ -198,28 +170,46 @@ impl Merge {
         // Values that look the same are the same. The query finds out about the others.
         let mut places: HashMap<Vec<(AtomicType, Str)>, usize> = HashMap::new();
         let mut bytes: u64 = 0;
+        let mut number: u64 = 0;
+        while let Some(part) = self.next(summary).await? {
+            for partial in partials_of(part, &mut number) {
+                let values = partial.columns.iter().flatten().map(|value| (value.type_of(), value.to_str())).collect();
+                match places.entry(values) {
+                    Entry::Vacant(place) => {
+                        place.insert(found.len());
+                        bytes += partial.bytes();
+                        found.push(partial);
+                    }
+                    Entry::Occupied(place) if partial.document < found[*place.get()].document => {
+                        found[*place.get()] = partial;
+                    }
+                    Entry::Occupied(_) => {}
+                }
+            }
+            check_size("distinct values", bytes)?;
+            memory.resize(bytes)?;
+        }
+        Ok(in_document_order(found))
+    }
+
+    /// Partial groups, which the caller still has to group. When they outgrow their share of memory, those with identical
+    /// keys are folded. If that does not help, they are partitioned on disk.
+    pub(crate) async fn partial_groups(
+        mut self,
+        grouping: Grouping<'_>,
+        memory: &MemoryReservation,
+        summary: &mut Summary,
+    ) -> Result<Partials, CoordinatorError> {
+        let Grouping { columns, current, space } = grouping;
+        let space = space.filter(|_| columns.contains(&PartialColumn::Key));
+        let share = SORT_MEMORY_BYTES_MAX.min(memory.pool_bytes_max() / QUERY_MEMORY_PER_GROUP_BYTES);
+        let mut found: Vec<Partial> = Vec::new();
+        let mut spilled: Option<SpilledGroups> = None;
+        let mut bytes: u64 = 0;
         let mut folded_bytes: u64 = 0;
         let mut number: u64 = 0;
         while let Some(part) = self.next(summary).await? {
-            for Tuple { keys, document, .. } in part.tuples {
-                number += 1;
-                let document = if document.is_empty() { part.document.clone() } else { document };
-                if matches!(repeats, Repeats::Dropped) {
-                    let values = keys.iter().flatten().map(|value| (value.type_of(), value.to_str())).collect();
-                    match places.entry(values) {
-                        Entry::Vacant(place) => {
-                            place.insert(found.len());
-                        }
-                        Entry::Occupied(place) => {
-                            let first = &mut found[*place.get()];
-                            if document < first.document {
-                                (first.document, first.number) = (document, number);
-                            }
-                            continue;
-                        }
-                    }
-                }
-                let partial = Partial { document, number, columns: keys };
+            for partial in partials_of(part, &mut number) {
                 bytes += partial.bytes();
                 found.push(partial);
             }
@@ -227,20 +217,29 @@ impl Merge {
             // Folding only after some growth keeps its total cost linear.
             let is_due = match is_short {
                 true => bytes > folded_bytes + folded_bytes / 8,
-                false => bytes > SORT_MEMORY_BYTES_MAX.max(2 * folded_bytes),
+                false => bytes > share.max(2 * folded_bytes),
             };
-            if is_due && let Repeats::Folded { columns, current } = repeats {
+            if is_due {
                 let columns = columns.to_vec();
                 found = run_engine(move || folded(found, &columns, current)).await?;
-                folded_bytes = found.iter().map(Partial::bytes).sum();
-                bytes = folded_bytes;
+                bytes = found.iter().map(Partial::bytes).sum();
+                if let Some(space) = space.filter(|_| bytes > share / 2) {
+                    let groups = match spilled {
+                        Some(groups) => groups,
+                        None => SpilledGroups::new(space.create_file()?, grouping.columns.to_vec(), current),
+                    };
+                    spilled = Some(spill_groups(groups, std::mem::take(&mut found)).await?);
+                    bytes = 0;
+                }
+                folded_bytes = bytes;
             }
-            check_size("groups or distinct values", bytes)?;
+            check_size("groups", bytes)?;
             memory.resize(bytes)?;
         }
-        // Those of one document come from one shard, in their order.
-        sort_by_document(&mut found);
-        Ok(found.into_iter().map(|partial| partial.columns).collect())
+        Ok(match spilled {
+            Some(groups) => Partials::Spilled(Box::new(spill_groups(groups, found).await?)),
+            None => Partials::InMemory(in_document_order(found)),
+        })
     }
 
     /// Sorts the whole result and sends it. Errors: those of the sort keys, without a position; the result has too many
@@ -305,12 +304,38 @@ impl Merge {
     }
 }
 
-/// What becomes of partial results that look the same.
+/// How partial groups are folded, and where they can spill.
 #[derive(Clone, Copy)]
-enum Repeats<'a> {
-    Kept,
-    Dropped,
-    Folded { columns: &'a [PartialColumn], current: Moment },
+pub(crate) struct Grouping<'a> {
+    pub(crate) columns: &'a [PartialColumn],
+    pub(crate) current: Moment,
+    pub(crate) space: Option<&'a Arc<SpillSpace>>,
+}
+
+/// The partial results of all shards.
+pub(crate) enum Partials {
+    InMemory(Vec<SortKeys>),
+    Spilled(Box<SpilledGroups>),
+}
+
+/// The tuples of a part. `number` counts the tuples of all parts.
+fn partials_of(part: FragmentPart, number: &mut u64) -> impl Iterator<Item = Partial> {
+    let FragmentPart { tuples, document: first_document, .. } = part;
+    tuples.into_iter().map(move |Tuple { keys, document, .. }| {
+        *number += 1;
+        let document = if document.is_empty() { first_document.clone() } else { document };
+        Partial { document, number: *number, columns: keys }
+    })
+}
+
+fn in_document_order(mut partials: Vec<Partial>) -> Vec<SortKeys> {
+    // Those of one document come from one shard, in their order.
+    sort_by_document(&mut partials);
+    partials.into_iter().map(|partial| partial.columns).collect()
+}
+
+async fn spill_groups(mut groups: SpilledGroups, partials: Vec<Partial>) -> Result<SpilledGroups, CoordinatorError> {
+    run_engine(move || groups.add(partials).map(|()| groups)).await?
 }
 
 /// The rows of a sorted result that are in memory.
@@ -437,16 +462,35 @@ mod tests {
         assert_eq!(numbers, [12, 13, 14, 9, 10, 11, 6, 7, 8, 3, 4, 5, 0, 1, 2]);
     }
 
+    const COUNTED: [PartialColumn; 2] = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];
+
+    /// 5,000 partial groups with a count of 1, whose keys repeat after `keys`.
+    async fn groups(keys: i64, space: Option<&Arc<SpillSpace>>) -> Result<Partials, CoordinatorError> {
+        let group = |number: i64| Tuple {
+            keys: vec![vec![Atomic::integer(number % keys)], vec![Atomic::integer(1)]],
+            ..Tuple::default()
+        };
+        let part =
+            |at: i64| FragmentPart { tuples: (10 * at..10 * at + 10).map(group).collect(), ..Default::default() };
+        let memory = MemoryPool::new("queries", 100_000).reservation();
+        let grouping = Grouping { columns: &COUNTED, current: utc(0), space };
+        merge((0..500).map(part).collect()).partial_groups(grouping, &memory, &mut Summary::default()).await
+    }
+
     #[tokio::test]
     async fn repeated_groups_need_only_the_memory_of_distinct_ones() {
-        let group =
-            |key: i64| Tuple { keys: vec![vec![Atomic::integer(key)], vec![Atomic::integer(1)]], ..Tuple::default() };
-        let part = |_| FragmentPart { tuples: (0..10).map(group).collect(), ..FragmentPart::default() };
-        let memory = MemoryPool::new("queries", 20_000).reservation();
-        let columns = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];
-        let merge = merge((0..500).map(part).collect());
-        let groups = merge.partial_groups(&columns, utc(0), &memory, &mut Summary::default()).await.unwrap();
+        let Ok(Partials::InMemory(groups)) = groups(10, None).await else { panic!("ten groups fit into memory") };
         let total: f64 = groups.iter().flat_map(|columns| &columns[1]).filter_map(Atomic::to_double).sum();
         assert_eq!(total, 5_000.0);
+    }
+
+    #[tokio::test]
+    async fn groups_that_exceed_the_query_memory_are_partitioned_on_disk() {
+        assert!(matches!(groups(2_500, None).await, Err(CoordinatorError::Overloaded { .. })));
+        let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
+        let Ok(Partials::Spilled(spilled)) = groups(2_500, Some(&space)).await else { panic!("nothing was spilled") };
+        let groups = (0..crate::limits::GROUP_PARTITIONS_MAX).flat_map(|partition| spilled.load(partition).unwrap());
+        let counts: Vec<String> = groups.map(|columns| columns[1][0].to_str().to_string()).collect();
+        assert_eq!(counts, vec!["2"; 2_500]);
     }
 }

@@ -6,9 +6,11 @@
 //! little else.
 
 use crate::error::CoordinatorError;
-use crate::limits::{REPLAYED_STEPS_MAX, REPLAYS_MAX};
+use crate::limits::{GROUP_PARTITIONS_MAX, REPLAYED_STEPS_MAX, REPLAYS_MAX};
+use crate::query::group_spill::SpilledGroups;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::requests::{Target, is_static_error};
+use crate::query::results::Partials;
 use crate::query::selection::Selection;
 use crate::query::statistics::Work;
 use crate::shards::items::value_to_wire;
@@ -17,7 +19,7 @@ use parking_lot::Mutex;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Limit, Node};
 use phoenixmldb_xquery::Sources;
-use phoenixmldb_xquery::shards::{DocumentStream, RankedTuple, Row, Shape, ShardRequest, Shards};
+use phoenixmldb_xquery::shards::{DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What the engine has left to the query's task.
@@ -32,7 +34,9 @@ pub(crate) struct ClusterShards {
     pub(crate) reader: ClusterReader,
     pub(crate) handover: Mutex<Option<Handover>>,
     /// The answers for suspended evaluations.
-    answers: Mutex<Vec<(ShardRequest, Fetched<Vec<Row>>)>>,
+    answers: Mutex<Vec<(ShardRequest, Fetched<PartialResults>)>>,
+    /// Their partitions are numbered consecutively.
+    spilled: Mutex<Vec<SpilledGroups>>,
     pub(crate) may_deliver: AtomicBool,
 }
 
@@ -51,13 +55,31 @@ impl DocumentStream for Selection<'_> {
 
 impl ClusterShards {
     pub(crate) fn new(reader: ClusterReader) -> Self {
-        Self { reader, handover: Mutex::default(), answers: Mutex::default(), may_deliver: AtomicBool::new(true) }
+        Self {
+            reader,
+            handover: Mutex::default(),
+            answers: Mutex::default(),
+            spilled: Mutex::default(),
+            may_deliver: AtomicBool::new(true),
+        }
     }
 
     /// Gets the answer for the next replay.
     pub(crate) async fn answer(&self, target: Target, shape: &Shape) {
-        let rows = self.reader.partial_rows(&target, shape).await;
+        let rows = self.fetch_partial_results(&target, shape).await;
         self.answers.lock().push((target.request, rows));
+    }
+
+    async fn fetch_partial_results(&self, target: &Target, shape: &Shape) -> Fetched<PartialResults> {
+        Ok(match self.reader.partial_results(target, shape).await? {
+            Partials::InMemory(rows) => PartialResults::Rows(rows),
+            Partials::Spilled(groups) => {
+                let mut spilled = self.spilled.lock();
+                let first = spilled.len() * GROUP_PARTITIONS_MAX;
+                spilled.push(*groups);
+                PartialResults::Partitioned(first..first + GROUP_PARTITIONS_MAX)
+            }
+        })
     }
 
     fn wait<T>(&self, work: impl Future<Output = Fetched<T>>) -> Result<T> {
@@ -82,7 +104,12 @@ impl ClusterShards {
     }
 
     /// A shard cannot send a QName as a distinct value, and reports it like a sort key that has no order.
-    fn pushed_rows(&self, request: &ShardRequest, shape: &Shape, rows: Fetched<Vec<Row>>) -> Result<Option<Vec<Row>>> {
+    fn pushed_rows(
+        &self,
+        request: &ShardRequest,
+        shape: &Shape,
+        rows: Fetched<PartialResults>,
+    ) -> Result<Option<PartialResults>> {
         match rows {
             Err(CoordinatorError::Query { code, .. }) if *shape == Shape::Distinct && code == "XPTY0004" => Ok(None),
             rows => self.pushed(request, rows),
@@ -101,7 +128,7 @@ impl Shards for ClusterShards {
         Ok(Box::new(selection))
     }
 
-    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<Vec<Row>>> {
+    fn partial_results(&self, request: &ShardRequest, shape: &Shape, steps: u64) -> Result<Option<PartialResults>> {
         let (answer, replays) = {
             let answers = self.answers.lock();
             (answers.iter().find(|(known, _)| is_same(known, request)).map(|(_, rows)| rows.clone()), answers.len())
@@ -118,7 +145,12 @@ impl Shards for ClusterShards {
             *self.handover.lock() = Some(Handover::Aggregate { target, shape: shape.clone() });
             return Err(Limit::Cancelled.exceeded("the evaluation waits for the shards"));
         }
-        self.pushed_rows(request, shape, self.reader.runtime.block_on(self.reader.partial_rows(&target, shape)))
+        self.pushed_rows(request, shape, self.reader.runtime.block_on(self.fetch_partial_results(&target, shape)))
+    }
+
+    fn partition(&self, partition: usize) -> Result<Vec<Row>> {
+        let rows = self.spilled.lock()[partition / GROUP_PARTITIONS_MAX].load(partition % GROUP_PARTITIONS_MAX);
+        rows.map_err(|error| self.reader.query_error(error))
     }
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {

@@ -33,12 +33,12 @@ pub(super) struct Row {
     pub(super) items: Vec<ResultItem>,
 }
 
-fn damaged(error: impl ToString) -> CoordinatorError {
-    CoordinatorError::Internal { what: "reading the temporary file of a sort", reason: error.to_string() }
+pub(super) fn damaged(error: impl ToString) -> CoordinatorError {
+    CoordinatorError::Internal { what: "reading the temporary file of a query", reason: error.to_string() }
 }
 
-fn write_record(out: &mut Vec<u8>, keys: &SortKeys, items: &[ResultItem]) {
-    let mut writer = Writer::new().varint(keys.len() as u64);
+pub(super) fn write_keys(mut writer: Writer, keys: &SortKeys) -> Writer {
+    writer = writer.varint(keys.len() as u64);
     for key in keys {
         writer = writer.varint(key.len() as u64);
         for value in key {
@@ -48,6 +48,11 @@ fn write_record(out: &mut Vec<u8>, keys: &SortKeys, items: &[ResultItem]) {
             writer = writer.bytes(type_name.as_bytes()).bytes(lexical.as_bytes());
         }
     }
+    writer
+}
+
+fn write_record(out: &mut Vec<u8>, keys: &SortKeys, items: &[ResultItem]) {
+    let mut writer = write_keys(Writer::new(), keys);
     for ResultItem { text, kind, document } in items {
         writer = writer.bytes(text.as_bytes()).bytes(kind.as_bytes()).bytes(document.as_bytes());
     }
@@ -78,7 +83,7 @@ fn read_value(reader: &mut Reader<'_>) -> Result<Atomic, KvError> {
     value_from_wire(reader.text()?, reader.text()?).map_err(|error| KvError::damaged("sort key", error.to_string()))
 }
 
-fn read_keys(reader: &mut Reader<'_>) -> Result<SortKeys, KvError> {
+pub(super) fn read_keys(reader: &mut Reader<'_>) -> Result<SortKeys, KvError> {
     (0..reader.length()?).map(|_| (0..reader.length()?).map(|_| read_value(reader)).collect()).collect()
 }
 

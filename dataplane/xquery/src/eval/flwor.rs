@@ -6,6 +6,7 @@
 use super::Evaluator;
 use super::context::Env;
 use super::convert::mismatch;
+use super::group_partitions::partitions_of;
 use super::operators::small;
 use super::sorting;
 use crate::compile::operators::Mode;
@@ -128,23 +129,72 @@ impl Evaluator {
                 }
             }
             Clause::GroupBy { keys, others } => {
-                for group in self.grouped(before, keys, others, env)? {
-                    let (held, kept) = (self.dynamic.budget.held_bytes(), self.kept_bytes);
-                    for (slot, parts) in others.iter().zip(group.others) {
-                        env.slots[*slot] = self.concat(parts)?;
-                    }
-                    for (key, value) in keys.iter().zip(group.keys) {
-                        env.slots[key.slot] = value;
-                    }
-                    if !self.clauses(after, &mut counts, env, sink)? {
+                let mut grouping = Grouping { before, keys, others, after, counts };
+                let Some((slot, partitions)) = partitions_of(before, env) else {
+                    let groups = self.grouped(before, keys, others, env)?;
+                    return self.each_group(&mut grouping, groups, env, sink);
+                };
+                for partition in partitions {
+                    if !self.each_group_of_partition(&mut grouping, slot, partition, env, sink)? {
                         return Ok(false);
                     }
-                    self.end_tuple(held, kept);
                 }
             }
             _ => unreachable!("found as one of the two"),
         }
         Ok(true)
+    }
+
+    fn each_group(
+        &mut self,
+        grouping: &mut Grouping<'_>,
+        groups: Vec<Group>,
+        env: &mut Env,
+        sink: Sink<'_>,
+    ) -> Result<bool> {
+        for group in groups {
+            let (held, kept) = (self.dynamic.budget.held_bytes(), self.kept_bytes);
+            for (slot, parts) in grouping.others.iter().zip(group.others) {
+                env.slots[*slot] = self.concat(parts)?;
+            }
+            for (key, value) in grouping.keys.iter().zip(group.keys) {
+                env.slots[key.slot] = value;
+            }
+            if !self.clauses(grouping.after, &mut grouping.counts, env, sink)? {
+                return Ok(false);
+            }
+            self.end_tuple(held, kept);
+        }
+        Ok(true)
+    }
+
+    /// Loads a partition into `slot`, passes its groups on, and releases it.
+    fn each_group_of_partition(
+        &mut self,
+        grouping: &mut Grouping<'_>,
+        slot: Slot,
+        partition: usize,
+        env: &mut Env,
+        sink: Sink<'_>,
+    ) -> Result<bool> {
+        let budget = self.dynamic.budget.clone();
+        let (held, kept) = (budget.held_bytes(), self.kept_bytes);
+        env.slots[slot] = self.load_partition(partition)?;
+        let groups = self.grouped(grouping.before, grouping.keys, grouping.others, env)?;
+        env.slots[slot] = Sequence::Empty;
+        let all = groups.len() as u64;
+        let group_bytes = budget.held_bytes().saturating_sub(held) / all.max(1);
+        let mut passed: u64 = 0;
+        let goes_on = self.each_group(grouping, groups, env, &mut |this, env| {
+            passed += 1;
+            sink(this, env)
+        })?;
+        if self.kept_bytes == u64::MAX {
+            // A later `order by` keeps only the groups that have reached it.
+            budget.shrink_to(budget.held_bytes().saturating_sub(group_bytes * all.saturating_sub(passed)));
+        }
+        self.end_tuple(held, kept);
+        Ok(goes_on)
     }
 
     /// Gives back the memory of a tuple, except for the part that is in the result.
@@ -294,6 +344,16 @@ fn forget(clauses: &[Clause], env: &mut Env) {
             env.slots[*slot] = Sequence::Empty;
         }
     }
+}
+
+/// A `group by` clause among its neighbours.
+struct Grouping<'p> {
+    before: &'p [Clause],
+    keys: &'p [GroupKey],
+    others: &'p [Slot],
+    after: &'p [Clause],
+    /// The state of the `count` clauses in `after`.
+    counts: Vec<i64>,
 }
 
 /// The tuples with one grouping key.

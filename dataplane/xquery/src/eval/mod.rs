@@ -21,6 +21,7 @@ mod convert;
 mod errors;
 mod flwor;
 mod function;
+mod group_partitions;
 mod join_index;
 mod joins;
 mod key_table;

@@ -2,14 +2,14 @@
 
 use super::Evaluator;
 use super::context::Env;
+use super::group_partitions::{partitions_value, rows_as_arrays};
 use super::sorting::sorted_order;
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
 use crate::compile::plan::Plan;
-use crate::shards::{Column, RankedTuple, Row, Shape, ShardRequest};
+use crate::shards::{Column, PartialResults, RankedTuple, Row, Shape, ShardRequest};
 use hashbrown::{HashMap, HashSet};
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::function::Array;
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, size};
 
 /// The positions that a page may use, counted from 0.
@@ -77,17 +77,16 @@ impl Evaluator {
     ) -> Result<Option<Sequence>> {
         let request = self.pushed_request(access, remote, env)?;
         let (Some(request), Some(shards)) = (request, self.dynamic.resolver.shards()) else { return Ok(None) };
-        let Some(rows) = shards.partial_results(&request, shape, self.dynamic.budget.spent())? else { return Ok(None) };
-        self.charge(rows.len())?;
-        self.hold(rows.iter().flatten().flatten().map(|value| size::ITEM_BYTES + size::of_atomic(value)).sum())?;
-        let sequence = |values: Vec<Atomic>| values.into_iter().map(Item::Atomic).collect::<Sequence>();
+        let rows = match shards.partial_results(&request, shape, self.dynamic.budget.spent())? {
+            Some(PartialResults::Rows(rows)) => rows,
+            Some(PartialResults::Partitioned(partitions)) => return Ok(Some(partitions_value(partitions))),
+            None => return Ok(None),
+        };
+        self.hold_rows(&rows)?;
         Ok(Some(match shape {
-            Shape::Columns(columns) => {
-                let array = |row: Row| Item::Function(Array::new(row.into_iter().map(sequence).collect()).into());
-                merge_groups(rows, columns).into_iter().map(array).collect()
-            }
+            Shape::Columns(columns) => rows_as_arrays(merge_groups(rows, columns)),
             Shape::Aggregate | Shape::Exists | Shape::Distinct => {
-                sequence(rows.into_iter().flatten().flatten().collect())
+                rows.into_iter().flatten().flatten().map(Item::Atomic).collect()
             }
         }))
     }
