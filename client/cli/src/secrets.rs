@@ -4,26 +4,20 @@
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use phoenixmldb_usage::only_line;
-use std::io::{IsTerminal, Read};
+use phoenixmldb_usage::read_secret;
+use std::io::IsTerminal;
 use std::path::Path;
-
-/// Longest file with a secret, in bytes: a larger one is another file.
-const SECRET_BYTES_MAX: u64 = 4_096;
 
 /// Reads a secret from a file; `-` stands for standard input. `flag` is what named the file, for errors.
 pub(crate) fn read(flag: &str, path: &Path) -> Result<String, CliError> {
-    let mut bytes = Vec::new();
-    let read = if path == Path::new("-") {
-        std::io::stdin().lock().take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes)
+    let line = if path == Path::new("-") {
+        read_secret(std::io::stdin().lock())
     } else {
-        fs_err::File::open(path).and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes))
+        fs_err::File::open(path).and_then(read_secret)
     };
-    read.map_err(|error| {
+    let line = line.map_err(|error| {
         CliError::usage(format!("{flag}: {error}")).next("specify a file that contains only the secret")
     })?;
-    let text = String::from_utf8(bytes).ok().filter(|text| text.len() as u64 <= SECRET_BYTES_MAX);
-    let line = text.as_deref().and_then(only_line).map(str::to_owned);
     line.ok_or_else(|| {
         let why = format!("{flag}: {} must contain exactly one line of text", path.display());
         CliError::usage(why).next("printf '%s' 'the secret' > FILE")

@@ -15,7 +15,7 @@ mod manual;
 mod secret;
 
 pub use completion::{Completion, Shell, completion_script};
-pub use secret::only_line;
+pub use secret::read_secret;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};

@@ -1,8 +1,20 @@
 //! The format of a file that contains a password or an API key.
 
+use std::io::{self, Read};
+
+/// Longest file with a secret, in bytes: a larger one is some other file.
+const SECRET_BYTES_MAX: u64 = 4_096;
+
+/// Reads a secret. `None`: the input is not exactly one line of text.
+pub fn read_secret(input: impl Read) -> io::Result<Option<String>> {
+    let mut bytes = Vec::new();
+    input.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    let text = String::from_utf8(bytes).ok().filter(|text| text.len() as u64 <= SECRET_BYTES_MAX);
+    Ok(text.as_deref().and_then(only_line).map(str::to_owned))
+}
+
 /// The only line of a text, without its line ending or a byte order mark.
-#[must_use]
-pub fn only_line(text: &str) -> Option<&str> {
+fn only_line(text: &str) -> Option<&str> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let line = text.strip_suffix('\n').unwrap_or(text);
     let line = line.strip_suffix('\r').unwrap_or(line);

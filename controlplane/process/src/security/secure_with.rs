@@ -16,8 +16,7 @@ use phoenixmldb_proto::admin::SetSecurityLevelRequest;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_types::access::Hidden;
 use phoenixmldb_types::{ClusterMap, Code, SecurityLevel};
-use phoenixmldb_usage::only_line;
-use std::io::Read;
+use phoenixmldb_usage::read_secret;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -42,11 +41,9 @@ fn read_password(path: &Path) -> Result<Hidden, String> {
     if file.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
         tracing::warn!("{0} is readable by every user of this machine; run: chmod 600 {0}", path.display());
     }
-    let mut text = String::new();
-    let limit = 2 * password::PASSWORD_BYTES_MAX as u64;
-    file.take(limit).read_to_string(&mut text).map_err(|error| error.to_string())?;
-    let line = only_line(&text).ok_or("the file must contain exactly one line of text")?;
-    password::hash(line).map(Hidden).map_err(|error| error.to_string())
+    let line = read_secret(file).map_err(|error| error.to_string())?;
+    let line = line.ok_or("the file must contain exactly one line of text")?;
+    password::hash(&line).map(Hidden).map_err(|error| error.to_string())
 }
 
 /// What the cluster must wait for before it requires mutual TLS. A node that registered later would need a join token.
