@@ -93,6 +93,13 @@ impl DocumentService for Node {
         self.hear(Asked::Put(put.into_inner()))
     }
 
+    async fn restore_documents(
+        &self,
+        _: Request<PutDocumentsRequest>,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
+        unused()
+    }
+
     async fn put_documents(&self, _: Request<PutDocumentsRequest>) -> Result<Response<PutDocumentsResponse>, Status> {
         unused()
     }

@@ -66,9 +66,20 @@ impl Client {
     ///
     /// Errors: [`ClientError::Options`], which identifies the invalid field.
     pub fn new(options: ClusterClientOptions) -> Result<Self, ClientError> {
+        Self::with_multiplexing(options, true)
+    }
+
+    /// Like [`Client::new`], but every request is a gRPC call of its own instead of sharing a stream with others. This is
+    /// slower, and lets a proxy see and balance each request.
+    pub fn without_multiplexing(options: ClusterClientOptions) -> Result<Self, ClientError> {
+        Self::with_multiplexing(options, false)
+    }
+
+    fn with_multiplexing(options: ClusterClientOptions, multiplexes: bool) -> Result<Self, ClientError> {
         options.check().map_err(ClientError::Options)?;
         let connector = options.tls.as_ref().map(connector).transpose().map_err(ClientError::Options)?;
-        let (pool, session, leaders) = (Pool::new(&options, connector), Session::random(), LeaderCache::default());
+        let (pool, session, leaders) =
+            (Pool::new(&options, connector, multiplexes), Session::random(), LeaderCache::default());
         Ok(Self { inner: Arc::new(Inner { options, pool, session, leaders }) })
     }
 

@@ -181,9 +181,10 @@ impl Client {
     }
 
     /// The leader of the document's shard, if the options send reads to leaders.
-    pub(crate) fn reader_of(&self, container: &str, name: &str) -> Option<Arc<str>> {
+    pub(crate) fn reader_of(&self, container: &str, name: &str, consistency: Consistency) -> Option<Arc<str>> {
         match self.options().load_balancing {
-            LoadBalancing::Leader => self.leader_of(container, name),
+            LoadBalancing::Auto if consistency == Consistency::Stale => None,
+            LoadBalancing::Auto | LoadBalancing::Leader => self.leader_of(container, name),
             LoadBalancing::RoundRobin | LoadBalancing::Random | LoadBalancing::Nearest => None,
         }
     }
@@ -274,6 +275,15 @@ impl Client {
         container: &str,
         documents: Vec<NewDocument>,
     ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
+        self.put_batch(container, documents, false).await
+    }
+
+    pub(crate) async fn put_batch(
+        &self,
+        container: &str,
+        documents: Vec<NewDocument>,
+        is_restore: bool,
+    ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
         let ticket = self.inner.session.begin();
         let document = |document: NewDocument| v1::NewDocument {
             name: document.name,
@@ -286,7 +296,15 @@ impl Client {
         let answer = self.run_write(None, |channel| {
             let write_id = Some(ticket.write_id());
             let request = self.request(PutDocumentsRequest { write_id, ..message.clone() });
-            async move { Ok(documents_client(channel).put_documents(request).await?.into_inner()) }
+            async move {
+                let mut client = documents_client(channel);
+                let answer = if is_restore {
+                    client.restore_documents(request).await
+                } else {
+                    client.put_documents(request).await
+                };
+                Ok(answer?.into_inner())
+            }
         });
         let result = |result: PutResult| match result.document {
             Some(document) => Ok(document),
@@ -386,7 +404,7 @@ impl Client {
             consistency: options.consistency.into(),
             shard_key: options.shard_key,
         };
-        let leader = self.reader_of(container, name);
+        let leader = self.reader_of(container, name, options.consistency);
         self.run(leader.as_deref(), |channel| {
             let request = self.request(message.clone());
             async move { Ok(documents_client(channel).document_exists(request).await?.into_inner()) }

@@ -8,7 +8,7 @@
 //!
 //! let client = Client::new(ClusterClientOptions {
 //!     nodes: vec!["node1:5432".into(), "node2:5432".into(), "node3:5432".into()],
-//!     load_balancing: LoadBalancing::RoundRobin,
+//!     load_balancing: LoadBalancing::Auto,
 //!     retry_policy: RetryPolicy { max_retries: 3, retry_delay: Duration::from_millis(100), exponential_backoff: true },
 //!     ..ClusterClientOptions::default()
 //! })?;
@@ -35,6 +35,7 @@
 //! | `encryption` | TLS connections |
 //! | `packed_items` | decoding of packed result items |
 //! | `pool` | the connection pool and load balancing |
+//! | `multiplex` | the stream that small calls share |
 //! | `leader_cache` | the cache of shard leaders |
 //! | `session` | sequence numbers for idempotent writes |
 //! | [`restore`] | storing the documents of a backup |
@@ -57,6 +58,7 @@ pub mod error;
 pub mod indexes;
 mod leader_cache;
 mod limits;
+mod multiplex;
 mod node_restore;
 pub mod options;
 mod packed_items;

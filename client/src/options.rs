@@ -9,7 +9,6 @@ use std::time::Duration;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LoadBalancing {
     /// Each node in turn.
-    #[default]
     RoundRobin,
     /// A random node.
     Random,
@@ -18,6 +17,9 @@ pub enum LoadBalancing {
     /// The leader of the document's shard, for reads as well as writes. Requests that do not address a single document
     /// go to the first node in the list.
     Leader,
+    /// The leader of the document's shard for strong reads, and each node in turn for everything else.
+    #[default]
+    Auto,
 }
 
 impl std::str::FromStr for LoadBalancing {
@@ -26,6 +28,7 @@ impl std::str::FromStr for LoadBalancing {
     fn from_str(text: &str) -> Result<Self, OptionsError> {
         match text.to_ascii_lowercase().as_str() {
             "roundrobin" | "round-robin" => Ok(Self::RoundRobin),
+            "auto" => Ok(Self::Auto),
             "random" => Ok(Self::Random),
             "nearest" => Ok(Self::Nearest),
             "leader" => Ok(Self::Leader),
@@ -127,7 +130,7 @@ pub enum OptionsError {
         rule: &'static str,
     },
     /// A string does not name a [`LoadBalancing`] strategy.
-    #[error("unknown load balancing strategy {given:?}: expected one of RoundRobin, Random, Nearest, Leader")]
+    #[error("unknown load balancing strategy {given:?}: expected one of Auto, RoundRobin, Random, Nearest, Leader")]
     Strategy {
         /// The invalid string.
         given: String,

@@ -5,6 +5,7 @@
 //! has never answered, is left out longer after each failure: behind a port mapping its address does not work here.
 
 use crate::encryption;
+use crate::multiplex::Multiplexed;
 use crate::options::{ClusterClientOptions, LoadBalancing};
 use crate::sign_in::{Channel, Credentials, Login};
 use parking_lot::Mutex;
@@ -71,11 +72,13 @@ pub(crate) struct Pool {
     connector: Option<Connector>,
     credentials: Option<Credentials>,
     allows_plain_passwords: bool,
+    multiplexes: bool,
 }
 
 impl Pool {
-    pub(crate) fn new(options: &ClusterClientOptions, connector: Option<Connector>) -> Self {
+    pub(crate) fn new(options: &ClusterClientOptions, connector: Option<Connector>, multiplexes: bool) -> Self {
         let pool = Self {
+            multiplexes,
             nodes: Mutex::new(Vec::new()),
             picks: AtomicUsize::new(0),
             is_outdated: AtomicBool::new(true),
@@ -123,8 +126,8 @@ impl Pool {
                 .max_frame_size(STREAM_WINDOW_BYTES)
                 .initial_stream_window_size(STREAM_WINDOW_BYTES)
                 .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-            let channel = encryption::channel(&endpoint, self.connector.as_ref());
-            let probe_channel = encryption::channel(&endpoint, self.connector.as_ref());
+            let channel = Multiplexed::new(encryption::channel(&endpoint, self.connector.as_ref()), self.multiplexes);
+            let probe_channel = Multiplexed::new(encryption::channel(&endpoint, self.connector.as_ref()), false);
             let probe_channel = Login::new(self.credentials.as_ref(), &address, may_send).on(probe_channel);
             nodes.push(Node {
                 address,
@@ -200,7 +203,9 @@ impl Pool {
                 return longest_ago.expect("options are checked: at least one node");
             }
             match self.strategy {
-                LoadBalancing::RoundRobin => candidates[self.picks.fetch_add(1, Ordering::Relaxed) % candidates.len()],
+                LoadBalancing::Auto | LoadBalancing::RoundRobin => {
+                    candidates[self.picks.fetch_add(1, Ordering::Relaxed) % candidates.len()]
+                }
                 LoadBalancing::Random => candidates[rand::rng().random_range(0..candidates.len())],
                 LoadBalancing::Leader => candidates[0],
                 LoadBalancing::Nearest => {
@@ -263,7 +268,7 @@ mod tests {
 
     fn pool(strategy: LoadBalancing) -> Pool {
         let nodes = ["a:1", "b:1", "c:1"].map(str::to_owned).to_vec();
-        Pool::new(&ClusterClientOptions { nodes, load_balancing: strategy, ..Default::default() }, None)
+        Pool::new(&ClusterClientOptions { nodes, load_balancing: strategy, ..Default::default() }, None, false)
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,11 +1,12 @@
 //! Requests that restore a backup. They need the `container` permission on the containers that they name.
 
-use crate::documents::PutOptions;
+use crate::documents::{NewDocument, PutOptions};
 use crate::leader_cache::cluster;
 use crate::{Client, ClientError};
 use bytes::Bytes;
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::MarkRestoreRequest;
-use phoenixmldb_proto::v1::{PutDocumentRequest, PutDocumentResponse};
+use phoenixmldb_proto::v1::{DocumentInfo, PutDocumentRequest, PutDocumentResponse};
 use std::io;
 use tokio::io::AsyncRead;
 
@@ -25,6 +26,19 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         self.put_content(verbatim(container, name, options), content.into()).await
+    }
+
+    /// Like [`Client::put_documents`], but stores content as [`Client::restore_document`] does, and replaces no document. If
+    /// a document exists, the others on its shard fail with `DOCUMENT_EXISTS` too.
+    ///
+    /// Additional errors: `INVALID_ARGUMENT` if the container has a shard key path; `UNSUPPORTED` if the node runs an
+    /// earlier release.
+    pub async fn restore_documents(
+        &self,
+        container: &str,
+        documents: Vec<NewDocument>,
+    ) -> Result<Vec<Result<DocumentInfo, PublicError>>, ClientError> {
+        self.put_batch(container, documents, true).await
     }
 
     /// Like [`Client::restore_document`], but streams the content as in [`Client::put_document_from`].

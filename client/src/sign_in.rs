@@ -1,5 +1,6 @@
 //! How a client says who it is: a header that goes along with every call.
 
+use crate::multiplex::Multiplexed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use phoenixmldb_proto::PublicError;
@@ -36,7 +37,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// A connection to a node, on which every call signs in.
-pub(crate) type Channel = InterceptedService<tonic::transport::Channel, Login>;
+pub(crate) type Channel = InterceptedService<Multiplexed, Login>;
 
 /// Adds the header of a login to each call.
 #[derive(Clone, Debug)]
@@ -79,7 +80,7 @@ impl Login {
         }
     }
 
-    pub(crate) fn on(self, channel: tonic::transport::Channel) -> Channel {
+    pub(crate) fn on(self, channel: Multiplexed) -> Channel {
         InterceptedService::new(channel, self)
     }
 

@@ -212,7 +212,7 @@ impl Client {
         bytes_max: usize,
     ) -> Result<Option<GetDocumentResponse>, ClientError> {
         let message = get_request(container, name, options);
-        let leader = self.reader_of(container, name);
+        let leader = self.reader_of(container, name, message.consistency());
         self.run(leader.as_deref(), |channel| {
             let request = self.request(message.clone());
             async move {

@@ -13,6 +13,7 @@
 //! | [`problem`] | errors as an HTTP problem document |
 //! | [`call_outcome`] | whether a failed call may have been carried out |
 //! | [`deadline`] | how long a caller waits |
+//! | [`multiplex`] | the calls that can share a stream |
 //! | `json` | 64-bit timestamps in JSON |
 
 /// `phoenixmldb.v1`: the interface for applications.
@@ -45,6 +46,7 @@ pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 pub mod call_outcome;
 pub mod deadline;
 mod json;
+pub mod multiplex;
 pub mod problem;
 pub mod status;
 

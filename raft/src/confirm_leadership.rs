@@ -8,10 +8,12 @@
 //! Another leader would need the vote of somebody in that majority, so none was elected before the question was sent.
 //! The question is a heartbeat as in `heartbeat.rs`, which voters answer without openraft. If no majority says yes,
 //! openraft's own confirmation finds out what has changed.
+//!
+//! A leader that holds a lease (`lease.rs`) need not ask, and asking renews the lease.
 
 use crate::error::GroupError;
 use crate::group::RaftGroup;
-use crate::heartbeat::{Heartbeat, groups_not_following};
+use crate::heartbeat::{Answer, Heartbeat, Sent, heartbeat_kind};
 use crate::limits::TRANSFER_ASK_MS;
 use crate::openraft_errors::raft_error;
 use crate::peer::Peer;
@@ -36,18 +38,18 @@ struct Claim {
 }
 
 impl RaftGroup {
-    /// Confirms leadership with a quorum after this call began, and waits until everything committed before is applied.
+    /// Confirms leadership by its lease, or with a quorum after this call began, and waits until everything committed before is applied.
     /// A read of the local state afterwards is linearizable. Readers that wait at the same time share the confirmation.
     ///
     /// Cancel safe. Errors: [`GroupError::NotLeader`], [`GroupError::NoQuorum`].
     #[boxed]
     pub async fn read_barrier(&self) -> Result<(), GroupError> {
+        if self.is_confirmed() {
+            return Ok(());
+        }
         self.reaches_quorum()?;
         if planted::on(Bug::ReadWithoutBarrier) {
             return self.leadership().map(drop).ok_or(GroupError::NotLeader { leader: self.leader() });
-        }
-        if self.leads_alone() {
-            return Ok(());
         }
         let limit = Duration::from_millis(self.timing().election_timeout_max_ms * 2);
         let group = self.clone();
@@ -55,17 +57,34 @@ impl RaftGroup {
             let group = group.clone();
             async move { group.confirm_leadership(limit).await }
         };
+        if let Some(commit_index) = self.unchallenged_commit_index() {
+            return self.wait_committed_applied(commit_index, Instant::now() + limit).await;
+        }
         self.barriers().wait(confirm).await
     }
 
-    /// Whether a read barrier has nothing to wait for: this leader is the only voter, and has applied all that is committed.
+    /// Whether a read barrier has nothing to wait for.
     #[must_use]
-    pub fn leads_alone(&self) -> bool {
-        self.claim().is_some_and(|Claim { term, voters, commit_index }| {
-            let applied = self.raft().metrics().borrow_watched().last_applied.map_or(0, |applied| applied.index);
-            let is_only_voter = voters.others.is_empty() && is_majority(&voters.sets, |id| *id == voters.own);
-            is_only_voter && self.log().vote().leader_id.term == term && applied >= commit_index
-        })
+    pub fn is_confirmed(&self) -> bool {
+        self.unchallenged_commit_index().is_some_and(|commit_index| self.applied() >= commit_index)
+    }
+
+    /// The commit index, if no other replica can have been elected: this leader is the only voter, or holds a lease.
+    pub(crate) fn unchallenged_commit_index(&self) -> Option<u64> {
+        let metrics = self.raft_metrics().borrow_watched();
+        let (own, term) = (self.own().raft_id, metrics.current_term);
+        let has_all = metrics.last_applied.is_some_and(|applied| applied.leader_id.term == term);
+        let is_transferring = self.is_transferring(term) && !planted::on(Bug::ReadAfterTransfer);
+        if metrics.state != ServerState::Leader || !has_all || self.has_ended() || is_transferring {
+            return None;
+        }
+        let sets = metrics.membership_config.get_joint_config();
+        let policy = self.lease_policy();
+        let is_unchallenged = is_majority(sets, |id| *id == own)
+            || policy.uses_leases(self.timing()) && self.lease().is_held(policy.now(), term, own, sets);
+        // Read last: a vote that was no longer pending at the check of the lease is stored by now.
+        let is_current = self.log().vote().leader_id.term == term;
+        (is_unchallenged && is_current).then(|| metrics.local_committed.map_or(0, |committed| committed.index))
     }
 
     async fn confirm_leadership(&self, limit: Duration) -> Result<(), GroupError> {
@@ -106,7 +125,7 @@ impl RaftGroup {
         let period = Duration::from_millis(2 * self.timing().heartbeat_ms);
         let answers: FuturesUnordered<_> = (others.iter())
             .map(|peer| async move {
-                let answer = repeat_until_answered(period, || self.ask_voter(peer, question.clone()));
+                let answer = repeat_until_answered(period, || self.ask_voter(peer, claim.term, question.clone()));
                 (peer.raft_id, answer.await)
             })
             .collect();
@@ -132,17 +151,15 @@ impl RaftGroup {
     }
 
     /// Whether a voter follows this leader; `None` if no answer came.
-    async fn ask_voter(&self, peer: &Peer, question: Bytes) -> Option<bool> {
-        let sent = self.contact().now();
-        let answer = self.transport().call(peer, Lane::Urgent, self.id(), Kind::Heartbeat, question).await;
-        match answer.map(|body| groups_not_following(&body)) {
-            Ok(Ok(groups)) if groups.is_empty() => {
-                self.contact().answered(peer.raft_id, sent);
-                Some(true)
-            }
+    async fn ask_voter(&self, peer: &Peer, term: u64, question: Bytes) -> Option<bool> {
+        let sent = Sent { runtime_time: self.contact().now(), lease_time: self.lease_policy().now() };
+        let kind = heartbeat_kind(self.lease_policy());
+        let answer = self.transport().call(peer, Lane::Urgent, self.id(), kind, question).await;
+        match answer.map(|body| Answer::decode(kind, &body)) {
+            Ok(Ok(answer)) => Some(answer.record(self, term, peer.raft_id, sent)),
             Err(TransportError::Unreachable { .. }) => None,
-            // The voter has another leader, none yet, or runs a release that knows heartbeats of single groups only.
-            Ok(_) | Err(TransportError::Refused { .. }) => Some(false),
+            // The voter runs a release that knows heartbeats of single groups only.
+            Ok(Err(_)) | Err(TransportError::Refused { .. }) => Some(false),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::quorum::{Voters, count_votes};
 use crate::runtime::Runtime;
+use crate::timing::Timing;
 use crate::transport::{Kind, Lane};
 use crate::type_config::{C, Vote, decode, encode};
 use futures::stream::FuturesUnordered;
@@ -32,16 +33,15 @@ impl RaftGroup {
     /// The voters, if this replica is one of them and does not lead. It counts as a voter by the newest members and
     /// also by the last committed ones, because the newest may never be committed.
     fn voters_to_ask(&self) -> Option<Voters> {
-        let metrics = self.raft().server_metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = self.server_metrics().borrow_watched();
+        if !matches!(metrics.state, ServerState::Follower | ServerState::Candidate | ServerState::Learner) {
+            return None;
+        }
         let own = self.own().raft_id;
         let newest = &metrics.membership_config;
         let votes =
             [newest, &metrics.committed_membership_config].iter().any(|set| set.voter_ids().any(|id| id == own));
-        if !votes || !matches!(metrics.state, ServerState::Follower | ServerState::Candidate | ServerState::Learner) {
-            return None;
-        }
-        Some(Voters::new(own, newest))
+        votes.then(|| Voters::new(own, newest))
     }
 
     /// Whether this replica may start an election once it has lost its leader.
@@ -76,31 +76,36 @@ impl RaftGroup {
         let has_priority = (request.last_log_id, candidate) > (last, self.own().raft_id);
         let pre_vote = PreVote { candidate, has_priority };
         let grants = || self.campaign().grants(self.contact().now(), pre_vote, &sets, self.timing());
-        VoteResponse::new(vote, last, request.last_log_id >= last && !self.has_leader() && grants())
+        let is_free = !self.has_leader() && !self.lease().is_promised(self.lease_policy().now());
+        VoteResponse::new(vote, last, request.last_log_id >= last && is_free && grants())
     }
 }
 
 impl Groups {
-    /// Starts an election in a group whose leader has been silent for an election timeout. Called every tick, and never
-    /// waits.
-    pub(crate) fn check_leader(self: &Arc<Self>, group: &RaftGroup) {
+    /// Starts an election in a group whose leader has been silent for an election timeout. Never waits. Returns the time
+    /// until which the group needs no further check.
+    pub(crate) fn check_leader(self: &Arc<Self>, group: &RaftGroup, now: Duration, timing: Timing) -> Duration {
         let contact = group.contact();
-        if contact.heard_leader_within(group.timing().election_timeout_min_ms) {
-            return group.campaign().end();
+        let timeout = Duration::from_millis(timing.election_timeout_min_ms);
+        if let Some(deadline) = contact.heard_leader_at().map(|at| at + timeout).filter(|deadline| now < *deadline) {
+            group.campaign().end();
+            return deadline;
         }
         let Some(voters) = group.voters_to_ask().filter(|_| group.may_campaign()) else {
-            return group.campaign().end();
+            group.campaign().end();
+            return now + timeout;
         };
-        let (now, silent) = (contact.now(), Duration::from_millis(contact.leader_silent_ms()));
+        let silent = Duration::from_millis(contact.leader_silent_ms());
         // Others go first while the disk here is slow or full. If all are, somebody has to lead.
         let turns = if self.disk().is_unfit() { UNFIT_DISK_TURNS } else { 1 };
         let draw_timeout = || group.draw_election_timeout() * turns;
-        match group.campaign().next_step(now, silent, &voters, group.timing(), draw_timeout) {
+        match group.campaign().next_step(now, silent, &voters, timing, draw_timeout) {
             NextStep::Wait => {}
             // The answers do not matter: the election is already running.
             NextStep::RepeatPreVote => drop(tokio::spawn(self.pre_vote(group, &voters))),
             NextStep::StartPreVote => drop(tokio::spawn(campaign(Arc::downgrade(self), group.id(), voters))),
         }
+        now
     }
 
     /// Asks the voters whether they would vote for the replica here. Returns those who would once they are a majority,
@@ -134,8 +139,12 @@ async fn campaign(groups: Weak<Groups>, id: GroupId, voters: Voters) {
     let agree = answers.await;
     let Some((group, _)) = open(&groups) else { return };
     // During the pre-vote a leader may have been elected, or this node may have resigned.
-    let may_campaign = !agree.is_empty() && group.may_campaign() && !group.has_leader();
+    let is_free = !group.has_leader() && !group.lease().is_promised(group.lease_policy().now());
+    let may_campaign = !agree.is_empty() && group.may_campaign() && is_free;
     if group.campaign().end_pre_vote(group.contact().now(), agree, may_campaign, group.timing()) {
+        if !group.lease().begin_election(group.lease_policy().now(), group.log().vote().leader_id.term) {
+            return group.campaign().end();
+        }
         group.contact().unfollow_before(u64::MAX);
         // An error means that the group has ended, and `supervisor.rs` notices that.
         drop(group.raft().trigger().elect(false).await);

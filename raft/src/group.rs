@@ -7,6 +7,8 @@ use crate::campaign::Campaign;
 use crate::disk_health::DiskHealth;
 use crate::error::GroupError;
 use crate::last_contact::LastContact;
+use crate::lease::Lease;
+use crate::lease_policy::LeasePolicy;
 use crate::limits::TRANSFER_TIMEOUT_MS;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
@@ -19,10 +21,13 @@ use crate::read_barrier::ReadBarriers;
 use crate::timing::Timing;
 use crate::transport::Transport;
 use crate::tuning::{SharedTuning, Tuning};
-use crate::type_config::Raft;
+use crate::type_config::{C, Raft};
+use crate::watermark::Watermark;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::RaftError;
+use openraft::metrics::{RaftMetrics, RaftServerMetrics};
+use openraft::type_config::alias::WatchReceiverOf;
 use parking_lot::Mutex;
 use phoenixmldb_types::{GroupId, boxed};
 use std::collections::BTreeMap;
@@ -46,6 +51,9 @@ struct Inner {
     id: GroupId,
     own: Peer,
     raft: Raft,
+    /// Kept, because subscribing anew costs more than the look at the metrics.
+    metrics: WatchReceiverOf<C, RaftMetrics<C>>,
+    server_metrics: WatchReceiverOf<C, RaftServerMetrics<C>>,
     log: LogStore,
     machine: Machine,
     meter: Arc<GroupMeter>,
@@ -56,6 +64,10 @@ struct Inner {
     transport: Arc<dyn Transport>,
     contact: Arc<LastContact>,
     campaign: Arc<Campaign>,
+    lease: Arc<Lease>,
+    lease_policy: Arc<LeasePolicy>,
+    /// Goes to the followers with the next heartbeat.
+    announcement: Mutex<Option<Watermark>>,
     closing: AtomicBool,
     /// openraft's core has ended, wanted or not. Its last metrics may still say that it leads.
     ended: AtomicBool,
@@ -80,6 +92,8 @@ impl RaftGroup {
             transport,
             contact,
             campaign,
+            lease,
+            lease_policy,
             tuning,
             ..
         } = network.clone();
@@ -88,6 +102,8 @@ impl RaftGroup {
             inner: Arc::new(Inner {
                 id,
                 own,
+                metrics: raft.metrics(),
+                server_metrics: raft.server_metrics(),
                 raft,
                 log,
                 machine,
@@ -99,6 +115,9 @@ impl RaftGroup {
                 transport,
                 contact,
                 campaign,
+                lease,
+                lease_policy,
+                announcement: Mutex::default(),
                 closing,
                 ended,
                 changing,
@@ -124,6 +143,48 @@ impl RaftGroup {
 
     pub(crate) fn raft(&self) -> &Raft {
         &self.inner.raft
+    }
+
+    pub(crate) fn raft_metrics(&self) -> &WatchReceiverOf<C, RaftMetrics<C>> {
+        &self.inner.metrics
+    }
+
+    pub(crate) fn server_metrics(&self) -> &WatchReceiverOf<C, RaftServerMetrics<C>> {
+        &self.inner.server_metrics
+    }
+
+    pub(crate) fn lease(&self) -> &Lease {
+        &self.inner.lease
+    }
+
+    pub(crate) fn lease_policy(&self) -> &LeasePolicy {
+        &self.inner.lease_policy
+    }
+
+    /// Tells this replica and its followers of a watermark, without a log entry.
+    pub fn announce(&self, watermark: Watermark) {
+        self.offer_watermark(watermark, self.contact().now());
+        *self.inner.announcement.lock() = Some(watermark);
+    }
+
+    pub(crate) fn offer_watermark(&self, watermark: Watermark, now: Duration) {
+        self.log().offer_watermark(watermark, self.applied(), now);
+    }
+
+    pub(crate) fn take_announcement(&self) -> Option<Watermark> {
+        self.inner.announcement.lock().take()
+    }
+
+    /// The value of the newest watermark that holds for the state of this replica; 0 if there is none.
+    #[must_use]
+    pub fn watermark(&self) -> u64 {
+        self.log().watermark(self.applied()).value
+    }
+
+    /// The last index that this replica has applied. Cheaper than [`RaftGroup::status`].
+    #[must_use]
+    pub fn applied(&self) -> u64 {
+        self.inner.metrics.borrow_watched().last_applied.as_ref().map_or(0, |log| log.index)
     }
 
     /// Appends share this lock, and the handover of a received snapshot to openraft takes it alone: see `inbound.rs`.
@@ -175,12 +236,13 @@ impl RaftGroup {
 
     /// Notes that another replica was told to take over. For the rest of this term openraft refuses every request.
     pub(crate) fn begin_transfer(&self, term: u64) {
+        self.lease().surrender(term);
         *self.inner.transfer.lock() = (term, self.contact().now());
     }
 
     /// Whether nobody has taken over in time. Then it is not true again for as long.
-    pub(crate) fn has_transfer_failed(&self) -> bool {
-        let (now, mut transfer) = (self.contact().now(), self.inner.transfer.lock());
+    pub(crate) fn has_transfer_failed(&self, now: Duration) -> bool {
+        let mut transfer = self.inner.transfer.lock();
         let limit = Duration::from_millis(TRANSFER_TIMEOUT_MS);
         let has_failed = transfer.0 > 0 && now.saturating_sub(transfer.1) > limit;
         if has_failed {
@@ -258,13 +320,14 @@ impl RaftGroup {
     /// still holds.
     #[must_use]
     pub fn leadership(&self) -> Option<LeaderToken> {
-        let leader = self.inner.raft.as_leader().ok()?;
-        let metrics = self.inner.raft.metrics();
-        // openraft takes a replica for the leader by its stored vote. A copy that was removed and came back may still
-        // have the vote by which it led, but it is no member, or does not lead again yet.
-        let metrics = metrics.borrow_watched();
-        let is_member = metrics.membership_config.membership().get_node(&self.own().raft_id).is_some();
-        (is_member && metrics.state == ServerState::Leader).then(|| LeaderToken { term: leader.term() })
+        let metrics = self.inner.metrics.borrow_watched();
+        let own = self.own().raft_id;
+        let is_elected = metrics.vote.committed && metrics.vote.leader_id.voted_for == own;
+        // A copy that was removed and came back may still have the vote by which it led, but it is no member, or does
+        // not lead again yet.
+        let is_member = || metrics.membership_config.membership().get_node(&own).is_some();
+        (is_elected && metrics.state == ServerState::Leader && is_member())
+            .then(|| LeaderToken { term: metrics.vote.leader_id.term })
     }
 
     /// Flushes the state and records its position. The log can be purged up to there.
@@ -277,7 +340,7 @@ impl RaftGroup {
     #[boxed]
     pub async fn shutdown(&self) {
         self.inner.closing.store(true, Ordering::Release);
-        self.inner.log.save_commit_index();
+        self.inner.log.save_before_exit();
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(group = %self.inner.id, %error, "the group did not stop cleanly");
         }

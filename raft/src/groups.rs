@@ -7,6 +7,8 @@ use crate::error::StateFault;
 use crate::group::RaftGroup;
 use crate::heartbeat;
 use crate::last_contact::LastContact;
+use crate::lease::{Lease, LeaseClock};
+use crate::lease_policy::LeasePolicy;
 use crate::limits::{
     APPEND_ENTRIES_MAX, COMMIT_NOTICE_MS_MAX, EMPTY_APPEND_MS_MAX, SNAPSHOT_TRANSFER_MS_MAX, SNAPSHOTS_ARRIVING_MAX,
     TICK_MS, VOTE_MS_MAX,
@@ -20,24 +22,29 @@ use crate::pace::Pace;
 use crate::peer::Peer;
 use crate::runtime_clock::RuntimeClock;
 use crate::supervisor::LogBounds;
-use crate::transport::Transport;
+use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::{SharedTuning, Tuning};
 use crate::type_config::{C, Raft};
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use openraft::error::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, boxed};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// openraft's lease of a leader, in milliseconds: a hundred years. `election.rs` finds out whether a leader is alive.
-const LEASE_MS: u64 = 100 * 365 * 86_400_000;
+const OPENRAFT_LEASE_MS: u64 = 100 * 365 * 86_400_000;
 
 /// Called once when a group cannot go on. The process should end with an error.
 pub type OnFatal = Arc<dyn Fn(GroupId, String) + Send + Sync>;
+
+/// Answers what other nodes send with [`Groups::request`]. The error says why the request is refused.
+pub type RequestHandler = Box<dyn Fn(GroupId, &[u8]) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 #[derive(Clone)]
 pub struct GroupsConfig {
@@ -55,6 +62,9 @@ pub struct GroupsConfig {
     /// Runs all Raft tasks. Nothing else should run there, because heartbeats must not wait.
     pub runtime: tokio::runtime::Handle,
     pub on_fatal: OnFatal,
+    /// Whether this process gives lease promises and relies on them, once [`Groups::use_lease_heartbeats`] was called.
+    pub allows_leases: bool,
+    pub lease_clock: LeaseClock,
 }
 
 pub struct Groups {
@@ -70,6 +80,11 @@ pub struct Groups {
     pub(crate) incoming_snapshots: Arc<tokio::sync::Semaphore>,
     rejected: AtomicU64,
     runtime_clock: Arc<RuntimeClock>,
+    lease_policy: Arc<LeasePolicy>,
+    request_handler: OnceLock<RequestHandler>,
+    /// The number of open groups, which share the memory for log tails.
+    open_count: Arc<AtomicU64>,
+    has_new_groups: AtomicBool,
     lateness: Histogram,
     disk: Arc<DiskHealth>,
     closed: tokio::sync::watch::Sender<bool>,
@@ -78,7 +93,13 @@ pub struct Groups {
 impl Groups {
     #[must_use]
     pub fn new(config: GroupsConfig, engine: Arc<dyn LogEngine>, transport: Arc<dyn Transport>) -> Arc<Self> {
+        let runtime_clock = Arc::<RuntimeClock>::default();
+        let lease_policy = LeasePolicy::new(config.lease_clock.clone(), runtime_clock.clone(), config.allows_leases);
         let groups = Arc::new(Self {
+            lease_policy: Arc::new(lease_policy),
+            request_handler: OnceLock::new(),
+            open_count: Arc::default(),
+            has_new_groups: AtomicBool::new(false),
             tuning: SharedTuning::new(config.tuning),
             pace: Arc::default(),
             config,
@@ -88,7 +109,7 @@ impl Groups {
             opening: tokio::sync::Mutex::default(),
             incoming_snapshots: Arc::new(tokio::sync::Semaphore::new(SNAPSHOTS_ARRIVING_MAX)),
             rejected: AtomicU64::new(0),
-            runtime_clock: Arc::default(),
+            runtime_clock,
             lateness: Histogram::default(),
             disk: Arc::default(),
             closed: tokio::sync::watch::Sender::new(false),
@@ -114,6 +135,30 @@ impl Groups {
         self.tuning.set(tuning);
     }
 
+    /// Sends heartbeats with watermarks and lease requests from now on. Call it once every node understands them.
+    pub fn use_lease_heartbeats(&self) {
+        self.lease_policy.set_understood();
+    }
+
+    pub(crate) fn lease_policy(&self) -> &LeasePolicy {
+        &self.lease_policy
+    }
+
+    /// Sets what answers [`Groups::request`] on this node. Only the first call has an effect.
+    pub fn handle_requests(&self, handler: RequestHandler) {
+        drop(self.request_handler.set(handler));
+    }
+
+    pub(crate) fn request_handler(&self) -> Option<&RequestHandler> {
+        self.request_handler.get()
+    }
+
+    /// Sends a small request to a peer over the stream that carries Raft's urgent frames, which is cheaper than a call of
+    /// its own. Cancel safe.
+    pub async fn request(&self, peer: &Peer, group: GroupId, body: Bytes) -> Result<Bytes, TransportError> {
+        self.transport.call(peer, Lane::Urgent, group, Kind::Request, body).await
+    }
+
     /// Opens a group with its stored log and the given state. If the group is open already, returns it.
     ///
     /// An error means that the log or the state cannot be read. The process should stop.
@@ -127,6 +172,7 @@ impl Groups {
         let meter = Arc::new(GroupMeter::default());
         let log = LogStore::open(self.engine.clone(), id, meter.clone()).map_err(|error| fault(&error))?;
         log.measure();
+        log.share_tail_memory(self.open_count.clone());
         let config = Arc::new(self.raft_config().validate().map_err(|error| fault(&error))?);
         let machine = Machine::open(state, meter.clone()).map_err(|error| fault(&error))?;
         let own_id = self.config.own.raft_id;
@@ -144,12 +190,16 @@ impl Groups {
             log: log.clone(),
             contact: Arc::new(LastContact::new(self.runtime_clock.clone())),
             campaign: Arc::default(),
+            lease: Arc::new(Lease::open(self.lease_policy.now(), log.vote().leader_id.term > 0)),
+            lease_policy: self.lease_policy.clone(),
         };
         let raft = self.start(config, network.clone(), log, machine.clone()).await.map_err(|error| fault(&error))?;
         let raft = raft.map_err(|error| fault(&error))?;
         machine.started();
         let group = RaftGroup::new(&network, self.config.own.clone(), raft, machine);
         self.open.write().insert(id, group.clone());
+        self.open_count.fetch_add(1, Ordering::Relaxed);
+        self.has_new_groups.store(true, Ordering::Relaxed);
         let (supervised, on_fatal) = (group.clone(), self.config.on_fatal.clone());
         let bounds = LogBounds { margin_entries: self.config.purge_margin_entries, bytes: self.config.log_bytes_max };
         self.config.runtime.spawn(async move {
@@ -185,7 +235,7 @@ impl Groups {
             enable_tick: false,
             heartbeat_interval: EMPTY_APPEND_MS_MAX,
             election_timeout_min: VOTE_MS_MAX,
-            election_timeout_max: LEASE_MS,
+            election_timeout_max: OPENRAFT_LEASE_MS,
             install_snapshot_timeout: SNAPSHOT_TRANSFER_MS_MAX,
             max_payload_entries: APPEND_ENTRIES_MAX,
             // `supervisor.rs` decides when a snapshot is due, and what is purged.
@@ -260,6 +310,16 @@ impl Groups {
         self.open.read().get(&id).cloned()
     }
 
+    /// Whether a group was opened since the last call.
+    pub(crate) fn take_new_groups(&self) -> bool {
+        self.has_new_groups.swap(false, Ordering::Relaxed)
+    }
+
+    /// Lets `visit` look groups up without cloning them. It must not wait, nor call [`Groups::get`].
+    pub(crate) fn with_open<T>(&self, visit: impl FnOnce(&BTreeMap<GroupId, RaftGroup>) -> T) -> T {
+        visit(&self.open.read())
+    }
+
     #[must_use]
     pub fn all(&self) -> Vec<RaftGroup> {
         self.open.read().values().cloned().collect()
@@ -291,6 +351,7 @@ impl Groups {
 
     async fn close(&self, id: GroupId) -> Option<RaftGroup> {
         let group = self.open.write().remove(&id)?;
+        self.open_count.fetch_sub(1, Ordering::Relaxed);
         group.shutdown().await;
         group.machine().close();
         Some(group)

@@ -7,25 +7,31 @@
 //! ```
 //!
 //! One heartbeat per group and follower would cost a busy machine more than its share of the cores, and late heartbeats
-//! cause elections. The same thread checks in each tick whether leaders are silent: `election.rs`.
+//! cause elections. The same thread checks whether leaders are silent: `election.rs`.
+//!
+//! Once every node understands it, a heartbeat also carries watermarks, and is answered with the promises of `lease.rs`.
 
 use crate::disk_health::DiskState;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::{end_failed_transfer, step_down};
-use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX};
+use crate::lease_policy::LeasePolicy;
+use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX, TIMER_SLACK_MS};
 use crate::meter::count;
 use crate::peer::Peer;
 use crate::priority::raise_priority;
+use crate::timing::Timing;
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::type_config::{decode, decode_more, encode};
+use crate::watermark::Watermark;
 use bytes::Bytes;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, boxed};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::{Builder, RuntimeFlavor};
@@ -53,9 +59,71 @@ impl DiskReport {
     }
 }
 
-/// Reads the answer to a heartbeat.
-pub(crate) fn groups_not_following(answer: &[u8]) -> std::io::Result<Vec<u32>> {
-    decode("heartbeat response", answer)
+/// The second part of a [`Kind::LeaseHeartbeat`].
+#[derive(Default, Serialize, Deserialize)]
+struct Announcements(Vec<(u32, Watermark)>);
+
+/// The answer to a [`Kind::LeaseHeartbeat`].
+#[derive(Serialize, Deserialize)]
+struct LeaseAnswer {
+    not_following: BTreeSet<u32>,
+    disk: DiskReport,
+    /// The groups that follow without a promise; `None` if the node gives no promises at all.
+    not_promised: Option<BTreeSet<u32>>,
+}
+
+/// What a peer has answered to a heartbeat of either kind.
+pub(crate) struct Answer {
+    not_following: BTreeSet<u32>,
+    disk: Option<DiskReport>,
+    not_promised: Option<BTreeSet<u32>>,
+}
+
+impl Answer {
+    pub(crate) fn decode(kind: Kind, body: &[u8]) -> std::io::Result<Self> {
+        if kind == Kind::LeaseHeartbeat {
+            let LeaseAnswer { not_following, disk, not_promised } = decode("heartbeat response", body)?;
+            let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
+            return Ok(Self { not_following, disk: Some(disk), not_promised });
+        }
+        let (not_following, disk) = decode_more("heartbeat response", body)?;
+        Ok(Self { not_following, disk, not_promised: planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new) })
+    }
+
+    /// Records the answer of `member` in a group that was led in `term`. Returns whether the member follows.
+    pub(crate) fn record(&self, group: &RaftGroup, term: u64, member: u64, sent: Sent) -> bool {
+        let id = group.id().0;
+        if let Some(disk) = &self.disk {
+            group.contact().disk_reported(member, disk.state());
+        }
+        if self.not_following.contains(&id) {
+            return false;
+        }
+        group.contact().answered(member, sent.runtime_time);
+        if self.not_promised.as_ref().is_some_and(|groups| !groups.contains(&id)) {
+            group.lease().receive(term, member, sent.lease_time);
+        }
+        true
+    }
+}
+
+/// When a heartbeat was sent, by both clocks.
+#[derive(Clone, Copy)]
+pub(crate) struct Sent {
+    pub(crate) runtime_time: Duration,
+    pub(crate) lease_time: Duration,
+}
+
+/// A heartbeat that is being put together for one peer.
+struct Outgoing {
+    peer: Peer,
+    heartbeat: Heartbeat,
+    announcements: Announcements,
+}
+
+/// The kind of heartbeat that every node understands.
+pub(crate) fn heartbeat_kind(policy: &LeasePolicy) -> Kind {
+    if policy.is_understood() { Kind::LeaseHeartbeat } else { Kind::Heartbeat }
 }
 
 /// Whether a leader sends heartbeats although no majority has answered for `quorum_age_ms`. Heartbeats keep followers
@@ -85,88 +153,133 @@ pub(crate) fn start(groups: &Arc<Groups>) {
     }
 }
 
+/// Wakes for each heartbeat, and in between only while a leader is overdue.
 async fn run(groups: Weak<Groups>) {
-    let (mut due, mut handing_over) = (Instant::now(), None::<JoinHandle<()>>);
+    let mut heartbeats_due = Instant::now();
+    let mut checks_due = Duration::ZERO;
+    let mut handing_over = None::<JoinHandle<()>>;
+    let mut pause = Duration::ZERO;
     loop {
-        let Some(tick_ms) = groups.upgrade().map(|groups| groups.tuning().timing.tick_ms()) else { return };
-        tokio::time::sleep(Duration::from_millis(tick_ms)).await;
+        tokio::time::sleep(pause).await;
         let Some(groups) = groups.upgrade() else { return };
-        let open = groups.all();
-        open.iter().for_each(|group| groups.check_leader(group));
-        for group in open.iter().filter(|group| group.has_transfer_failed()) {
-            tokio::spawn(end_failed_transfer(group.clone()));
+        let timing = groups.tuning().timing;
+        let now = groups.runtime_clock().now();
+        let period = Duration::from_millis(timing.heartbeat_ms);
+        if Instant::now() >= heartbeats_due {
+            heartbeats_due = Instant::now() + period.saturating_sub(Duration::from_millis(TIMER_SLACK_MS));
+            groups.send_heartbeats(timing);
+        }
+        // Checking early, together with a heartbeat, saves a wakeup.
+        if now + period > checks_due || groups.take_new_groups() {
+            checks_due = groups.check_leaders(now, timing);
         }
         let is_stalled = groups.disk().is_stalled(groups.engine().writing_for());
         if (is_stalled || groups.disk().is_full()) && handing_over.as_ref().is_none_or(JoinHandle::is_finished) {
-            handing_over = Some(tokio::spawn(step_down(open.clone())));
+            handing_over = Some(tokio::spawn(step_down(groups.all())));
         }
-        if Instant::now() >= due {
-            due =
-                Instant::now() + Duration::from_millis(groups.tuning().timing.heartbeat_ms.saturating_sub(tick_ms / 2));
-            groups.send_heartbeats(&open);
-            open.iter().for_each(|group| group.log().save_commit_index());
-        }
+        let until_check = checks_due.saturating_sub(now).max(Duration::from_millis(timing.tick_ms()));
+        pause = until_check.min(heartbeats_due.saturating_duration_since(Instant::now())).max(Duration::from_millis(1));
     }
 }
 
 impl RaftGroup {
-    /// The term in which this replica leads, and the members that get a heartbeat now.
-    fn heartbeat_targets(&self) -> Option<(u64, Vec<Peer>)> {
-        let metrics = self.raft().server_metrics();
-        let metrics = metrics.borrow_watched();
+    /// Adds this group to the heartbeats for its members, if this replica leads.
+    fn add_to(&self, heartbeats: &mut BTreeMap<u64, Outgoing>, now: Duration, timing: Timing) {
+        let metrics = self.server_metrics().borrow_watched();
         let (own, term, members) = (self.own().raft_id, metrics.vote.leader_id.term, &metrics.membership_config);
         let is_removed =
             || members.nodes().all(|(id, _)| *id != own) && metrics.committed_membership_config == *members;
         if metrics.state != ServerState::Leader || self.has_ended() || self.is_transferring(term) || is_removed() {
-            return None;
+            return;
         }
-        let quorum_age_ms = self.contact().quorum_age_ms(own, members.get_joint_config()).unwrap_or_default();
-        let others = members.nodes().filter(|(id, _)| **id != own);
-        may_send(quorum_age_ms, 2 * self.timing().election_timeout_max_ms)
-            .then(|| (term, others.map(|(id, peer)| Peer { raft_id: *id, ..peer.clone() }).collect()))
+        let quorum_age_ms = self.contact().quorum_age_at(now, own, members.get_joint_config()).unwrap_or_default();
+        if !may_send(quorum_age_ms, 2 * timing.election_timeout_max_ms) {
+            return;
+        }
+        let announcement = self.take_announcement().map(|watermark| (self.id().0, watermark));
+        for (id, peer) in members.nodes().filter(|(id, _)| **id != own) {
+            count(&self.meter().heartbeats_to(*id));
+            let outgoing = heartbeats.entry(*id).or_insert_with(|| Outgoing {
+                peer: Peer { raft_id: *id, ..peer.clone() },
+                heartbeat: Heartbeat { leader: own, led: Vec::new() },
+                announcements: Announcements::default(),
+            });
+            outgoing.heartbeat.led.push((self.id().0, term));
+            outgoing.announcements.0.extend(announcement);
+        }
+    }
+
+    /// Whether this replica has voted in no term after `term`. Otherwise that term's leader may already have been replaced.
+    fn may_confirm(&self, term: u64) -> bool {
+        self.log().vote().leader_id.term <= term
     }
 }
 
 impl Groups {
-    fn send_heartbeats(self: &Arc<Self>, open: &[RaftGroup]) {
+    /// Starts the elections that are due, and returns the time until which none can become due.
+    fn check_leaders(self: &Arc<Self>, now: Duration, timing: Timing) -> Duration {
+        let mut due = now + Duration::from_millis(timing.election_timeout_min_ms);
+        self.with_open(|open| {
+            for group in open.values() {
+                due = due.min(self.check_leader(group, now, timing));
+                group.log().save_commit_index();
+                if group.has_transfer_failed(now) {
+                    tokio::spawn(end_failed_transfer(group.clone()));
+                }
+            }
+        });
+        due
+    }
+
+    fn send_heartbeats(self: &Arc<Self>, timing: Timing) {
         // A stalled Raft runtime applies and replicates nothing, so others should take over its groups.
         if self.runtime_clock().stalled_for() > Duration::from_millis(RUNTIME_STALL_MS_MAX) {
             return;
         }
-        let mut heartbeats: BTreeMap<u64, (Peer, Vec<(u32, u64)>)> = BTreeMap::new();
-        for group in open {
-            let Some((term, followers)) = group.heartbeat_targets() else { continue };
-            for peer in followers {
-                count(&group.meter().heartbeats_to(peer.raft_id));
-                heartbeats.entry(peer.raft_id).or_insert_with(|| (peer, Vec::new())).1.push((group.id().0, term));
-            }
-        }
-        for (peer, led) in heartbeats.into_values() {
-            let heartbeat = Heartbeat { leader: self.config().own.raft_id, led };
-            tokio::spawn(send_heartbeat(
-                Arc::downgrade(self),
-                self.transport(),
-                peer,
-                heartbeat,
-                self.runtime_clock().now(),
-            ));
+        let sent = Sent { runtime_time: self.runtime_clock().now(), lease_time: self.lease_policy().now() };
+        let mut heartbeats = BTreeMap::new();
+        self.with_open(|open| open.values().for_each(|group| group.add_to(&mut heartbeats, sent.runtime_time, timing)));
+        let kind = heartbeat_kind(self.lease_policy());
+        for outgoing in heartbeats.into_values() {
+            tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), kind, outgoing, sent));
         }
     }
 
     /// Notes a heartbeat in the groups that follow its sender, and answers with the others. The error says why it
     /// cannot be read.
-    pub(crate) fn receive_heartbeat(&self, body: &[u8]) -> Result<Bytes, String> {
-        let Heartbeat { leader, led } = decode("heartbeat", body).map_err(|error| error.to_string())?;
-        let follows = |(id, term): &(u32, u64)| {
-            self.get(GroupId(*id)).is_some_and(|group| {
-                // Who has voted in a later term must not confirm this one. Its leader may already have been replaced.
-                let may_confirm = group.log().vote().leader_id.term <= *term;
-                may_confirm && group.contact().heartbeat_from(Leadership { term: *term, leader })
-            })
-        };
-        let not_following: Vec<u32> = led.iter().filter(|led| !follows(led)).map(|(id, _)| *id).collect();
+    pub(crate) fn receive_heartbeat(&self, kind: Kind, body: &[u8]) -> Result<Bytes, String> {
+        let decoded = decode_more::<Heartbeat, Announcements>("heartbeat", body).map_err(|error| error.to_string())?;
+        let (Heartbeat { leader, led }, announcements) = decoded;
+        let promises = kind == Kind::LeaseHeartbeat && self.lease_policy().uses_leases(self.tuning().timing);
+        let now = self.runtime_clock().now();
+        let lease_time = self.lease_policy().now();
+        let mut not_following = BTreeSet::new();
+        let mut not_promised = BTreeSet::new();
+        self.with_open(|open| {
+            for (id, term) in led {
+                let follows = |group: &&RaftGroup| {
+                    group.may_confirm(term) && group.contact().heartbeat_from(Leadership { term, leader }, now)
+                };
+                match open.get(&GroupId(id)).filter(follows) {
+                    None => drop(not_following.insert(id)),
+                    // A vote may have been completed between the first look at it and the promise.
+                    Some(group) if !promises || group.lease().promise(lease_time, term) && group.may_confirm(term) => {}
+                    Some(_) => drop(not_promised.insert(id)),
+                }
+            }
+            for (id, watermark) in announcements.unwrap_or_default().0 {
+                if let Some(group) = open.get(&GroupId(id)).filter(|_| !not_following.contains(&id)) {
+                    group.offer_watermark(watermark, now);
+                }
+            }
+        });
         let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
-        Ok(encode(&(not_following, disk)))
+        Ok(match kind {
+            Kind::LeaseHeartbeat => {
+                encode(&LeaseAnswer { not_following, disk, not_promised: promises.then_some(not_promised) })
+            }
+            _ => encode(&(not_following, disk)),
+        })
     }
 
     /// Whether a node responds within `limit`. The request is a heartbeat for no groups. It has no effect, does not share a
@@ -185,34 +298,34 @@ impl Groups {
 async fn send_heartbeat(
     groups: Weak<Groups>,
     transport: Arc<dyn Transport>,
-    peer: Peer,
-    heartbeat: Heartbeat,
-    sent: Duration,
+    kind: Kind,
+    outgoing: Outgoing,
+    sent: Sent,
 ) {
+    let Outgoing { peer, heartbeat, announcements } = outgoing;
     let Some(first) = heartbeat.led.first().map(|(id, _)| GroupId(*id)) else { return };
-    let answer = transport.call(&peer, Lane::Heartbeat, first, Kind::Heartbeat, encode(&heartbeat));
-    let answer = tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await;
-    let (not_following, disk) = match answer {
-        Ok(Ok(body)) => match decode_more::<Vec<u32>, DiskReport>("heartbeat response", &body) {
-            Ok(decoded) => decoded,
+    let body = if kind == Kind::LeaseHeartbeat { encode(&(&heartbeat, announcements)) } else { encode(&heartbeat) };
+    let answer = transport.call(&peer, Lane::Heartbeat, first, kind, body);
+    let answer = match tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await {
+        Ok(Ok(body)) => match Answer::decode(kind, &body) {
+            Ok(answer) => answer,
             Err(_) => return,
         },
         // The node runs an older release, which knows only openraft's heartbeats.
-        Ok(Err(TransportError::Refused { .. })) => (heartbeat.led.iter().map(|(id, _)| *id).collect(), None),
+        Ok(Err(TransportError::Refused { .. })) => {
+            Answer { not_following: heartbeat.led.iter().map(|(id, _)| *id).collect(), disk: None, not_promised: None }
+        }
         // The next heartbeat follows soon.
         Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
     };
-    for (id, _) in &heartbeat.led {
-        let Some(group) = groups.upgrade().and_then(|groups| groups.get(GroupId(*id))) else { continue };
-        if let Some(disk) = &disk {
-            group.contact().disk_reported(peer.raft_id, disk.state());
-        }
-        if !not_following.contains(id) {
-            group.contact().answered(peer.raft_id, sent);
-            continue;
-        }
-        let raft = group.raft().clone();
-        drop(group);
+    let Some(groups) = groups.upgrade() else { return };
+    let not_followed: Vec<_> = groups.with_open(|open| {
+        let led = heartbeat.led.iter().filter_map(|(id, term)| Some((open.get(&GroupId(*id))?, *term)));
+        let not_followed = led.filter(|(group, term)| !answer.record(group, *term, peer.raft_id, sent));
+        not_followed.map(|(group, _)| group.raft().clone()).collect()
+    });
+    drop(groups);
+    for raft in not_followed {
         // An error means that the group has ended, and `supervisor.rs` notices that.
         drop(raft.trigger().heartbeat().await);
     }

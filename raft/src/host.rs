@@ -26,6 +26,16 @@ impl DiskSpace {
     }
 }
 
+/// The time since the machine was booted. Unlike the monotonic clock, it includes the time for which it was suspended.
+#[must_use]
+pub fn boot_time() -> std::time::Duration {
+    #[cfg(target_os = "linux")]
+    let clock = rustix::time::ClockId::Boottime;
+    #[cfg(not(target_os = "linux"))]
+    let clock = rustix::time::ClockId::Monotonic;
+    rustix::time::clock_gettime(clock).try_into().unwrap_or_default()
+}
+
 /// The size of a RocksDB write buffer on this disk. It is small on a small disk, so that flushes and compactions fit
 /// into the space that a full node keeps free.
 #[must_use]

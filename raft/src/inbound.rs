@@ -41,8 +41,12 @@ impl Groups {
         body: &[u8],
     ) -> Result<Bytes, String> {
         self.check_recipient(cluster_id, to)?;
-        if kind == Kind::Heartbeat {
-            return self.receive_heartbeat(body);
+        if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat) {
+            return self.receive_heartbeat(kind, body);
+        }
+        if kind == Kind::Request {
+            let handler = self.request_handler().ok_or("this node handles no requests")?;
+            return handler(group, body).await;
         }
         if kind == Kind::TransferLeader && self.disk().is_unfit() {
             return Err("the node's disk is full or was recently slow".to_owned());
@@ -126,6 +130,8 @@ impl RaftGroup {
                 if !request.leadership_transfer && self.has_leader() {
                     return Err(HAS_LEADER.to_owned());
                 }
+                let ballot = self.lease().begin_vote(self.lease_policy().now(), request.leadership_transfer);
+                let _ballot = ballot.ok_or(HAS_LEADER)?;
                 // Without this openraft would refuse because of its lease, which never ends here.
                 request.leadership_transfer = true;
                 let term = request.vote.leader_id.term;
@@ -137,7 +143,9 @@ impl RaftGroup {
                 }
                 Ok(encode(&reply))
             }
-            Kind::Heartbeat => Err("heartbeats must be addressed to a node, not to a group".to_owned()),
+            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::Request => {
+                Err("this frame must be addressed to a node, not to a group".to_owned())
+            }
             Kind::TransferLeader => {
                 let request: TransferLeaderRequest<C> =
                     decode("transfer request", body).map_err(|error| text(&error))?;

@@ -5,7 +5,7 @@
 use crate::error::StateFault;
 use crate::group::RaftGroup;
 use crate::groups::{Groups, GroupsConfig};
-use crate::heartbeat::{Heartbeat, groups_not_following};
+use crate::heartbeat::Heartbeat;
 use crate::last_contact::Leadership;
 use crate::limits::SNAPSHOTS_ARRIVING_MAX;
 use crate::log_engine::{Done, LogEngine, LogHead, LogOp};
@@ -61,6 +61,8 @@ async fn follower(log: Arc<dyn LogEngine>) -> (Arc<Groups>, RaftGroup, Counter, 
     let fatal: Arc<Mutex<Vec<String>>> = Arc::default();
     let heard = fatal.clone();
     let config = GroupsConfig {
+        allows_leases: true,
+        lease_clock: crate::testing::runtime_lease_clock(),
         own: Peer { raft_id: 1, name: "node1".to_owned(), address: String::new() },
         cluster_id: "test".to_owned(),
         tuning: Tuning { max_log_entries: 20_000, ..Tuning::default() },
@@ -113,7 +115,8 @@ async fn a_replica_that_voted_later_confirms_no_older_leader() {
     let (groups, group, ..) = follower(Arc::new(MemoryLog::default())).await;
     assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=100, 50)).await));
     let heartbeat = encode(&Heartbeat { leader: 2, led: vec![(GROUP.0, 1)] });
-    let not_followed = || groups_not_following(&groups.receive_heartbeat(&heartbeat).unwrap()).unwrap();
+    let not_followed =
+        || decode::<Vec<u32>>("answer", &groups.receive_heartbeat(Kind::Heartbeat, &heartbeat).unwrap()).unwrap();
     assert!(not_followed().is_empty());
     let mut request = VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 100)));
     request.leadership_transfer = true;

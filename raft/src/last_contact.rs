@@ -58,8 +58,7 @@ impl LastContact {
     }
 
     /// Notes a heartbeat. Returns whether this replica follows its sender; others do not count.
-    pub(crate) fn heartbeat_from(&self, from: Leadership) -> bool {
-        let now = self.time.now();
+    pub(crate) fn heartbeat_from(&self, from: Leadership, now: Duration) -> bool {
         let mut state = self.state.lock();
         let follows = state.follows == Some(from);
         if follows {
@@ -84,6 +83,12 @@ impl LastContact {
     pub(crate) fn leader_silent_ms(&self) -> u64 {
         let now = self.time.now();
         ms(now.saturating_sub(self.state.lock().heard))
+    }
+
+    /// When the leader was last heard; `None` if this replica follows none.
+    pub(crate) fn heard_leader_at(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        state.follows.map(|_| state.heard)
     }
 
     pub(crate) fn heard_leader_within(&self, within_ms: u64) -> bool {
@@ -135,13 +140,14 @@ impl LastContact {
 
     /// Milliseconds since the requests were sent that a majority answered last; `None` if no majority ever did.
     pub(crate) fn quorum_age_ms(&self, own: u64, voters: &[BTreeSet<u64>]) -> Option<u64> {
-        let now = self.time.now();
+        self.quorum_age_at(self.time.now(), own, voters)
+    }
+
+    pub(crate) fn quorum_age_at(&self, now: Duration, own: u64, voters: &[BTreeSet<u64>]) -> Option<u64> {
         let state = self.state.lock();
         let sent = |id: &u64| if *id == own { Some(now) } else { state.answered.get(id).copied() };
-        let mut times: Vec<Duration> = voters.iter().flatten().filter_map(sent).collect();
-        times.sort_unstable();
         let since = |at: &Duration| is_majority(voters, |id| sent(id).is_some_and(|sent| sent >= *at));
-        times.into_iter().rev().find(since).map(|at| ms(now.saturating_sub(at)))
+        voters.iter().flatten().filter_map(sent).filter(since).max().map(|at| ms(now.saturating_sub(at)))
     }
 }
 
@@ -163,19 +169,19 @@ mod tests {
         let [first, second] = [(5, 1), (6, 2)].map(|(term, leader)| Leadership { term, leader });
         pass(&contact, 300).await;
         assert_eq!((contact.leader_silent_ms(), contact.heard_leader_within(1_000)), (300, false));
-        assert!(!contact.heartbeat_from(first), "it has accepted nothing of it yet");
+        assert!(!contact.heartbeat_from(first, contact.now()), "it has accepted nothing of it yet");
         contact.follow_leader(first);
         pass(&contact, 40).await;
         assert_eq!(
             (contact.leader_silent_ms(), contact.heard_leader_within(100), contact.heard_leader_within(40)),
             (40, true, false)
         );
-        assert!(contact.heartbeat_from(first) && !contact.heartbeat_from(second));
+        assert!(contact.heartbeat_from(first, contact.now()) && !contact.heartbeat_from(second, contact.now()));
         assert_eq!(contact.leader_silent_ms(), 0);
         contact.unfollow_before(5);
-        assert!(contact.heartbeat_from(first), "it was elected with that vote");
+        assert!(contact.heartbeat_from(first, contact.now()), "it was elected with that vote");
         contact.unfollow_before(6);
-        assert!(!contact.heartbeat_from(first) && !contact.heard_leader_within(1_000));
+        assert!(!contact.heartbeat_from(first, contact.now()) && !contact.heard_leader_within(1_000));
     }
 
     #[tokio::test(start_paused = true)]

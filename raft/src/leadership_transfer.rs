@@ -117,11 +117,16 @@ impl RaftGroup {
     /// Tells a voter to take over until this replica leads no more. It is told repeatedly, because it ignores the
     /// request while it lacks a part of the log.
     pub(crate) async fn transfer_to(&self, to: u64) -> Result<(), GroupError> {
-        if let Some(token) = self.leadership() {
-            self.begin_transfer(token.term);
-        }
+        let mut begun_in = None;
         let deadline = Instant::now() + Duration::from_millis(TRANSFER_TIMEOUT_MS);
         while Instant::now() < deadline {
+            // A transfer overrides promises, so it is confined to the term whose lease has been surrendered.
+            let Some(token) = self.leadership().filter(|token| begun_in.is_none_or(|term| term == token.term)) else {
+                return Ok(());
+            };
+            if begun_in.replace(token.term).is_none() {
+                self.begin_transfer(token.term);
+            }
             self.raft().trigger().transfer_leader(to).await.map_err(|fatal| stopped(&fatal))?;
             let again = Instant::now() + Duration::from_millis(TRANSFER_REPEAT_MS);
             while Instant::now() < again {

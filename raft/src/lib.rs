@@ -44,6 +44,8 @@
 //! | `disk_health` | a node with a slow disk lets others lead |
 //! | `quorum` | majorities, and how voters are asked |
 //! | `confirm_leadership`, `read_barrier` | proves leadership for strong reads; one proof for all that wait |
+//! | `lease`, `lease_policy` | when a leader needs no such proof |
+//! | `watermark` | a number that leaders announce with their heartbeats |
 //! | `leadership_transfer`, `resign` | another voter takes over; does that for all groups when a process stops |
 //! | `membership` | adds and removes members |
 //!
@@ -90,6 +92,8 @@ mod inbound_test;
 mod last_contact;
 mod leader_commit;
 mod leadership_transfer;
+mod lease;
+mod lease_policy;
 pub mod limits;
 mod log_budget;
 pub mod log_engine;
@@ -125,11 +129,13 @@ pub mod timing;
 pub mod transport;
 mod tuning;
 mod type_config;
+mod watermark;
 
 pub use addresses::Addresses;
 pub use error::{GroupError, StateFault};
 pub use group::{LeaderToken, RaftGroup};
-pub use groups::{Groups, GroupsConfig};
+pub use groups::{Groups, GroupsConfig, RequestHandler};
+pub use lease::LeaseClock;
 pub use log_budget::LogBudget;
 pub use log_engine::{LogEngine, LogMetrics, LogOp};
 pub use machine::{CommittedEntry, ReplicatedState, blocking, position_index};
@@ -142,3 +148,4 @@ pub use status::{GroupStatus, Role};
 pub use timing::Timing;
 pub use transport::{Transport, TransportError};
 pub use tuning::Tuning;
+pub use watermark::Watermark;

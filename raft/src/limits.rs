@@ -232,3 +232,25 @@ pub const STEP_DOWN_PAUSE_MS: u64 = 500;
 /// Smallest append before which a leader asks whether the follower has its entries already, in bytes: sending less costs
 /// no more than asking.
 pub const APPEND_PROBED_BYTES_MIN: usize = 16 << 10;
+
+/// Time for which a voter neither votes nor campaigns after a promise, in milliseconds: with the default timeouts, a
+/// follower that hears its leader refuses votes for as long anyway, so failover is no slower.
+pub const PROMISE_MS: u64 = 100;
+
+/// Time for which a leader relies on a promise, in milliseconds: allows clock rates to differ by 20%.
+pub const LEASE_MS: u64 = 80;
+
+/// Time between two saves of a group's watermark, in milliseconds: after a restart, stale reads are older by this much
+/// until the replica hears its leader.
+pub const WATERMARK_SAVE_MS: u64 = 10_000;
+
+/// Shortest time between two looks of the supervisor at a busy group's log, in milliseconds: snapshots and purges can
+/// wait that long, and a look after every entry would cost more than the entry.
+pub const SUPERVISOR_PAUSE_MS: u64 = 100;
+
+/// Groups whose log tails may all reach their full size, in groups: the default number of shards, the clock group and the
+/// control group. More groups share that memory.
+pub const FULL_TAILS_MAX: u64 = 18;
+
+/// Time by which a heartbeat is scheduled early, in milliseconds: timers fire up to two milliseconds late.
+pub const TIMER_SLACK_MS: u64 = 2;

@@ -17,14 +17,15 @@
 
 use crate::host::memory_share;
 use crate::limits::{
-    APPEND_BYTES_MAX, APPLY_READ_BYTES_MAX, LOG_MEASURED_SLICES_MAX, MEMORY_PER_TAIL_BYTES, TAIL_BYTES_MAX,
-    TAIL_ENTRIES,
+    APPEND_BYTES_MAX, APPLY_READ_BYTES_MAX, FULL_TAILS_MAX, LOG_MEASURED_SLICES_MAX, MEMORY_PER_TAIL_BYTES,
+    TAIL_BYTES_MAX, TAIL_ENTRIES, WATERMARK_SAVE_MS,
 };
 use crate::log_engine::{Done, LogEngine, LogOp};
 use crate::log_size::LogSize;
 use crate::meter::GroupMeter;
 use crate::peer::Peer;
-use crate::type_config::{C, Command, CommittedLeader, Entry, LogId, Vote, decode, encode};
+use crate::type_config::{C, CommittedLeader, Entry, LogId, Vote, command_bytes, decode, decode_more, encode};
+use crate::watermark::{Watermark, Watermarks};
 use bytes::Bytes;
 use futures::stream;
 use openraft::EntryPayload;
@@ -37,7 +38,8 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Cheap to clone. All clones are the same log.
 #[derive(Clone)]
@@ -65,29 +67,33 @@ struct Shared {
     log_size: LogSize,
     /// The index up to which `log_budget.rs` wants the log purged.
     trim_upto: u64,
+    /// Stored with the commit index.
+    watermarks: Watermarks,
+    watermark_saved_at: Option<Duration>,
+    open_groups: Arc<AtomicU64>,
 }
 
-fn size(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(Command(command)) => command.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    }
+/// The part of `full` that one of `groups` logs may keep in memory.
+fn tail_share(full: u64, groups: u64) -> u64 {
+    full * FULL_TAILS_MAX / groups.max(FULL_TAILS_MAX)
 }
 
 impl Shared {
     /// Drops old entries that can be read from the engine.
     fn trim_tail(&mut self) {
-        let bytes_max = memory_share(MEMORY_PER_TAIL_BYTES, TAIL_BYTES_MAX as u64);
-        while self.tail.len() > TAIL_ENTRIES || self.tail_bytes as u64 > bytes_max {
+        let groups = self.open_groups.load(Ordering::Relaxed);
+        let bytes_max = tail_share(memory_share(MEMORY_PER_TAIL_BYTES, TAIL_BYTES_MAX as u64), groups);
+        let entries_max = tail_share(TAIL_ENTRIES as u64, groups);
+        while self.tail.len() as u64 > entries_max || self.tail_bytes as u64 > bytes_max {
             match self.tail.first_entry() {
-                Some(oldest) if *oldest.key() <= self.durable => self.tail_bytes -= size(&oldest.remove()),
+                Some(oldest) if *oldest.key() <= self.durable => self.tail_bytes -= command_bytes(&oldest.remove()),
                 _ => break,
             }
         }
     }
 
     fn set_tail(&mut self, tail: BTreeMap<u64, Entry>) {
-        self.tail_bytes = tail.values().map(size).sum();
+        self.tail_bytes = tail.values().map(command_bytes).sum();
         self.tail = tail;
     }
 }
@@ -128,7 +134,10 @@ impl LogStore {
             None => None,
         };
         let last = last.max(purged);
-        let committed = read("committed position", head.committed)?;
+        let stored = head.committed.map(|bytes| decode_more::<LogId, Watermark>("committed position", &bytes));
+        let (committed, watermark) = stored.transpose()?.unzip();
+        let mut watermarks = Watermarks::default();
+        watermarks.offer(watermark.flatten().unwrap_or_default(), 0);
         // The commit index is written after the entries that it covers. If they are missing, the disk has lost the end
         // of the log, and perhaps a vote as well.
         if committed > last {
@@ -150,6 +159,9 @@ impl LogStore {
             durable: last.map_or(0, |last| last.index),
             log_size: LogSize::default(),
             trim_upto: 0,
+            watermarks,
+            watermark_saved_at: None,
+            open_groups: Arc::default(),
         };
         Ok(Self { engine, group, shared: Arc::new(Mutex::new(shared)), meter })
     }
@@ -166,6 +178,31 @@ impl LogStore {
             shared.log_size.append(to - 1, self.engine.estimate_bytes(self.group, from, to));
             from = to;
         }
+    }
+
+    /// Shrinks the tail in memory when the process has many groups.
+    pub(crate) fn share_tail_memory(&self, open_groups: Arc<AtomicU64>) {
+        self.shared.lock().open_groups = open_groups;
+    }
+
+    pub(crate) fn offer_watermark(&self, watermark: Watermark, applied: u64, now: Duration) {
+        let mut shared = self.shared.lock();
+        shared.watermarks.offer(watermark, applied);
+        if shared.watermark_saved_at.is_none_or(|at| now >= at + Duration::from_millis(WATERMARK_SAVE_MS)) {
+            shared.watermark_saved_at = Some(now);
+            shared.is_commit_unsaved = true;
+        }
+    }
+
+    /// The newest watermark that holds once `applied` is applied.
+    pub(crate) fn watermark(&self, applied: u64) -> Watermark {
+        self.shared.lock().watermarks.reach(applied)
+    }
+
+    /// Saves the commit index and the watermark even if only the watermark has changed.
+    pub(crate) fn save_before_exit(&self) {
+        self.shared.lock().is_commit_unsaved = true;
+        self.save_commit_index();
     }
 
     /// The approximate size of the entries that are not purged.
@@ -259,10 +296,11 @@ impl LogStore {
     pub(crate) fn save_commit_index(&self) {
         let news = {
             let mut shared = self.shared.lock();
-            shared.committed.filter(|_| std::mem::take(&mut shared.is_commit_unsaved))
+            let committed = shared.committed.filter(|_| std::mem::take(&mut shared.is_commit_unsaved));
+            committed.map(|committed| (committed, shared.watermarks.newest_upto(committed.index)))
         };
-        if let Some(committed) = news {
-            self.engine.submit(self.group, LogOp::Committed(encode(&committed)), Box::new(|_| ()));
+        if let Some(news) = news {
+            self.engine.submit(self.group, LogOp::Committed(encode(&news)), Box::new(|_| ()));
         }
     }
 
@@ -317,7 +355,7 @@ impl LogStore {
             let mut total = 0;
             let within = shared.tail.range(from..to).map(|(_, entry)| entry).take_while(|entry| {
                 let before = total;
-                total += size(entry);
+                total += command_bytes(entry);
                 before < bytes
             });
             let tail: Vec<Entry> = within.cloned().collect();
@@ -338,7 +376,7 @@ impl LogStore {
                 if total >= bytes {
                     break;
                 }
-                total += size(&entry);
+                total += command_bytes(&entry);
                 entries.push(entry);
             }
         }
@@ -437,7 +475,7 @@ impl RaftLogStorage<C> for LogStore {
                 shared.log_size.append(entry.log_id.index, bytes.len() as u64);
                 encoded.push((entry.log_id.index, bytes));
                 shared.last = Some(entry.log_id);
-                shared.tail_bytes += size(&entry);
+                shared.tail_bytes += command_bytes(&entry);
                 shared.tail.insert(entry.log_id.index, entry);
             }
             shared.last.map_or(0, |last| last.index)

@@ -16,6 +16,8 @@ use crate::commit_notices::hold_back;
 use crate::disk_health::{DiskHealth, is_disk_full_reason};
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
+use crate::lease::Lease;
+use crate::lease_policy::LeasePolicy;
 use crate::limits::{APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN};
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
@@ -37,6 +39,7 @@ use openraft::raft::{
 };
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
+use phoenixmldb_types::planted::{self, Bug};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -114,6 +117,8 @@ pub(crate) struct Network {
     pub(crate) log: LogStore,
     pub(crate) contact: Arc<LastContact>,
     pub(crate) campaign: Arc<Campaign>,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) lease_policy: Arc<LeasePolicy>,
 }
 
 /// One group's connection to one member.
@@ -259,6 +264,9 @@ impl Link {
         };
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             contact.answered(follower, sent);
+            if planted::on(Bug::LeaseFromAnyAnswer) {
+                self.network.lease.receive(term, follower, self.network.lease_policy.now());
+            }
         }
         if !request_is_empty {
             contact.data_accepted(follower);
@@ -403,6 +411,8 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         request: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
+        // The term may be later than the one in which the transfer was requested.
+        self.network.lease.surrender(request.from_leader().leader_id.term);
         self.call(Lane::Urgent, Kind::TransferLeader, RPCTypes::TransferLeader, encode(&request), option.hard_ttl())
             .await
     }

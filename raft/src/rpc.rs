@@ -25,6 +25,7 @@ use crate::snapshot::{SnapshotReader, SpoolError};
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
@@ -277,7 +278,7 @@ impl Transport for GrpcTransport {
         let sent = Instant::now();
         self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("the send queue is full"))?;
         let answer = answer.await.map_err(|_| unreachable("the connection was dropped"))?;
-        if kind == Kind::Heartbeat && answer.is_ok() {
+        if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat) && answer.is_ok() {
             self.round_trips.lock().record(&peer.name, sent, Instant::now());
         }
         answer
@@ -418,11 +419,15 @@ impl RaftService for RaftRpc {
         let (replies, answered) = mpsc::channel::<Frame>(FRAMES_QUEUED_MAX);
         let groups = self.groups.clone();
         let runtime = groups.config().runtime.clone();
-        runtime.clone().spawn(async move {
+        runtime.spawn(async move {
+            let mut waiting = FuturesUnordered::new();
+            let mut closed = std::pin::pin!(groups.closed());
             loop {
                 let batch = tokio::select! {
+                    biased;
+                    () = &mut closed => break,
+                    Some(()) = waiting.next() => continue,
                     batch = incoming.message() => batch,
-                    () = groups.closed() => break,
                 };
                 let Ok(Some(batch)) = batch else { break };
                 if caller.is_some_and(|caller| caller != batch.from) {
@@ -437,10 +442,12 @@ impl RaftService for RaftRpc {
                     // After that each answer may wait for the disk on its own.
                     match futures::poll!(&mut answer) {
                         Poll::Ready(frame) => drop(replies.send(frame).await),
-                        Poll::Pending => drop(runtime.spawn(async move { drop(replies.send(answer.await).await) })),
+                        Poll::Pending => waiting.push(async move { drop(replies.send(answer.await).await) }),
                     }
                 }
             }
+            // Requests are not cancel safe.
+            while waiting.next().await.is_some() {}
         });
         let own = self.groups.config().own.raft_id;
         let batches = ReceiverStream::new(answered)

@@ -21,11 +21,13 @@ struct State {
     /// The clock at the last tick.
     time: Duration,
     at: Instant,
+    /// A simulation pretends that the process does not run.
+    is_paused: bool,
 }
 
 impl Default for RuntimeClock {
     fn default() -> Self {
-        Self(Mutex::new(State { time: Duration::ZERO, at: Instant::now() }))
+        Self(Mutex::new(State { time: Duration::ZERO, at: Instant::now(), is_paused: false }))
     }
 }
 
@@ -38,9 +40,17 @@ impl RuntimeClock {
     /// Says that the runtime runs. One of its tasks calls this every [`TICK_MS`].
     pub(crate) fn tick(&self) {
         let mut state = self.0.lock();
+        if state.is_paused {
+            return;
+        }
         let since = state.at.elapsed();
         state.time += since.min(TICK_COUNTED_MAX);
         state.at += since;
+    }
+
+    #[cfg(feature = "testing")]
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.0.lock().is_paused = is_paused;
     }
 
     /// Time since the last tick.

@@ -122,28 +122,19 @@ impl RaftGroup {
         names
     }
 
-    fn has_members(&self) -> bool {
-        let metrics = self.raft().metrics();
-        metrics.borrow_watched().membership_config.membership().voter_ids().next().is_some()
+    /// Whether the group has been initialized, as far as this replica knows.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        !self.raft_metrics().borrow_watched().membership_config.get_joint_config().iter().all(BTreeSet::is_empty)
     }
 
     /// The same as [`GroupStatus::silent_ms`], but cheaper.
     #[must_use]
     pub fn silent_ms(&self) -> u64 {
-        let led = {
-            let metrics = self.raft().server_metrics();
-            let metrics = metrics.borrow_watched();
-            let voters = || metrics.membership_config.get_joint_config().clone();
-            (metrics.state == ServerState::Leader).then(voters)
-        };
-        let quorum_age_ms = led.and_then(|voters| self.contact().quorum_age_ms(self.own().raft_id, &voters));
+        let metrics = self.server_metrics().borrow_watched();
+        let voters = (metrics.state == ServerState::Leader).then(|| metrics.membership_config.get_joint_config());
+        let quorum_age_ms = voters.and_then(|voters| self.contact().quorum_age_ms(self.own().raft_id, voters));
         quorum_age_ms.unwrap_or_else(|| self.contact().leader_silent_ms())
-    }
-
-    /// The same as [`GroupStatus::applied`], but cheaper.
-    #[must_use]
-    pub fn applied(&self) -> u64 {
-        self.raft().metrics().borrow_watched().last_applied.as_ref().map_or(0, |log| log.index)
     }
 
     /// The error is for a leader that is cut off: it could commit nothing.
@@ -210,7 +201,8 @@ impl RaftGroup {
     /// The leader, if this replica knows one.
     #[must_use]
     pub fn leader(&self) -> Option<Peer> {
-        self.status().leader
+        let metrics = self.raft_metrics().borrow_watched();
+        metrics.membership_config.membership().get_node(&metrics.current_leader?).cloned()
     }
 
     /// Waits until something about the group changes, for `limit` at most. A change just before the call may be missed,

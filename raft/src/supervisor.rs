@@ -7,7 +7,7 @@
 
 use crate::error::GroupError;
 use crate::group::RaftGroup;
-use crate::limits::{PURGE_BATCH_ENTRIES, PURGE_HELD_BYTES_FACTOR, PURGE_HELD_ENTRIES_MAX};
+use crate::limits::{PURGE_BATCH_ENTRIES, PURGE_HELD_BYTES_FACTOR, PURGE_HELD_ENTRIES_MAX, SUPERVISOR_PAUSE_MS};
 use crate::meter::{Election, count};
 use crate::openraft_errors::stopped;
 use openraft::ServerState;
@@ -131,6 +131,7 @@ impl RaftGroup {
     /// Dropping the future does not stop the group.
     pub(crate) async fn supervise(&self, bounds: LogBounds) -> Option<String> {
         let mut metrics = self.raft().metrics();
+        let mut server_metrics = self.raft().server_metrics();
         let (mut leader_seen, mut snapshot_seen) = (None, None);
         let (mut tracker, mut requests) = (ElectionTracker::default(), SnapshotRequests::default());
         let mut finishing: Option<JoinHandle<()>> = None;
@@ -166,7 +167,15 @@ impl RaftGroup {
             if self.log().needs_snapshot(at, bounds.bytes / 2) || has_many {
                 drop(self.trigger_snapshot().await);
             }
-            if metrics.changed().await.is_err() {
+            let log_changed = async {
+                tokio::time::sleep(Duration::from_millis(SUPERVISOR_PAUSE_MS)).await;
+                metrics.changed().await
+            };
+            let changed = tokio::select! {
+                changed = server_metrics.changed() => changed,
+                changed = log_changed => changed,
+            };
+            if changed.is_err() {
                 // A core that panics does not report it. Its last metrics say that it runs.
                 let panicked = || self.fault().unwrap_or_else(|| "the Raft core panicked".to_owned());
                 return (!self.is_closing()).then(panicked);

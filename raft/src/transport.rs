@@ -22,12 +22,24 @@ pub enum Kind {
     TransferLeader = 4,
     /// Says which groups the sender leads.
     Heartbeat = 5,
+    /// A heartbeat that carries watermarks, and may be answered with promises.
+    LeaseHeartbeat = 6,
+    /// A request of the layer above for a group's leader.
+    Request = 7,
 }
 
 impl Kind {
     #[must_use]
     pub fn from_wire(number: u32) -> Option<Self> {
-        let all = [Self::Append, Self::Vote, Self::PreVote, Self::TransferLeader, Self::Heartbeat];
+        let all = [
+            Self::Append,
+            Self::Vote,
+            Self::PreVote,
+            Self::TransferLeader,
+            Self::Heartbeat,
+            Self::LeaseHeartbeat,
+            Self::Request,
+        ];
         all.into_iter().find(|kind| *kind as u32 == number)
     }
 }

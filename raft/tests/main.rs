@@ -9,6 +9,7 @@ mod faults;
 mod full_disks;
 mod groups;
 mod leadership_transfer;
+mod leases;
 mod membership;
 mod model;
 mod only_member;

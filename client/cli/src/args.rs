@@ -60,6 +60,7 @@ pub const COMMANDS: &[Row] = &[
             "MarkRestore",
             "CreateContainer",
             "PutDocument",
+            "RestoreDocuments",
         ],
     ),
     row::<restore_node::RestoreNode>(

@@ -65,6 +65,11 @@ impl LocalNode {
         Ok(())
     }
 
+    /// Sets another binary for the next start.
+    pub fn set_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Adds arguments for the next start.
     pub fn add_args(&mut self, args: &[&str]) {
         self.args.extend(args.iter().map(|&arg| arg.to_owned()));

@@ -75,6 +75,21 @@ impl Client {
     ///
     /// Errors: `INVALID_ARGUMENT` if the timeout is out of range.
     pub async fn begin(&self, options: TransactionOptions) -> Result<Transaction, ClientError> {
+        self.begin_on(None, options).await
+    }
+
+    /// Like [`Client::begin`], on the leader of a document's shard if the client knows it. That saves a network hop for
+    /// every read and write on that shard. The document need not exist.
+    pub async fn begin_near(
+        &self,
+        container: &str,
+        name: &str,
+        options: TransactionOptions,
+    ) -> Result<Transaction, ClientError> {
+        self.begin_on(self.leader_of(container, name).as_deref(), options).await
+    }
+
+    async fn begin_on(&self, node: Option<&str>, options: TransactionOptions) -> Result<Transaction, ClientError> {
         let timeout_ms = options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
         let message = BeginTransactionRequest {
             isolation: options.isolation.into(),
@@ -83,7 +98,7 @@ impl Client {
             ..BeginTransactionRequest::default()
         };
         let info = self
-            .run(None, |channel| {
+            .run(node, |channel| {
                 let request = self.request(message.clone());
                 async move { Ok(transactions(channel).begin_transaction(request).await?.into_inner().transaction) }
             })

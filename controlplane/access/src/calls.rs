@@ -43,6 +43,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
         &[
             ("PutDocument", container(&[Put])),
             ("PutDocuments", container(&[Put])),
+            ("RestoreDocuments", container(&[Put])),
             ("GetDocument", container(&[Get])),
             ("PutDocumentStream", container(&[Put])),
             ("GetDocumentStream", container(&[Get])),
@@ -91,6 +92,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("ListTransactions", Need::Login),
         ],
     ),
+    // Each call on the stream passes the gate again, with the needs of its own method.
+    ("phoenixmldb.v1.MultiplexService", &[("Multiplex", Need::Login)]),
     (
         "phoenixmldb.v1.RestoreService",
         &[

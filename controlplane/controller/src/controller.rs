@@ -373,6 +373,8 @@ mod tests {
         let runtime = tokio::runtime::Handle::current();
         let (own, cluster_id) = (NodeName::parse("c1").unwrap(), ClusterId::parse("c").unwrap());
         let config = GroupsConfig {
+            allows_leases: true,
+            lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
             own: Peer { raft_id: 1, name: own.to_string(), address: "127.0.0.1:1".to_owned() },
             cluster_id: cluster_id.to_string(),
             tuning: Tuning {

@@ -129,6 +129,8 @@ mod tests {
         let file = folder.path().join("control.state");
         let (runtime, own) = (tokio::runtime::Handle::current(), Peer { raft_id: 1, ..Peer::default() });
         let config = GroupsConfig {
+            allows_leases: true,
+            lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
             own: own.clone(),
             cluster_id: "c".to_owned(),
             tuning: Tuning::default(),

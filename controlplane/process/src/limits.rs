@@ -250,3 +250,14 @@ pub const JOIN_TOKEN_POLL_MS: u64 = 1_000;
 
 /// Most additional names in a node's certificate, in names: the certificate is sent in every handshake.
 pub const TLS_NAMES_MAX: usize = 64;
+
+/// Most calls in progress on one multiplexed stream, in calls. Further ones wait in the stream, as they would for a free
+/// stream of a connection.
+pub const MULTIPLEXED_CALLS_MAX: usize = 512;
+
+/// Most multiplexed streams on one connection, in streams: together they carry no more calls than unary streams could.
+pub const MULTIPLEXED_STREAMS_MAX: usize = STREAMS_MAX as usize / MULTIPLEXED_CALLS_MAX;
+
+/// Time that a client has to close a multiplexed stream after the node has asked for it, in milliseconds: a round trip
+/// between distant sites. A client that hangs must not delay a shutdown.
+pub const MULTIPLEX_CLOSE_MS_MAX: u64 = 1_000;

@@ -26,6 +26,7 @@ use crate::ports::browsers::{BrowserGuard, host_of};
 use crate::ports::dispatch::{Dispatcher, GrpcServices, HttpHandler, dispatch};
 use crate::ports::health::{self, DataNodes};
 use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
+use crate::ports::multiplex;
 use crate::ports::port::{Port, Users};
 use crate::raft_settings::{follow_settings, tuning};
 use crate::readiness::{Milestone, Readiness};
@@ -285,6 +286,8 @@ impl Process {
             log_bytes_max: LOG_BYTES_MAX,
             runtime: self.config.raft_runtime.clone(),
             on_fatal: Arc::new(move |group, reason| on_fatal(format!("Raft group {group} stopped: {reason}"))),
+            allows_leases: self.config.uses_leases,
+            lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
         };
         let (cluster_id, runtime) = (config.cluster_id.clone(), self.config.raft_runtime.clone());
         let transport = rpc::GrpcTransport::new(cluster_id, self.own.raft_id.0, self.addresses.clone(), runtime);
@@ -441,8 +444,13 @@ impl Process {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));
         }
         let unrestricted = served.clone().layer(axum::Extension(Call::unrestricted()));
-        let all = http.merge(served).layer(axum::middleware::map_response(crate::ports::oversized::explain));
-        let guarded = all.layer(axum::middleware::from_fn_with_state(gate, gate::check));
+        let mut all = http.merge(served);
+        let gate = axum::middleware::from_fn_with_state(gate, gate::check);
+        if self.config.data_role {
+            let calls = multiplex::service(all.clone().layer(gate.clone()));
+            all = all.route_service(phoenixmldb_proto::multiplex::PATH, calls);
+        }
+        let guarded = all.layer(axum::middleware::map_response(crate::ports::oversized::explain)).layer(gate);
         let dispatcher = Dispatcher {
             guard: self.browser_guard(),
             map: link.map(),

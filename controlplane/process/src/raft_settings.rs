@@ -2,7 +2,7 @@
 
 use crate::limits::SETTINGS_SPREAD_MS;
 use phoenixmldb_raft::{Groups, Timing, Tuning};
-use phoenixmldb_types::{ClusterMap, Settings};
+use phoenixmldb_types::{ClusterMap, Feature, Settings};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -28,6 +28,11 @@ pub(crate) async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiv
     loop {
         let wanted = map.borrow_and_update().as_ref().map(|map| tuning(&map.settings));
         let Some(present) = groups.upgrade().map(|groups| groups.tuning()) else { return };
+        if map.borrow().as_ref().is_some_and(|map| map.supports(Feature::Leases))
+            && let Some(groups) = groups.upgrade()
+        {
+            groups.use_lease_heartbeats();
+        }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != present) {
             let tune = |tuning| groups.upgrade().map(|groups| groups.tune(tuning));
             tune(present.bridge(wanted));

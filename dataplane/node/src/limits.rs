@@ -280,3 +280,21 @@ pub const SAMPLE_PAUSE_MAX: u64 = 200;
 
 /// Longest wait for the control plane to record automatic indexes, in milliseconds: longer than an election.
 pub const INDEX_REPORT_MS_MAX: u64 = 5_000;
+
+/// Longest time for which a round of writes holds up the next one, in milliseconds: longer than a round takes on a busy
+/// node, and short enough that a shard without a quorum or a slow link delays other writes only a little.
+pub const ROUND_WAIT_MS_MAX: u64 = 10;
+
+/// Most writes in one round, in writes: they are proposed without a pause, and need one grant of timestamps.
+pub const ROUND_WRITES_MAX: usize = 1_024;
+
+/// Smallest write whose stored answer is always looked up before it is proposed, in bytes of documents: proposing a smaller
+/// retry again costs less than a lookup for every write.
+pub const RECALLED_WRITE_BYTES_MIN: u64 = 16 << 10;
+
+/// Longest time between two rounds of a leader's background work on a shard that has not changed, in milliseconds: only
+/// work that becomes due with time waits for it.
+pub const IDLE_ROUND_INTERVAL_MS: u64 = 10_000;
+
+/// Most transactions that one log entry marks as finished, in transactions: more than a shard commits in a second.
+pub const FINISHED_TRANSACTIONS_MAX: usize = 20_000;

@@ -11,6 +11,7 @@ use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFau
 use phoenixmldb_shard::clock::ClockState;
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::{ShardCommand, apply};
+use phoenixmldb_store::apply_cache::ApplyCache;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Batch, Cf, Kv, KvError};
@@ -27,6 +28,7 @@ pub(crate) struct ShardMachine {
     shard: ShardId,
     kv: Arc<dyn Kv>,
     installer: SnapshotInstaller,
+    cache: ApplyCache,
 }
 
 impl ShardMachine {
@@ -40,7 +42,7 @@ impl ShardMachine {
     ) -> Result<Self, StateFault> {
         let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
-        Ok(Self { shard, kv, installer })
+        Ok(Self { shard, kv, installer, cache: ApplyCache::default() })
     }
 
     fn position_key(&self) -> Vec<u8> {
@@ -58,6 +60,8 @@ fn is_slow(command: &ShardCommand) -> bool {
             TxnCommand::CommitOnePhase { reads, .. } => !reads.containers.is_empty(),
             TxnCommand::Forget { .. } => true,
             TxnCommand::Prepare { .. }
+            | TxnCommand::CommitLast { .. }
+            | TxnCommand::Finish { .. }
             | TxnCommand::Decide { .. }
             | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
@@ -89,7 +93,8 @@ impl ReplicatedState for ShardMachine {
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
         let broken = storage_fault("applying log entries to a shard");
         let view = self.kv.snapshot();
-        let mut overlay = Overlay::new(&*view);
+        let cached = self.cache.over(&*view);
+        let mut overlay = Overlay::new(&cached);
         let mut replies = Vec::with_capacity(entries.len());
         for entry in entries {
             let command = ShardCommand::from_bytes(&entry.command).map_err(&broken)?;
@@ -111,6 +116,7 @@ impl ReplicatedState for ShardMachine {
         overlay.put(Cf::Meta, self.position_key(), position.to_vec());
         let batch = overlay.into_batch();
         drop(view);
+        self.cache.record(&batch);
         self.installer.changes.record(&batch);
         if !self.kv.write_now(&batch).map_err(&broken)? {
             blocking(|| self.kv.write(batch)).map_err(&broken)?;
@@ -127,6 +133,7 @@ impl ReplicatedState for ShardMachine {
     }
 
     fn install(&mut self, chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {
+        self.cache = ApplyCache::default();
         self.installer.install(chunks, &position)
     }
 }

@@ -35,6 +35,7 @@ pub struct Timestamps {
 struct Caller {
     reply: oneshot::Sender<Result<Timestamp, String>>,
     since: Instant,
+    count: u32,
 }
 
 impl Timestamps {
@@ -48,9 +49,14 @@ impl Timestamps {
 
     /// Returns a timestamp larger than every timestamp given out before the call. Cancel safe.
     pub async fn next(&self) -> Result<Timestamp, String> {
+        self.next_range(1).await
+    }
+
+    /// Like [`Timestamps::next`], for the first of `count` consecutive timestamps, at most [`GRANT_MAX`].
+    pub(crate) async fn next_range(&self, count: u32) -> Result<Timestamp, String> {
         let (reply, receiver) = oneshot::channel();
         self.queue
-            .try_send(Caller { reply, since: Instant::now() })
+            .try_send(Caller { reply, since: Instant::now(), count })
             .map_err(|_| "too many requests are waiting for the timestamp oracle".to_owned())?;
         receiver.await.map_err(|_| "the node is shutting down".to_owned())?
     }
@@ -70,13 +76,19 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
         {
             callers.push_back(caller);
         }
-        let count = u32::try_from(callers.len()).unwrap_or(GRANT_MAX);
+        let totals = callers.iter().scan(0, |total, caller| {
+            *total += caller.count;
+            Some(*total)
+        });
+        let fitting = totals.take_while(|total| *total <= GRANT_MAX).enumerate().last();
+        let (served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
         let give_up = callers[0].since + source.wait_limit().max(round);
         let granted = tokio::time::timeout_at(give_up.min(Instant::now() + round), source.grant(count)).await;
         match granted.unwrap_or_else(|_| Err(format!("no response within {CLOCK_WAIT_MS} ms"))) {
-            Ok(first) => {
-                for (offset, caller) in (0u64..).zip(callers.drain(..)) {
-                    drop(caller.reply.send(Ok(Timestamp(first.0 + offset))));
+            Ok(mut next) => {
+                for caller in callers.drain(..served) {
+                    drop(caller.reply.send(Ok(next)));
+                    next.0 += u64::from(caller.count);
                 }
             }
             Err(reason) => {

@@ -121,6 +121,8 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
     let (runtime, cluster_id) = (Handle::current(), "c".to_owned());
     let transport = rpc::GrpcTransport::new(cluster_id.clone(), 1, Addresses::default(), runtime.clone());
     let config = GroupsConfig {
+        allows_leases: true,
+        lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
         own: Peer { raft_id: 1, name: "node1".to_owned(), address: String::new() },
         cluster_id,
         tuning: Tuning::default(),

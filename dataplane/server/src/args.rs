@@ -214,6 +214,7 @@ impl Flags {
         let bind = self.node.listens_on(&file);
         let raft_bind = self.node.raft_listens_on(&file).unwrap_or_else(|| bind.clone());
         let shutdown_timeout = self.node.shutdown_timeout(&file);
+        let uses_leases = self.node.uses_leases(&file);
         let log = self.node.log(&file);
         let query_limits = QueryLimits { timeout: file.query_timeout, max_results: file.query_max_results };
         let process = ProcessConfig {
@@ -238,6 +239,7 @@ impl Flags {
             alone: single,
             settings: resolved.settings,
             given,
+            uses_leases,
             shutdown_timeout,
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),

@@ -45,7 +45,11 @@ fn main() -> ExitCode {
     // Client calls wait for these threads. Queries lower the priority of theirs while they run.
     let runtime = tokio::runtime::Builder::new_multi_thread().on_thread_start(raise_priority).enable_all().build();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let raft = tokio::runtime::Builder::new_multi_thread()
+    let mut raft = tokio::runtime::Builder::new_multi_thread();
+    // With the slot, the first group of a round would send its message before the others have run.
+    #[cfg(tokio_unstable)]
+    raft.disable_lifo_slot();
+    let raft = raft
         .worker_threads((cores / 2).clamp(1, RAFT_THREADS_MAX))
         .thread_name("raft")
         .on_thread_start(raise_priority)

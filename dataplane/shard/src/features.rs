@@ -48,6 +48,7 @@ impl ShardCommand {
                     newest(of_intents(intents).chain(names_read).chain([of_stamp(stamp.as_ref())]))
                 }
                 TxnCommand::DecideOnce { .. } => Some(Feature::IdempotentCommits),
+                TxnCommand::CommitLast { .. } | TxnCommand::Finish { .. } => Some(Feature::AnchorLastCommits),
                 TxnCommand::Decide { .. }
                 | TxnCommand::Abort { .. }
                 | TxnCommand::Push { .. }

@@ -8,6 +8,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | [`command`], [`change`] | what the log contains |
+//! | [`entry`] | an encoded command that waits for its timestamp |
 //! | [`apply`](mod@apply) | applies one command; start here |
 //! | [`outcome`] | what a command did, or why it was refused |
 //! | [`txn`] | transactions over several shards: two-phase commit |
@@ -33,6 +34,7 @@ pub mod clock;
 pub mod command;
 pub mod containers;
 mod encoding;
+pub mod entry;
 mod features;
 pub mod indexes;
 pub mod limits;

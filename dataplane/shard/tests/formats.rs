@@ -172,6 +172,17 @@ fn steps_of_transactions_keep_their_bytes() {
     check(resolve(Some(at), true), &format!("06 {TXN_BYTES} 0000000000000002 01"));
     check(resolve(None, false), &format!("06 {TXN_BYTES} 0000000000000000 00"));
     check(TxnCommand::Forget { below: at }, "07 0000000000000002");
+    let last = TxnCommand::CommitLast {
+        txn: TXN,
+        epoch: Epoch(1),
+        commit_ts: at,
+        deadline: Timestamp(3),
+        participants: vec![ShardId(3), ShardId(4)],
+        intents: intents(),
+    };
+    let times = "0000000000000001 0000000000000002 0000000000000003";
+    check(last, &format!("09 {TXN_BYTES} {times} 02 00000003 00000004 {changes}"));
+    check(TxnCommand::Finish { starts: vec![at] }, "0A 01 0000000000000002");
 }
 
 #[test]

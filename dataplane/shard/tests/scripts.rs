@@ -49,6 +49,7 @@ fn kind(action: &Action) -> String {
         Action::TakeTimestamp => "timestamp".to_owned(),
         Action::Refresh(shard, _) => format!("refresh s{shard}"),
         Action::Decide(_) => "decide".to_owned(),
+        Action::CommitLast => "commit".to_owned(),
         Action::Abort => "abort".to_owned(),
         Action::Answer(_) => "answer".to_owned(),
         Action::Resolve(shard, _) => format!("resolve s{shard}"),

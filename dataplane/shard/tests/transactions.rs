@@ -70,7 +70,7 @@ fn versions(world: &World, shard: ShardId, document: &str) -> Vec<Timestamp> {
 }
 
 fn run(steps: &[Step], serializable: bool) -> Result<(), TestCaseError> {
-    let mut world = World::new(0..SHARDS);
+    let mut world = World { is_anchor_last: steps.len().is_multiple_of(2), ..World::new(0..SHARDS) };
     let mut content = 0;
     let mut reads: Vec<(Timestamp, Everything)> = Vec::new();
     for step in steps {
@@ -111,7 +111,8 @@ fn run(steps: &[Step], serializable: bool) -> Result<(), TestCaseError> {
             }
             Step::PrepareAgain(index, shard) => {
                 let sent = world.txns.get(&txn(index)).and_then(|state| state.protocol.as_ref());
-                if sent.is_some_and(|protocol| protocol.participants().contains(&ShardId(*shard))) {
+                let may_be_last = world.is_anchor_last && *shard == *index as u32 % SHARDS;
+                if !may_be_last && sent.is_some_and(|protocol| protocol.participants().contains(&ShardId(*shard))) {
                     world.prepare(&txn(index), ShardId(*shard));
                 }
             }

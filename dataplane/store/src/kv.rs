@@ -126,34 +126,36 @@ pub struct Overlay<'a> {
     base: &'a dyn Snapshot,
     changed: std::collections::BTreeMap<(Cf, Vec<u8>), Option<Bytes>>,
     cleared: Vec<(Cf, Range<Vec<u8>>)>,
-    batch: Batch,
 }
 
 impl<'a> Overlay<'a> {
     #[must_use]
     pub fn new(base: &'a dyn Snapshot) -> Self {
-        Self { base, changed: Default::default(), cleared: Vec::new(), batch: Batch::default() }
+        Self { base, changed: Default::default(), cleared: Vec::new() }
     }
 
     pub fn put(&mut self, cf: Cf, key: Vec<u8>, value: Vec<u8>) {
-        self.changed.insert((cf, key.clone()), Some(Bytes::copy_from_slice(&value)));
-        self.batch.put(cf, key, value);
+        self.changed.insert((cf, key), Some(Bytes::from(value)));
     }
 
     pub fn delete(&mut self, cf: Cf, key: Vec<u8>) {
-        self.changed.insert((cf, key.clone()), None);
-        self.batch.delete(cf, key);
+        self.changed.insert((cf, key), None);
     }
 
     pub fn delete_range(&mut self, cf: Cf, range: Range<Vec<u8>>) {
         self.changed.retain(|(in_cf, key), _| *in_cf != cf || !range.contains(key));
-        self.cleared.push((cf, range.clone()));
-        self.batch.delete_range(cf, range);
+        self.cleared.push((cf, range));
     }
 
+    /// The batch has only the last change of each key. Ranges come first: they have already removed earlier changes.
     #[must_use]
     pub fn into_batch(self) -> Batch {
-        self.batch
+        let ranges = self.cleared.into_iter().map(|(cf, range)| Write::DeleteRange(cf, range));
+        let keys = self.changed.into_iter().map(|((cf, key), value)| match value {
+            Some(value) => Write::Put(cf, key, value.into()),
+            None => Write::Delete(cf, key),
+        });
+        Batch { writes: ranges.chain(keys).collect() }
     }
 
     fn is_cleared(&self, cf: Cf, key: &[u8]) -> bool {

@@ -26,12 +26,14 @@
 //! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
 //! | [`codec`] | bytes of keys and values |
 //! | [`kv`], [`memory`] | what the store needs of a database; one in memory for tests |
+//! | [`apply_cache`] | what a replica reads for nearly every log entry, in memory |
 //! | [`limits`] | bounds |
 //!
 //! This crate is pure: no clock, no randomness, and no I/O except through the traits in [`kv`]. It knows neither Raft
 //! nor queries.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+pub mod apply_cache;
 mod block;
 pub mod codec;
 pub mod content;

@@ -28,3 +28,10 @@ pub const CACHED_DOCUMENT_BYTES_MAX: u64 = 256 << 20;
 /// Distance between the blocks of a larger document that are cached anyway, in bytes: only a cached read keeps the index and filter of
 /// its table file in the cache, and without them every read would load both.
 pub const CACHED_BLOCK_DISTANCE_BYTES: usize = 1 << 20;
+
+/// Memory for the apply cache of one replica, in bytes: several hundred sessions, and 64 MiB on a node with 256 shards. A
+/// full cache starts again empty.
+pub const APPLY_CACHE_BYTES_MAX: usize = 256 << 10;
+
+/// Largest region of the apply cache, in bytes: a few hundred locks or outcomes. A larger one is read from the database.
+pub const APPLY_CACHE_REGION_BYTES_MAX: usize = 64 << 10;

@@ -28,6 +28,10 @@ pub enum Feature {
     IdempotentCommits,
     /// The serialization method `auto` in query fragments.
     AutoSerialization,
+    /// Heartbeats with lease promises and resolved timestamps, and requests for timestamps as Raft frames.
+    Leases,
+    /// Transactions whose anchor commits last, in one log entry.
+    AnchorLastCommits,
 }
 
 impl Feature {
@@ -38,6 +42,7 @@ impl Feature {
             Self::ExtendedNames | Self::BlockStorage => 10,
             Self::AutomaticIndexes | Self::NodeFragments => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
+            Self::Leases | Self::AnchorLastCommits => 11,
         }
     }
 
@@ -52,6 +57,8 @@ impl Feature {
             Self::WriteFingerprints => "detection of reused write ids",
             Self::IdempotentCommits => "a transaction with a write id or idempotency key",
             Self::AutoSerialization => "the serialization method auto",
+            Self::Leases => "a leader lease",
+            Self::AnchorLastCommits => "a commit that ends on its anchor shard",
         }
     }
 }

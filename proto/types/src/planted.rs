@@ -90,6 +90,22 @@ bugs! {
     VoteGoesFirst = "vote-goes-first",
     /// A cached query result is updated from the stored versions, although their tombstones may have been collected.
     CacheOutlivesTombstones = "cache-outlives-tombstones",
+    /// A restarted voter forgets its lease promise.
+    VoteAfterRestart = "vote-after-restart",
+    /// A leader keeps its lease while it transfers leadership.
+    ReadAfterTransfer = "read-after-transfer",
+    /// The answer to an append renews the lease, from the time at which it arrives.
+    LeaseFromAnyAnswer = "lease-from-any-answer",
+    /// A lease lasts as long as a promise, although clocks run at different rates.
+    LeaseWithoutMargin = "lease-without-margin",
+    /// Leases are measured with a clock that stands still while the process is paused.
+    LeaseOnRuntimeClock = "lease-on-runtime-clock",
+    /// A voter gives a promise while its vote for another candidate waits for the disk.
+    PromiseWhileVoting = "promise-while-voting",
+    /// An answer without a promise, such as that of an earlier release, renews the lease.
+    LeaseFromOldAnswer = "lease-from-old-answer",
+    /// A transaction is reported as unknown while the entry that commits it is in flight.
+    StatusPastWrites = "status-past-writes",
 }
 
 impl Bug {

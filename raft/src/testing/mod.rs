@@ -78,3 +78,28 @@ pub fn glance(group: &RaftGroup) -> Glance {
         leads,
     }
 }
+
+/// The term in which this replica would serve a strong read without asking anybody.
+#[must_use]
+pub fn unchallenged_term(group: &RaftGroup) -> Option<u64> {
+    group.unchallenged_commit_index().and(group.leadership()).map(|token| token.term)
+}
+
+/// A lease clock that follows the time of the current runtime.
+#[must_use]
+pub fn runtime_lease_clock() -> crate::LeaseClock {
+    let started = tokio::time::Instant::now();
+    std::sync::Arc::new(move || started.elapsed())
+}
+
+/// Whether this replica would refuse to help elect a successor to the leader of `term`, and has not done so yet.
+#[must_use]
+pub fn is_bound_to(group: &RaftGroup, term: u64) -> bool {
+    group.lease().is_promised(group.lease_policy().now()) && group.log().vote().leader_id.term <= term
+}
+
+/// The sets of voters of which a decision needs a majority.
+#[must_use]
+pub fn voter_sets(group: &RaftGroup) -> Vec<std::collections::BTreeSet<u64>> {
+    group.raft_metrics().borrow_watched().membership_config.get_joint_config().clone()
+}

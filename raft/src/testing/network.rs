@@ -21,6 +21,9 @@ const LATE_PER_MILLE: u64 = 500;
 /// How late they arrive, in milliseconds. By then the sender has given up and asked elsewhere.
 const LATE_MS: (u64, u64) = (1_000, 10_000);
 
+/// How soon a held message arrives after its node has resumed, in milliseconds.
+const RESUMED_POLL_MS: u64 = 20;
+
 /// How the network treats messages on connections that are not cut.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weather {
@@ -40,6 +43,7 @@ pub struct SimNetwork {
 struct NetworkState {
     nodes: BTreeMap<u64, Weak<Groups>>,
     cuts: BTreeSet<(u64, u64)>,
+    paused: BTreeSet<u64>,
     weather: Weather,
     dice: Dice,
 }
@@ -49,7 +53,9 @@ impl SimNetwork {
     #[must_use]
     pub fn new(seed: u64) -> Arc<Self> {
         let (nodes, cuts, weather) = Default::default();
-        Arc::new(Self { state: Mutex::new(NetworkState { nodes, cuts, weather, dice: Dice::new(seed) }) })
+        Arc::new(Self {
+            state: Mutex::new(NetworkState { nodes, cuts, paused: BTreeSet::new(), weather, dice: Dice::new(seed) }),
+        })
     }
 
     #[must_use]
@@ -83,6 +89,23 @@ impl SimNetwork {
         }
     }
 
+    /// Pauses a node as `SIGSTOP` would: its messages are held in both directions, and the clock of its runtime stands
+    /// still. Its own clients are still served, as they would be in the first moment after the pause.
+    pub async fn pause(&self, node: u64, length: Duration) {
+        let groups = self.state.lock().nodes.get(&node).cloned().unwrap_or_default();
+        let set_paused = |is_paused| groups.upgrade().map(|groups| groups.runtime_clock().set_paused(is_paused));
+        set_paused(true);
+        self.state.lock().paused.insert(node);
+        tokio::time::sleep(length).await;
+        set_paused(false);
+        self.state.lock().paused.remove(&node);
+    }
+
+    /// Restores the links between a node and all others.
+    pub fn reconnect(&self, node: u64) {
+        self.state.lock().cuts.retain(|(from, to)| *from != node && *to != node);
+    }
+
     pub fn heal(&self) {
         self.state.lock().cuts.clear();
     }
@@ -111,6 +134,9 @@ impl SimNetwork {
             Some(0) => {}
             Some(ms) => tokio::time::sleep(Duration::from_millis(ms)).await,
             None => return false,
+        }
+        while [from, to].iter().any(|node| self.state.lock().paused.contains(node)) {
+            tokio::time::sleep(Duration::from_millis(RESUMED_POLL_MS)).await;
         }
         !self.state.lock().cuts.contains(&(from, to))
     }

@@ -135,6 +135,8 @@ impl Node {
         let peer = Peer { raft_id: id, name: format!("node{id}"), address };
         let runtime = tokio::runtime::Handle::current();
         let config = GroupsConfig {
+            allows_leases: true,
+            lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
             own: peer.clone(),
             cluster_id: settings.cluster_id.to_owned(),
             tuning: Tuning {

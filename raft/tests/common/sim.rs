@@ -186,6 +186,8 @@ impl Sim {
         let dying = Arc::new(AtomicBool::new(false));
         let (asked_to, faults, id) = (dying.clone(), self.faults.clone(), node.id);
         let config = GroupsConfig {
+            allows_leases: true,
+            lease_clock: phoenixmldb_raft::testing::runtime_lease_clock(),
             own: peer(id),
             cluster_id: "sim".to_owned(),
             tuning: Tuning {

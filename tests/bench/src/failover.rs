@@ -3,7 +3,7 @@
 //! The load is that of the drills: one writer per shard and a reader, with the client's default retries.
 
 use crate::machine::{self, Machine};
-use crate::phoenixmldb::{CONTAINER, SHARDS, formed};
+use crate::phoenixmldb::{CONTAINER, formed_with};
 use anyhow::{Result, anyhow, ensure};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::ContainerOptions;
@@ -50,6 +50,7 @@ impl Line {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     machine: Machine,
+    shards: usize,
     /// Rounds for each of the two signals.
     rounds: usize,
     /// Acknowledged writes of all rounds. Losing one fails the measurement.
@@ -64,8 +65,8 @@ fn is_settled(cluster: &ClusterSnapshot) -> bool {
 }
 
 /// Stops the nodes in turn, `rounds` times with SIGKILL and then `rounds` times with SIGTERM.
-pub(crate) async fn measure(folder: &Path, rounds: usize, say: fn(&str)) -> Result<Report> {
-    let (mut cluster, client) = formed(folder, NODES).await?;
+pub(crate) async fn measure(folder: &Path, rounds: usize, shards: usize, say: fn(&str)) -> Result<Report> {
+    let (mut cluster, client) = formed_with(folder, NODES, shards).await?;
     client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
     let (mut writes, mut errors, mut from) = (0_u64, 0_u64, 0_u64);
     let mut gaps = Vec::new();
@@ -73,7 +74,7 @@ pub(crate) async fn measure(folder: &Path, rounds: usize, say: fn(&str)) -> Resu
         let (mut of_led, mut of_others) = (Vec::new(), Vec::new());
         for round in 0..rounds {
             wait_for(&client, "recovery", is_settled).await?;
-            let load = Load::start(&client, CONTAINER, Shape::full(SHARDS as u32, from));
+            let load = Load::start(&client, CONTAINER, Shape::full(shards as u32, from));
             // The values of a document have to grow from round to round.
             from += 1_000_000;
             sleep(BEFORE).await;
@@ -105,7 +106,7 @@ pub(crate) async fn measure(folder: &Path, rounds: usize, say: fn(&str)) -> Resu
         gaps.push(Line::new(signal, false, of_others));
     }
     drop(cluster);
-    Ok(Report { machine: machine::describe(folder)?, rounds, writes, errors, gaps })
+    Ok(Report { machine: machine::describe(folder)?, shards, rounds, writes, errors, gaps })
 }
 
 impl Report {
@@ -114,8 +115,9 @@ impl Report {
     }
 
     pub(crate) fn table(&self) -> String {
-        let Self { machine, rounds, writes, errors, gaps } = self;
-        let mut text = format!("{machine}\nrounds per signal: {rounds}, writes: {writes}, errors: {errors}\n\n");
+        let Self { machine, shards, rounds, writes, errors, gaps } = self;
+        let mut text =
+            format!("{machine}\nshards: {shards}, rounds per signal: {rounds}, writes: {writes}, errors: {errors}\n\n");
         text.push_str("signal   shards   samples  median ms     p90 ms     max ms\n");
         for Line { signal, led, samples, median_ms, p90_ms, max_ms } in gaps {
             let shards = if *led { "led" } else { "other" };

@@ -7,6 +7,7 @@
 use crate::machine::{cpu_us, own_cpu_us};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_local::orders;
 use serde::Serialize;
 use std::fmt;
@@ -22,6 +23,9 @@ const TEXTS: u32 = 1_000;
 
 /// Length of the warm-up.
 const LEAD_IN: Duration = Duration::from_millis(500);
+
+/// Clients that store the documents for the gets.
+const PREPARING_CLIENTS: usize = 16;
 
 /// Step from one document to the next. It is a prime, so that the gets reach all documents.
 const STRIDE: u32 = 7_919;
@@ -120,9 +124,8 @@ pub(crate) async fn run_with(
     let texts = texts();
     if operation == Operation::Get {
         // Creates the documents that the gets read.
-        for number in 0..TEXTS {
-            caller.put(orders::name(number), texts[number as usize].clone()).await?;
-        }
+        let puts = (0..TEXTS).map(|number| caller.put(orders::name(number), texts[number as usize].clone()));
+        futures::stream::iter(puts).buffer_unordered(PREPARING_CLIENTS).try_collect::<()>().await?;
     }
     let turn = Arc::new(AtomicU32::new(0));
     drive(pids, clients, length, move |_| {

@@ -21,17 +21,22 @@
 //! | [`protocols`] | `--http`: the HTTP API beside unary gRPC |
 //! | [`transactions`] | `--transactions`: transactions over one shard and over two |
 //! | [`failover`] | `--failover`: write unavailability when a node stops |
+//! | [`idle`] | `--idle`: what nodes without requests cost |
+//! | [`bulk`] | `--bulk`: import, export, backup and restore |
+//! | [`scaling`], [`quota`] | `--quota`: three nodes against six, and the timestamp oracle |
 //! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod applications;
 mod applications_data;
 mod basex;
+mod bulk;
 mod busy_machine;
 mod collection;
 mod encrypted;
 mod etcd;
 mod failover;
 mod growth;
+mod idle;
 mod index_costs;
 mod large_document;
 mod load;
@@ -43,12 +48,17 @@ mod page;
 mod phoenixmldb;
 mod postgresql;
 mod protocols;
+mod quota;
 mod report;
+mod scaling;
 mod transactions;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
+use encrypted::Encrypted;
+use etcd::Etcd;
 use load::{Operation, System};
+use phoenixmldb::PhoenixmlDb;
 use phoenixmldb_types::units::{self, TimeUnit};
 use report::{Report, Run, Settings};
 use std::io::Write;
@@ -59,7 +69,10 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --clients 16,64 --seconds 3 --rounds 5 --json
   phoenixmldb-bench --systems phoenixmldb,tls --clients 1,16,64
   phoenixmldb-bench --transactions --clients 1,16,64
-  phoenixmldb-bench --failover 6
+  phoenixmldb-bench --failover 6 --shards 256
+  phoenixmldb-bench --idle --shards 16,256 --seconds 20
+  phoenixmldb-bench --bulk 20000
+  phoenixmldb-bench --quota 25
   phoenixmldb-bench --logins --clients 16,64
   phoenixmldb-bench --http --clients 16,64
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
@@ -83,7 +96,7 @@ struct Args {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Which systems; etcd, BaseX and PostgreSQL are left out when they are not installed; tls is phoenixmldb with encrypted
-    /// connections
+    /// connections, and unary is phoenixmldb without the multiplexed stream
     #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex,postgresql")]
     systems: Vec<String>,
     /// Folder for the data, on the disk to measure [default: a temporary one]
@@ -122,6 +135,18 @@ struct Args {
     #[arg(long, value_name = "DOCUMENTS")]
     #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large", "failover"])]
     applications: Option<u32>,
+    /// Measure the CPU time and memory of three nodes without requests, for each number of shards
+    #[arg(long, group = "capacity")]
+    idle: bool,
+    /// Import, export, back up and restore so many small documents on one node
+    #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
+    bulk: Option<u32>,
+    /// Compare three nodes with six, each limited to this share of a core; needs root
+    #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
+    quota: Option<u64>,
+    /// Number of shards for puts and gets and for --failover; several for --idle
+    #[arg(long, value_delimiter = ',', default_values_t = [phoenixmldb::SHARDS])]
+    shards: Vec<usize>,
     /// Print the benchmarks page for the results that tests/bench/run has stored, without measuring
     #[arg(long, value_name = "FILE")]
     render: Option<PathBuf>,
@@ -174,6 +199,7 @@ async fn main() -> Result<()> {
         ensure!(
             [
                 phoenixmldb::PhoenixmlDb::NAME,
+                phoenixmldb::UNARY,
                 encrypted::Encrypted::NAME,
                 etcd::Etcd::NAME,
                 basex::NAME,
@@ -189,6 +215,20 @@ async fn main() -> Result<()> {
     };
     let folder = folder.context("a folder for the data")?;
     let length = Duration::from_secs_f64(args.seconds);
+    ensure!(args.idle || args.shards.len() == 1, "only --idle takes several numbers of shards");
+    let shards = args.shards[0];
+    if args.idle {
+        let report = Box::pin(idle::measure(folder.path(), &args.shards, length)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(documents) = args.bulk {
+        let report = Box::pin(bulk::measure(folder.path(), documents, args.rounds)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(core_percent) = args.quota {
+        let report = Box::pin(scaling::measure(folder.path(), core_percent, args.rounds, length)).await?;
+        return print(&args, &report, &report.table());
+    }
     if args.transactions {
         let report = transactions::measure(folder.path(), &args.clients, (args.rounds, length), say).await?;
         let text = if args.json { report.json()? } else { report.table() };
@@ -196,7 +236,7 @@ async fn main() -> Result<()> {
     }
     if let Some(rounds) = args.failover {
         ensure!(rounds > 0, "--failover needs at least one round");
-        let report = Box::pin(failover::measure(folder.path(), rounds, say)).await?;
+        let report = Box::pin(failover::measure(folder.path(), rounds, shards, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
@@ -255,24 +295,24 @@ async fn main() -> Result<()> {
     let mut runs = Vec::new();
     for round in 0..args.rounds {
         for &clients in &args.clients {
-            if wanted(phoenixmldb::PhoenixmlDb::NAME) {
-                runs.extend(measure::<phoenixmldb::PhoenixmlDb>(folder.path(), round, clients, length).await?);
+            let turn = Turn { folder: folder.path(), round, clients, length };
+            let start = async |folder: &Path| PhoenixmlDb::start_with(folder, 3, shards).await;
+            if wanted(PhoenixmlDb::NAME) {
+                runs.extend(turn.measure(PhoenixmlDb::NAME, start).await?);
             }
-            if wanted(encrypted::Encrypted::NAME) {
-                runs.extend(measure::<encrypted::Encrypted>(folder.path(), round, clients, length).await?);
+            if wanted(phoenixmldb::UNARY) {
+                let start = async |folder: &Path| start(folder).await?.without_multiplexing();
+                runs.extend(turn.measure(phoenixmldb::UNARY, start).await?);
+            }
+            if wanted(Encrypted::NAME) {
+                runs.extend(turn.measure(Encrypted::NAME, async |folder: &Path| Encrypted::start(folder).await).await?);
             }
             if etcd.is_some() {
-                runs.extend(measure::<etcd::Etcd>(folder.path(), round, clients, length).await?);
+                runs.extend(turn.measure(Etcd::NAME, async |folder: &Path| Etcd::start(folder).await).await?);
             }
         }
     }
-    let settings = Settings {
-        nodes: 3,
-        shards: phoenixmldb::SHARDS,
-        document_bytes: load::mean_bytes(),
-        etcd,
-        ..Settings::of(&args)
-    };
+    let settings = Settings { nodes: 3, shards, document_bytes: load::mean_bytes(), etcd, ..Settings::of(&args) };
     let report = Report::new(machine::describe(folder.path())?, settings, runs);
     let text = if args.json { report.json()? } else { report.table() };
     std::io::stdout().write_all(text.as_bytes()).context("writing the result")
@@ -284,24 +324,43 @@ impl Settings {
     }
 }
 
-/// Starts a system, measures puts and then gets, and stops the system.
-async fn measure<S: System>(folder: &Path, round: usize, clients: usize, length: Duration) -> Result<Vec<Run>> {
-    let folder = tempfile::tempdir_in(folder).context("a folder for one run")?;
-    let system = S::start(folder.path()).await.with_context(|| format!("starting {}", S::NAME))?;
-    let mut runs = Vec::new();
-    for operation in [Operation::Put, Operation::Get] {
-        let sample = load::run(&system, operation, clients, length).await?;
-        say(&format!(
-            "round {} {:>11} {operation} {clients:>3} clients: {:>6.0}/s, p50 {} us, p99 {} us, {:.0} us CPU each",
-            round + 1,
-            S::NAME,
-            sample.per_second,
-            sample.p50_us,
-            sample.p99_us,
-            sample.server_cpu_us
-        ));
-        runs.push(Run { system: S::NAME, operation, clients, sample });
+fn print(args: &Args, report: &impl serde::Serialize, table: &str) -> Result<()> {
+    let text = if args.json { serde_json::to_string_pretty(report)? + "\n" } else { table.to_owned() };
+    std::io::stdout().write_all(text.as_bytes()).context("writing the result")
+}
+
+/// One round with one number of clients, in which the systems take turns.
+struct Turn<'a> {
+    folder: &'a Path,
+    round: usize,
+    clients: usize,
+    length: Duration,
+}
+
+impl Turn<'_> {
+    /// Starts a system, measures puts and then gets, and stops the system.
+    async fn measure<S: System>(
+        &self,
+        name: &'static str,
+        start: impl AsyncFn(&Path) -> Result<S>,
+    ) -> Result<Vec<Run>> {
+        let Self { folder, round, clients, length } = *self;
+        let folder = tempfile::tempdir_in(folder).context("a folder for one run")?;
+        let system = start(folder.path()).await.with_context(|| format!("starting {name}"))?;
+        let mut runs = Vec::new();
+        for operation in [Operation::Put, Operation::Get] {
+            let sample = load::run(&system, operation, clients, length).await?;
+            say(&format!(
+                "round {} {name:>11} {operation} {clients:>3} clients: {:>6.0}/s, p50 {} us, p99 {} us, {:.0} us CPU each",
+                round + 1,
+                sample.per_second,
+                sample.p50_us,
+                sample.p99_us,
+                sample.server_cpu_us
+            ));
+            runs.push(Run { system: name, operation, clients, sample });
+        }
+        system.stop()?;
+        Ok(runs)
     }
-    system.stop()?;
-    Ok(runs)
 }

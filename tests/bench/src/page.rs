@@ -11,14 +11,22 @@ use crate::postgresql;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+/// The rounds of writes per second of a busy node whose commits take a millisecond.
+const ROUNDS_PER_S: f64 = 1_000.0;
+
 /// Turns the report of a part into blocks of Markdown.
 type Section = fn(&Value) -> Result<Vec<String>>;
 
 /// The name of each part, its heading and its renderer.
-const SECTIONS: [(&str, &str, Section); 6] = [
+const SECTIONS: [(&str, &str, Section); 11] = [
     ("throughput", "Write and read throughput", throughput),
     ("failover", "Failover time", failover),
+    ("failover256", "Failover time with 256 shards", failover_with_many_shards),
     ("transactions", "Transaction throughput", transactions),
+    ("scaling", "Horizontal scaling", scaling),
+    ("idle", "Idle cost", idle),
+    ("bulk", "Bulk transfers", bulk),
+    ("applications", "Application queries", applications),
     ("collection", "Collection query latency", collection),
     ("xmark", "XMark", xmark),
     ("indexes", "Index overhead", indexes),
@@ -105,6 +113,8 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
         row.extend(rate_and_latencies(own)?);
         row.extend(rate_and_latencies(etcd)?);
         row.push(figure(ratio));
+        let unary = lines.iter().find(|line| line["system"] == "unary" && same_load(line));
+        row.push(figure(number(unary.context("unary calls were not measured")?, "/ratio")?));
         rows.push(row);
         let ratios = if operation == "put" { &mut puts } else { &mut gets };
         ratios.push(ratio);
@@ -129,6 +139,7 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
         "etcd p50 (ms)",
         "etcd p99 (ms)",
         "Ratio",
+        "Ratio with unary calls",
     ];
     Ok(vec![
         paragraph(&format!(
@@ -136,14 +147,16 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
              etcd cluster, both with default settings. A put stores a new XML document of about {bytes} bytes and \
              returns once it is durable on a majority. A get is a linearizable read. Each client has one request in \
              flight. The systems run alternately, each time from empty data directories. Figures are medians of \
-             {rounds} rounds of {seconds} s, and the ratio is PhoenixmlDb's throughput divided by etcd's."
+             {rounds} rounds of {seconds} s, and the ratio is PhoenixmlDb's throughput divided by etcd's. The \
+             Rust client [multiplexes](../develop/grpc.md#multiplexed-calls) its requests, whereas etcd is driven with \
+             unary calls, so the last column repeats the comparison without multiplexing."
         )),
         table(&head, 1, &rows),
         paragraph(&format!("{leader} PhoenixmlDb reaches {puts} of etcd's throughput for puts and {gets} for gets.")),
     ])
 }
 
-fn failover(report: &Value) -> Result<Vec<String>> {
+fn gaps(report: &Value) -> Result<String> {
     let mut rows = Vec::new();
     for line in items(report, "/gaps")? {
         let shards = if line["led"].as_bool() == Some(true) { "Led by the stopped node" } else { "Led by other nodes" };
@@ -153,6 +166,19 @@ fn failover(report: &Value) -> Result<Vec<String>> {
         }
         rows.push(row);
     }
+    Ok(table(&["Signal", "Shards", "Samples", "Median (ms)", "p90 (ms)", "Maximum (ms)"], 2, &rows))
+}
+
+fn failover_with_many_shards(report: &Value) -> Result<Vec<String>> {
+    let (shards, rounds, errors) = (number(report, "/shards")?, number(report, "/rounds")?, number(report, "/errors")?);
+    let text = format!(
+        "The same measurement with {shards} shards, and therefore {shards} writers, in {rounds} rounds per signal. \
+         Requests that failed despite retries: {errors}."
+    );
+    Ok(vec![paragraph(&text), gaps(report)?])
+}
+
+fn failover(report: &Value) -> Result<Vec<String>> {
     let rounds = number(report, "/rounds")?;
     let (writes, errors) = (whole(number(report, "/writes")?), whole(number(report, "/errors")?));
     Ok(vec![
@@ -163,7 +189,7 @@ fn failover(report: &Value) -> Result<Vec<String>> {
              including client retries. Shards led by other nodes also pause if the stopped node led the timestamp \
              oracle."
         )),
-        table(&["Signal", "Shards", "Samples", "Median (ms)", "p90 (ms)", "Maximum (ms)"], 2, &rows),
+        gaps(report)?,
         paragraph(&format!(
             "Clients received acknowledgements for {writes} writes. After each round, the benchmark verified that \
              every document held its last acknowledged write. Requests that failed despite retries: {errors}."
@@ -185,12 +211,109 @@ fn transactions(report: &Value) -> Result<Vec<String>> {
     let range = percent_range(&ratios);
     Ok(vec![
         paragraph(&format!(
-            "Each transaction reads one small document, writes two and commits, on a three-node cluster. Clients use \
+            "Each transaction begins near a small document, reads it, writes it and another one, and commits, on a \
+             three-node cluster. Clients use \
              separate documents, so there are no conflicts. A single-shard commit is one Raft log entry, whereas a \
              cross-shard commit uses two-phase commit. Figures are medians of {rounds} rounds of {seconds} s."
         )),
         table(&["Isolation", "Clients", "Shards", "Transactions/s", "p50 (ms)", "p99 (ms)"], 1, &rows),
         paragraph(&format!("Cross-shard transactions reach {range} of the throughput of single-shard transactions.")),
+    ])
+}
+
+fn scaling(report: &Value) -> Result<Vec<String>> {
+    let mut rows = Vec::new();
+    for line in items(report, "/scaling")? {
+        let mut row = vec![text(line, "/operation")?.to_owned()];
+        for path in ["/nodes", "/median/per_second", "/median/server_cpu_us"] {
+            row.push(whole(number(line, path)?));
+        }
+        row.push(figure(line["ratio"].as_f64().unwrap_or(1.0)));
+        rows.push(row);
+    }
+    let (percent, shards) = (number(report, "/core_percent")?, number(report, "/shards")?);
+    let (clients, seconds) = (number(report, "/clients_per_node")?, number(report, "/seconds")?);
+    let rounds = items(report, "/scaling/0/rounds")?.len();
+    let (callers, grants) = (number(report, "/oracle_callers")?, number(report, "/oracle/per_second")?);
+    let head = ["Operation", "Nodes", "Requests/s", "CPU per request on the busiest node (µs)", "Ratio"];
+    Ok(vec![
+        paragraph(&format!(
+            "To stand in for separate machines, each node is limited to {percent}% of a core with a cgroup. The cluster \
+             has {shards} shards and serves {clients} clients per node. Figures are medians of {rounds} rounds of \
+             {seconds} s."
+        )),
+        table(&head, 1, &rows),
+        paragraph(&format!(
+            "The timestamp oracle is the only work that more nodes do not share. Without a quota, its leader served {} \
+             requests per second to {callers} connections. A node sends one request per round of writes, however many \
+             writes the round has, so at {} rounds per second per node the oracle saturates at about {} nodes. Beyond \
+             that, rounds grow and write latency rises. Gets need no timestamp.",
+            whole(grants),
+            whole(ROUNDS_PER_S),
+            whole(grants / ROUNDS_PER_S)
+        )),
+    ])
+}
+
+fn idle(report: &Value) -> Result<Vec<String>> {
+    let row = |line: &Value| {
+        let megabytes = whole(number(line, "/memory_bytes")? / 1e6);
+        Ok(vec![whole(number(line, "/shards")?), figure(number(line, "/cpu_percent")?), megabytes])
+    };
+    let rows = items(report, "/idle")?.iter().map(row).collect::<Result<Vec<_>>>()?;
+    let seconds = number(report, "/seconds")?;
+    Ok(vec![
+        paragraph(&format!("Three nodes store some documents, and then receive no requests for {seconds} s.")),
+        table(&["Shards", "CPU of all nodes (% of one core)", "Peak memory of the largest node (MB)"], 0, &rows),
+    ])
+}
+
+fn bulk(report: &Value) -> Result<Vec<String>> {
+    let (documents, rounds) = (number(report, "/documents")?, number(report, "/rounds")?);
+    let row = |line: &Value| {
+        let seconds = number(line, "/seconds")?;
+        Ok(vec![format!("`{}`", text(line, "/command")?), figure(seconds), whole(documents / seconds)])
+    };
+    let rows = items(report, "/commands")?.iter().map(row).collect::<Result<Vec<_>>>()?;
+    Ok(vec![
+        paragraph(&format!(
+            "The command-line client moves {} XML orders of about 1 KB into and out of one node. Import and export use \
+             one file per document. Figures are medians of {rounds} rounds.",
+            whole(documents)
+        )),
+        table(&["Command", "Time (s)", "Documents/s"], 1, &rows),
+    ])
+}
+
+fn applications(report: &Value) -> Result<Vec<String>> {
+    let time = |system: &str, place: usize| number(report, &format!("/{system}/query_ms/{place}"));
+    let mut rows = Vec::new();
+    let mut speedups = Vec::new();
+    for (place, name) in items(report, "/queries")?.iter().filter_map(Value::as_str).enumerate() {
+        let (own_ms, basex_ms) = (time("phoenixmldb", place)?, time("basex", place)?);
+        rows.push(vec![name.to_owned(), figure(own_ms), figure(basex_ms)]);
+        speedups.push((name.to_owned(), basex_ms / own_ms));
+    }
+    let mean = (speedups.iter().map(|(_, speedup)| -speedup.ln()).sum::<f64>() / speedups.len() as f64).exp();
+    let memory = |system: &str| number(report, &format!("/{system}/memory_bytes")).map(|bytes| whole(bytes / 1e6));
+    Ok(vec![
+        paragraph(&format!(
+            "A billing system with product manuals stores {} documents in four containers on one node, without declared \
+             indexes. The queries use functions, a module, namespaces, pagination, grouping, joins and full-text search, \
+             with another parameter value in each run. PhoenixmlDb is queried over gRPC, whereas BaseX is embedded in the \
+             client process and has its default indexes. Both must return the same results. Latencies are medians of \
+             {RUNS} runs.",
+            whole(number(report, "/documents")?)
+        )),
+        table(&["Query", "PhoenixmlDb (ms)", "BaseX (ms)"], 1, &rows),
+        paragraph(&format!(
+            "{} The geometric mean of PhoenixmlDb's latency divided by BaseX's is {}. Peak memory is {} MB in PhoenixmlDb \
+             and {} MB in BaseX.",
+            comparison("BaseX", &speedups),
+            figure(mean),
+            memory("phoenixmldb")?,
+            memory("basex")?
+        )),
     ])
 }
 
@@ -340,9 +463,9 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_six_tables_and_names_the_commit() {
+    fn the_page_has_a_table_per_part_and_names_the_commit() {
         let page = render(&results()).unwrap();
-        assert_eq!(page.lines().filter(|line| line.starts_with("|---")).count(), 6, "{page}");
+        assert_eq!(page.lines().filter(|line| line.starts_with("|---")).count(), SECTIONS.len(), "{page}");
         assert!(page.contains("commit `0123456789`"), "{page}");
         assert!(page.lines().all(|line| line.starts_with('|') || line.len() <= 132), "{page}");
     }
@@ -351,7 +474,10 @@ mod tests {
     fn rows_and_sentences_come_from_the_figures() {
         let page = flat(&results());
         for expected in [
-            "| put | 64 | 2,000 | 20.0 | 50.0 | 4,000 | 10.0 | 30.0 | 0.50 |",
+            "| put | 64 | 2,000 | 20.0 | 50.0 | 4,000 | 10.0 | 30.0 | 0.50 | 0.40 |",
+            "| put | 6 | 1,800 | 140 | 1.80 |",
+            "the oracle saturates at about 50 nodes",
+            "| `export` | 2.00 | 500 |",
             "etcd has the higher throughput in every row.",
             "reaches 50% of etcd's throughput for puts and 80% for gets.",
             "| SIGKILL | Led by the stopped node | 32 | 300 | 340 | 450 |",
@@ -361,6 +487,7 @@ mod tests {
             "BaseX leads by up to a factor of 4.00 (a).",
             "| Q02 | 4.00 | 3.00 | over 20,000 | 1.50 |",
             "BaseX leads by up to a factor of 2.00 (Q02).",
+            "latency divided by BaseX's is 0.50. Peak memory is 200 MB in PhoenixmlDb and 300 MB in BaseX.",
             "| `total` | 60.0 | 1.50 | 2.00 |",
         ] {
             assert!(page.contains(expected), "{expected}\n{page}");

@@ -21,7 +21,21 @@ pub(crate) struct PhoenixmlDb {
     client: Client,
 }
 
+/// The name of the same cluster when its client uses unary calls, as that of etcd does.
+pub(crate) const UNARY: &str = "unary";
+
 impl PhoenixmlDb {
+    pub(crate) async fn start_with(folder: &Path, nodes: usize, shards: usize) -> Result<Self> {
+        let (cluster, client) = formed_with(folder, nodes, shards).await?;
+        client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
+        Ok(Self { cluster, client })
+    }
+
+    pub(crate) fn without_multiplexing(mut self) -> Result<Self> {
+        self.client = Client::without_multiplexing(self.client.options().clone())?;
+        Ok(self)
+    }
+
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }
@@ -42,7 +56,12 @@ impl PhoenixmlDb {
 
 /// Starts a cluster of nodes with both roles, and waits until it has formed.
 pub(crate) async fn formed(folder: &Path, nodes: usize) -> Result<(LocalCluster, Client)> {
-    let mut cluster = LocalCluster::combined(folder, nodes, &[])?;
+    formed_with(folder, nodes, SHARDS).await
+}
+
+/// Like [`formed`], with this number of shards.
+pub(crate) async fn formed_with(folder: &Path, nodes: usize, shards: usize) -> Result<(LocalCluster, Client)> {
+    let mut cluster = LocalCluster::combined(folder, nodes, &["--shards", &shards.to_string()])?;
     if nodes == 1 {
         // A cluster of one does not form by itself.
         let mut init = std::process::Command::new(sibling("phoenixmldb-cluster")?);
@@ -55,7 +74,7 @@ pub(crate) async fn formed(folder: &Path, nodes: usize) -> Result<(LocalCluster,
     // Fewer than three nodes have fewer copies than wanted.
     let is_formed = |cluster: &ClusterSnapshot| cluster.formed && balanced(cluster) && (nodes < 3 || healthy(cluster));
     let formed = wait_for(&client, "forming", is_formed).await?;
-    ensure!(formed.shards.len() == SHARDS, "{} shards instead of {SHARDS}", formed.shards.len());
+    ensure!(formed.shards.len() == shards, "{} shards instead of {shards}", formed.shards.len());
     Ok((cluster, client))
 }
 
@@ -64,9 +83,7 @@ impl System for PhoenixmlDb {
     type Caller = Documents;
 
     async fn start(folder: &Path) -> Result<Self> {
-        let (cluster, client) = formed(folder, 3).await?;
-        client.create_container(CONTAINER, ContainerOptions::default(), false).await?;
-        Ok(Self { cluster, client })
+        Self::start_with(folder, 3, SHARDS).await
     }
 
     fn pids(&self) -> Vec<u32> {

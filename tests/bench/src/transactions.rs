@@ -1,6 +1,6 @@
 //! Measures the cost of transactions that write two documents, on one shard and on two shards.
 //!
-//! Each transaction begins, reads a document, puts it and another one, and commits. Every client has its own documents,
+//! Each transaction begins near a document, reads it, puts it and another one, and commits. Every client has its own documents,
 //! so there are no conflicts. A commit on one shard is one log entry, a commit on two shards is a two-phase commit. The
 //! ratio is the price of the second phase.
 
@@ -34,7 +34,7 @@ fn pair(client: usize, shards: usize) -> Result<[String; 2]> {
 }
 
 async fn once(client: &Client, options: TransactionOptions, [first, second]: &[String; 2]) -> Result<()> {
-    let txn = client.begin(options).await.context("a begin")?;
+    let txn = client.begin_near(CONTAINER, first, options).await.context("a begin")?;
     match txn.get(CONTAINER, first).await {
         Ok(_) => {}
         Err(error) if error.code() == Some(Code::DocumentNotFound) => {}

@@ -6,7 +6,7 @@
 //!                                      by SIGKILL, or by a power cut, which loses what was not synced
 //! ```
 //!
-//! Runs all 240 cases with `PHOENIXMLDB_LONG=1`, otherwise a sample. Needs root, `ip`, `mkfs.ext4`, loop devices and
+//! Runs all 340 cases with `PHOENIXMLDB_LONG=1`, otherwise a sample. Needs root, `ip`, `mkfs.ext4`, loop devices and
 //! `perl`. A power cut shuts down the node's own file system, which loses what was not synced.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
@@ -60,6 +60,26 @@ const CRASH_POINTS: [&str; 24] = [
     "applying-decide",
     "applying-resolve",
 ];
+
+/// The crash points of a commit without reads to validate, in which the anchor commits last.
+const ANCHOR_LAST_CRASH_POINTS: [&str; 10] = [
+    "before-prepare-other",
+    "after-prepare-other",
+    "before-commit",
+    "after-commit",
+    "proposing-commit",
+    "applied-commit",
+    "applying-commit",
+    "before-answer",
+    "before-resolve-other",
+    "before-resolve-anchor",
+];
+
+#[derive(Clone, Copy, Debug)]
+struct CrashPoint {
+    name: &'static str,
+    is_anchor_last: bool,
+}
 
 /// The node that crashes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -180,7 +200,8 @@ impl Drill {
         unreachable!("names do not end");
     }
 
-    async fn case(&mut self, number: usize, point: &str, role: Role, crash: Crash) -> Duration {
+    async fn case(&mut self, number: usize, point: CrashPoint, role: Role, crash: Crash) -> Duration {
+        let CrashPoint { name: point, is_anchor_last } = point;
         for left in std::fs::read_dir(&self.point_files).unwrap() {
             std::fs::remove_file(left.unwrap().path()).unwrap();
         }
@@ -197,8 +218,9 @@ impl Drill {
             }
             self.ok(&format!("txn abort {txn}"));
         };
-        // The transaction also reads, so that the commit has reads to check.
-        self.ok(&format!("txn get {txn} crash {second}"));
+        // Only a read of a document that the transaction does not write has to be validated.
+        let read = if is_anchor_last { &second } else { "read.xml" };
+        self.ok(&format!("txn get {txn} crash {read}"));
         let new = format!("<v>{number}-new</v>");
         for name in [&first, &second] {
             self.ok(&format!("txn put {txn} crash {name} <<E\n{new}\nE"));
@@ -223,7 +245,7 @@ impl Drill {
         let died = Instant::now();
         std::fs::File::create(self.point_files.join(format!("{point}.go"))).unwrap();
         let told = commit.wait_with_output().unwrap();
-        let case = format!("{point}, {role:?}, {crash:?}");
+        let case = format!("{point}, anchor last: {is_anchor_last}, {role:?}, {crash:?}");
         let id = txn.split('@').next().unwrap();
         let gone = loop {
             // Locks are listed by the leaders of shards, so both shards need a new leader first.
@@ -268,8 +290,10 @@ async fn a_commit_survives_a_crash_at_any_step() {
     }
     drill.hosts.healthy().await;
     drill.ok("container create crash");
+    drill.ok("put crash read.xml <<E\n<v/>\nE");
     let mut cases = Vec::new();
-    for point in CRASH_POINTS {
+    let points = CRASH_POINTS.map(|name| CrashPoint { name, is_anchor_last: false }).into_iter();
+    for point in points.chain(ANCHOR_LAST_CRASH_POINTS.map(|name| CrashPoint { name, is_anchor_last: true })) {
         for role in Role::ALL {
             cases.extend([(point, role, Crash::Kill), (point, role, Crash::PowerCut)]);
         }
@@ -280,7 +304,7 @@ async fn a_commit_survives_a_crash_at_any_step() {
     }
     let (mut longest, mut by_role): (Duration, BTreeMap<Role, usize>) = Default::default();
     for (number, (point, role, crash)) in cases.iter().enumerate() {
-        longest = longest.max(drill.case(number, point, *role, *crash).await);
+        longest = longest.max(drill.case(number, *point, *role, *crash).await);
         *by_role.entry(*role).or_default() += 1;
     }
     println!("{} deaths {by_role:?}: both documents or neither, locks gone after {longest:?} at most", cases.len());

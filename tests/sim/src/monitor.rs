@@ -2,7 +2,7 @@
 //!
 //! | what | every | rule |
 //! |---|---|---|
-//! | leaders, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`log`](crate::invariants::log) |
+//! | leaders, leases, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`lease`], [`log`](crate::invariants::log) |
 //! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`votes`], and that a process ends after a failed write |
 //! | contents of copies | 1 s | [`copies`](crate::invariants::copies), [`postings`] |
 
@@ -11,11 +11,11 @@ use crate::invariants::copies::Copies;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
-use crate::invariants::{postings, votes};
+use crate::invariants::{lease, postings, votes};
 use crate::world::World;
 use crate::world::controllers::CONTROLLERS;
-use phoenixmldb_raft::position_index;
-use phoenixmldb_raft::testing::{Glance, SimWrite, glance};
+use phoenixmldb_raft::testing::{Glance, SimWrite, glance, is_bound_to, unchallenged_term, voter_sets};
+use phoenixmldb_raft::{RaftGroup, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
@@ -113,6 +113,7 @@ impl Monitor {
                 if let Some(term) = leads {
                     self.leaders.record(id, term, node.id).map_err(|how| ("leader", how))?;
                     self.logs.leads(id, node.id, term, purged).map_err(|how| ("log", how))?;
+                    check_lease(world, node.id, &group).map_err(|how| ("lease", format!("group {id}: {how}")))?;
                 }
             }
         }
@@ -153,6 +154,17 @@ impl Monitor {
         }
         Ok(())
     }
+}
+
+fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), String> {
+    let Some(term) = unchallenged_term(group) else { return Ok(()) };
+    // A replica that is not open cannot vote.
+    let is_bound = |id: u64| {
+        let places = (0..world.nodes.len()).filter(|at| world.nodes[*at].id == id);
+        let mut replicas = places.filter_map(|at| world.running(at)?.groups.get(group.id()));
+        replicas.all(|replica| is_bound_to(&replica, term))
+    };
+    lease::check(leader, &voter_sets(group), is_bound)
 }
 
 /// Looks at the leaders only: the other copies have the same.

@@ -1,4 +1,4 @@
-//! Faults of nodes, networks, disks and clocks, drawn from the seed. Nodes lose power, links are cut, messages are
+//! Faults of nodes, networks, disks and clocks, drawn from the seed. Nodes lose power or are paused, links are cut, messages are
 //! late, lost or repeated, disks are slow, full, lost or older copies of themselves, and clocks jump. [`crate::members`]
 //! moves copies at the same time.
 
@@ -19,6 +19,13 @@ const BLACKOUT_MS_MAX: u64 = 1_000;
 /// short for a snapshot.
 const LIVES_MAX: u64 = 6;
 const LIFE_MS_MAX: u64 = 300;
+
+/// Longest pause of a process, in milliseconds: long enough for the others to elect new leaders.
+const PAUSE_MS_MAX: u64 = 1_000;
+
+/// How often in a row a node is cut off, and for how long, in milliseconds: it returns while the others are voting.
+const BRIEF_CUTS: u64 = 3;
+const BRIEF_CUT_MS: (u64, u64) = (150, 350);
 
 /// Causes faults, and some repairs in between, and repairs everything at the end. Returns the number of faults.
 pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) -> u64 {
@@ -77,7 +84,7 @@ async fn intervene(
 ) -> bool {
     let node = &world.nodes[at];
     // Only a control plane can replace a lost disk.
-    match dice.between(0, if world.config.controllers { 20 } else { 18 }) {
+    match dice.between(0, if world.config.controllers { 23 } else { 21 }) {
         0..=2 if world.is_up(at) => {
             history.note(&format!("{} loses power", node.name));
             world.crash(at).await;
@@ -160,7 +167,21 @@ async fn intervene(
                 return false;
             }
         },
-        19 | 20 => return world.lose_disk(at).await,
+        19 if world.is_up(at) => {
+            let pause_ms = dice.between(50, PAUSE_MS_MAX);
+            history.note(&format!("{} is paused for {pause_ms} ms", node.name));
+            world.network.pause(node.id, Duration::from_millis(pause_ms)).await;
+        }
+        20 => {
+            history.note(&format!("{} is cut off briefly, several times", node.name));
+            for _ in 0..BRIEF_CUTS {
+                world.network.isolate(&[node.id]);
+                tokio::time::sleep(Duration::from_millis(dice.between(BRIEF_CUT_MS.0, BRIEF_CUT_MS.1))).await;
+                world.network.reconnect(node.id);
+                tokio::time::sleep(Duration::from_millis(dice.between(BRIEF_CUT_MS.0, BRIEF_CUT_MS.1))).await;
+            }
+        }
+        22 | 23 => return world.lose_disk(at).await,
         _ => {
             history.note("links heal");
             world.network.heal();

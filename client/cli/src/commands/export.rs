@@ -1,7 +1,8 @@
 //! `export`: writes the documents of a container to files, from which `import` makes an equal container.
 
 use crate::command::Command;
-use crate::commands::import::{CALLS_MAX, patient};
+use crate::commands::backup::calls::{Calls, READS_MAX};
+use crate::commands::import::patient;
 use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -9,16 +10,15 @@ use crate::files::folder::Folder;
 use crate::files::listing::Refusal;
 use crate::files::settings::Settings;
 use crate::global::Global;
-use futures::StreamExt;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use serde_json::json;
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// Export the documents of a container to files
@@ -50,13 +50,17 @@ impl Command for Export {
         let begun = Instant::now();
         let client = patient(&client).await?;
         let settings = settings(&client, &self.container).await?;
-        let mut folder = Folder::open(&self.folder).map_err(|error| CliError::io(&error))?;
+        let folder = Folder::open(&self.folder).map_err(|error| CliError::io(&error))?;
         let own = Some(&settings).filter(|settings| !settings.is_default());
         folder.write_settings(own).map_err(|error| CliError::io(&error))?;
         let consistency = self.consistency.into();
         let options = ListOptions { prefix: self.prefix, consistency, ..ListOptions::default() };
-        let Done { documents, bytes, mut refused, read } =
-            write_all(&client, &self.container, options, &mut folder).await?;
+        let (fetched, to_write) = mpsc::channel(1);
+        let writer = tokio::task::spawn_blocking(move || write_all(folder, to_write));
+        let read = fetch_all(&client, &self.container, options, fetched).await;
+        let written = writer.await.map_err(|error| CliError::io(&std::io::Error::other(error)))?;
+        let Done { folder, documents, bytes, mut refused } = written?;
+        let read = read?;
         refused.sort();
         if documents == 0 {
             // Otherwise nobody could tell the folder from one that was never written.
@@ -94,61 +98,78 @@ async fn settings(client: &Client, name: &str) -> Result<Settings, CliError> {
 }
 
 /// What has been written so far.
-#[derive(Default)]
 struct Done {
+    folder: Folder,
     documents: u64,
     bytes: u64,
     refused: Vec<Refusal>,
-    /// How the first page of the list was read, and so all documents.
-    read: ReadInfo,
 }
 
-/// Writes all documents as they were at one timestamp, whatever is stored meanwhile.
-async fn write_all(
+/// A document's name, and the result of reading it.
+type Fetched = (String, Result<GetDocumentResponse, ClientError>);
+
+/// Documents are handed to the writer when they have this many bytes, or at the end of a page.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// Writes documents until there are no more. It has its own thread, because it takes as long as reading them.
+fn write_all(folder: Folder, mut fetched: mpsc::Receiver<Vec<Fetched>>) -> Result<Done, CliError> {
+    let mut done = Done { folder, documents: 0, bytes: 0, refused: Vec::new() };
+    while let Some(chunk) = fetched.blocking_recv() {
+        chunk.into_iter().try_for_each(|(name, got)| done.write(name, got))?;
+    }
+    Ok(done)
+}
+
+/// Reads all documents as they were at one timestamp, whatever is stored meanwhile, and returns how the first page of
+/// the list was read. Stops early if the writer has failed.
+async fn fetch_all(
     client: &Client,
     container: &str,
     mut options: ListOptions,
-    folder: &mut Folder,
-) -> Result<Done, CliError> {
-    let mut done = Done::default();
+    writer: mpsc::Sender<Vec<Fetched>>,
+) -> Result<ReadInfo, CliError> {
+    let mut first_read = None;
     loop {
         let page = client.list_documents_with(container, options.clone()).await?;
         let read = page.read.unwrap_or_default();
         let at = read.read_timestamp;
-        if options.page_token.is_empty() {
-            done.read = read;
-        }
-        // Each document is in memory while it is written, so the largest ones come one by one.
-        let (usual, large): (Vec<_>, Vec<_>) =
-            page.documents.into_iter().partition(|info| info.bytes <= DOCUMENT_BYTES_MAX as u64);
-        let fetched = |documents: Vec<DocumentInfo>, calls| {
-            futures::stream::iter(documents).map(move |info| fetch(client, info, at)).buffer_unordered(calls)
-        };
-        let mut got = fetched(usual, CALLS_MAX).chain(fetched(large, 1));
-        while let Some((name, got)) = got.next().await {
-            done.write(folder, name, got)?;
+        let first_read = first_read.get_or_insert(read);
+        let mut listed = page.documents.into_iter().peekable();
+        let mut calls = Calls::new(READS_MAX);
+        loop {
+            // Waiting here, and not after a read, keeps a large document from waiting beside the next one.
+            let Ok(permit) = writer.reserve().await else { return Ok(first_read.clone()) };
+            let mut chunk = Vec::new();
+            let mut chunk_bytes = 0;
+            while chunk_bytes < CHUNK_BYTES {
+                while let Some(info) = listed.next_if(|info| calls.has_room(info.bytes)) {
+                    calls.add(info.bytes, fetch(client, info, at));
+                }
+                let Some((name, got)) = calls.next().await else { break };
+                chunk_bytes += got.as_ref().map_or(CHUNK_BYTES, |got| got.content.len());
+                chunk.push((name, got));
+            }
+            if chunk.is_empty() {
+                break;
+            }
+            permit.send(chunk);
         }
         options.page_token = page.next_page_token;
         if options.page_token.is_empty() {
-            return Ok(done);
+            return Ok(first_read.clone());
         }
     }
 }
 
 /// Reads a document as it was at the timestamp. Returns its name, too.
-async fn fetch(client: &Client, info: DocumentInfo, at: u64) -> (String, Result<GetDocumentResponse, ClientError>) {
+async fn fetch(client: &Client, info: DocumentInfo, at: u64) -> Fetched {
     let got = client.get_document_at(&info.container, &info.name, at, Consistency::Unspecified).await;
     (info.name, got)
 }
 
 impl Done {
     /// Writes a document. Error: the next document could not be written either.
-    fn write(
-        &mut self,
-        folder: &mut Folder,
-        name: String,
-        got: Result<GetDocumentResponse, ClientError>,
-    ) -> Result<(), CliError> {
+    fn write(&mut self, name: String, got: Result<GetDocumentResponse, ClientError>) -> Result<(), CliError> {
         let got = match got {
             // Only this document is damaged.
             Err(ClientError::Refused { error, .. }) if error.code == Code::Internal => {
@@ -159,7 +180,7 @@ impl Done {
         };
         // The name becomes a path, and comes from a server: it is checked again here.
         let written = match DocumentName::parse(&name) {
-            Ok(name) => folder.write(&name, &got.content, &got.metadata.unwrap_or_default().values),
+            Ok(name) => self.folder.write(&name, &got.content, &got.metadata.unwrap_or_default().values),
             Err(error) => Err(std::io::Error::other(error)),
         };
         match written {

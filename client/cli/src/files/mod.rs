@@ -88,12 +88,12 @@ pub(crate) fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: boo
         use fs_err::os::unix::fs::OpenOptionsExt;
         options.mode(0o600);
     }
-    // A process that was killed may have left its partial file.
-    match fs_err::remove_file(partial) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let written = options.open(partial).and_then(|mut file| file.write_all(bytes));
+    let opened = options.open(partial).or_else(|error| match error.kind() {
+        // A process that was killed may have left its partial file.
+        std::io::ErrorKind::AlreadyExists => fs_err::remove_file(partial).and_then(|()| options.open(partial)),
+        _ => Err(error),
+    });
+    let written = opened.and_then(|mut file| file.write_all(bytes));
     let done = written.and_then(|()| fs_err::rename(partial, file));
     if done.is_err() {
         // The first error is returned, whether this works or not.

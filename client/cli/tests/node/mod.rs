@@ -213,6 +213,11 @@ impl DocumentService for DocumentNode {
         Ok(Response::new(PutDocumentResponse { document, ..PutDocumentResponse::default() }))
     }
 
+    /// Like a node of an earlier release.
+    async fn restore_documents(&self, _: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
+        Err(Status::unimplemented("RestoreDocuments"))
+    }
+
     async fn put_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
         let PutDocumentsRequest { container, documents, .. } = put.into_inner();
         let mut results = Vec::new();

@@ -118,6 +118,7 @@ impl Flags {
             peer_ids: file.peer_ids.clone(),
             bootstrap: Vec::new(),
             settings: resolved.settings,
+            uses_leases: node.uses_leases(file),
             shutdown_timeout: node.shutdown_timeout(file),
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),

@@ -53,6 +53,7 @@ pub struct FileConfig {
     /// 0: no query is logged as slow.
     pub slow_query_ms: Option<u64>,
     pub auto_index: Option<bool>,
+    pub read_lease: Option<bool>,
     pub shutdown_timeout: Option<Duration>,
     pub log_level: Option<String>,
     pub log_file: Option<PathBuf>,
@@ -161,6 +162,12 @@ impl FileConfig {
         if let Some(txn) = txn {
             let mut section = Section::new(&path, txn)?;
             config.txn_max_bytes = section.text("maxBytes", txn_max_bytes)?;
+            config.finish(section)?;
+        }
+        let (path, reads) = root.key("reads");
+        if let Some(reads) = reads {
+            let mut section = Section::new(&path, reads)?;
+            config.read_lease = section.get("lease", "true or false", Value::as_bool)?;
             config.finish(section)?;
         }
         let (path, audit) = root.key("audit");

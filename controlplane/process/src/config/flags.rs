@@ -83,6 +83,9 @@ pub struct NodeFlags {
     /// Maximum time to shut down after SIGTERM, during which open transactions can finish [default: 30s]
     #[arg(long, env = "PHOENIXMLDB_SHUTDOWN_TIMEOUT", hide_env_values = true, value_name = "TIME", value_parser = units::duration)]
     pub shutdown_timeout: Option<Duration>,
+    /// Confirm every strong read with a quorum instead of relying on leader leases, for machines with unreliable clocks
+    #[arg(long, env = "PHOENIXMLDB_NO_READ_LEASE", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
+    pub no_read_lease: bool,
     #[command(flatten)]
     pub settings: SettingFlags,
     /// Log level (error, warn, info, debug, trace), optionally per module: info,phoenixmldb_raft=debug [default: info]
@@ -171,9 +174,14 @@ impl NodeFlags {
         self.shutdown_timeout.or(file.shutdown_timeout).unwrap_or(Duration::from_millis(SHUTDOWN_TIMEOUT_MS_DEFAULT))
     }
 
+    #[must_use]
+    pub fn uses_leases(&self, file: &FileConfig) -> bool {
+        !self.no_read_lease && file.read_lease.unwrap_or(true)
+    }
+
     /// The key, flag and value of each setting that both programs show in the same way.
     #[must_use]
-    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 6] {
+    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 7] {
         let log = self.log(file);
         let level_flag = if self.log.is_some() { "log" } else { "log_level" };
         [
@@ -185,6 +193,7 @@ impl NodeFlags {
             ),
             ("server.raftBind", "raft_bind", self.raft_listens_on(file).unwrap_or_default()),
             ("server.shutdownTimeout", "shutdown_timeout", format!("{}ms", self.shutdown_timeout(file).as_millis())),
+            ("reads.lease", "no_read_lease", self.uses_leases(file).to_string()),
             ("logging.level", level_flag, log.level),
             ("logging.file", "", log.file.map(|path| path.display().to_string()).unwrap_or_default()),
         ]

@@ -52,6 +52,8 @@ pub struct ProcessConfig {
     pub settings: Settings,
     /// The settings that were given explicitly.
     pub given: Vec<Given>,
+    /// Whether the node gives lease promises, and serves strong reads under a lease.
+    pub uses_leases: bool,
     /// The maximum time from the first signal to the exit.
     pub shutdown_timeout: Duration,
     pub clock: Arc<dyn Clock>,

@@ -8,8 +8,8 @@ use super::encryption::{Encryption, Users};
 use super::http::is_api_path;
 use crate::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
-    LOGGED_AGAIN_AFTER_MS, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
-    UNWANTED_MS_MAX,
+    LOGGED_AGAIN_AFTER_MS, MULTIPLEXED_STREAMS_MAX, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX,
+    STREAM_WINDOW_BYTES, STREAMS_MAX, UNWANTED_MS_MAX,
 };
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -30,7 +30,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::either::Either;
@@ -131,6 +131,15 @@ pub(crate) struct Follows {
     pub(crate) router: watch::Receiver<Router>,
     pub(crate) encryption: watch::Receiver<Encryption>,
     pub(crate) stopping: watch::Receiver<bool>,
+}
+
+/// What the multiplexed streams of a connection share. It is in the extensions of the requests that open them.
+#[derive(Clone)]
+pub(crate) struct Multiplexing {
+    /// Becomes true when the connection begins to close.
+    pub(crate) closing: watch::Receiver<bool>,
+    /// Each open stream holds one permit.
+    pub(crate) streams: Arc<Semaphore>,
 }
 
 /// How a client begins.
@@ -247,15 +256,24 @@ impl Server {
         let encrypted = encrypt(PeerStream::new(stream, direction), begins, peer, &rules);
         let Some((stream, came_by)) = encrypted.await else { return };
         let (server, kept) = (self.clone(), came_by.clone());
-        let service = service_fn(move |request| server.answer(request, &came_by));
+        let (close, closing) = watch::channel(false);
+        let multiplexing = Multiplexing { closing, streams: Arc::new(Semaphore::new(MULTIPLEXED_STREAMS_MAX)) };
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            if request.uri().path() == phoenixmldb_proto::multiplex::PATH {
+                request.extensions_mut().insert(multiplexing.clone());
+            }
+            server.answer(request, &came_by)
+        });
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = stopped(self.stopping.clone()) => {
+                close.send_replace(true);
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
             () = self.until_rules(|now| now.outdates(&rules, self.users, &kept)) => {
+                close.send_replace(true);
                 connection.as_mut().graceful_shutdown();
                 // Streams that never end are cut: their caller opens new ones in the way that is wanted now.
                 let cut = async {

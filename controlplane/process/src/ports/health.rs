@@ -8,8 +8,8 @@ use axum::response::Response;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{access_service_server, cluster_service_server};
 use phoenixmldb_proto::v1::{
-    container_service_server, document_service_server, index_service_server, query_service_server,
-    restore_service_server, transaction_service_server,
+    container_service_server, document_service_server, index_service_server, multiplex_service_server,
+    query_service_server, restore_service_server, transaction_service_server,
 };
 use phoenixmldb_types::{ClusterMap, Code};
 use std::future::{Ready, ready};
@@ -20,10 +20,11 @@ use tonic::service::RoutesBuilder;
 use tonic_health::ServingStatus;
 
 /// The services that only nodes with the data role have.
-const DATA_SERVICES: [&str; 6] = [
+const DATA_SERVICES: [&str; 7] = [
     container_service_server::SERVICE_NAME,
     document_service_server::SERVICE_NAME,
     index_service_server::SERVICE_NAME,
+    multiplex_service_server::SERVICE_NAME,
     query_service_server::SERVICE_NAME,
     restore_service_server::SERVICE_NAME,
     transaction_service_server::SERVICE_NAME,

@@ -7,5 +7,6 @@ pub mod dispatch;
 pub mod encryption;
 pub mod health;
 pub mod http;
+pub(crate) mod multiplex;
 pub(crate) mod oversized;
 pub mod port;

@@ -2,7 +2,7 @@
 //! key, the batch is one transaction, which also changes the name directory.
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::encode_document;
+use crate::documents::encode::encode_document_with;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
@@ -50,7 +50,7 @@ fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
 
 impl Coordinator {
     /// Puts documents, and returns what has become of each, in their order. A repetition with the same stamp changes nothing on the
-    /// shards that have carried it out.
+    /// shards that have carried it out. A verbatim batch replaces no document.
     ///
     /// Errors: the batch is too large, or a shard cannot be reached; then others may have been put.
     #[boxed]
@@ -81,6 +81,11 @@ impl Coordinator {
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
+        if self.is_verbatim() && container.is_keyed() {
+            let rule = "it has a shard key path; restore its documents one at a time".to_owned();
+            return Err(CoordinatorError::Field { field: "container", rule });
+        }
+        let options = self.parse_options(container);
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
         let mut seen = BTreeSet::new();
         // The documents that commit together: those of one shard, or all of them under `None` if shard keys place them.
@@ -101,7 +106,7 @@ impl Coordinator {
                 }
             };
             let placed = DocumentRef { container, name: &name };
-            match encode_document(placed, document.content, document.metadata.as_ref()) {
+            match encode_document_with(placed, document.content, document.metadata.as_ref(), &options) {
                 Ok(encoded) => {
                     encoded_bytes += encoded.encoded_bytes();
                     if encoded_bytes > bytes_max {
@@ -151,15 +156,14 @@ impl Coordinator {
             infos.push((place, DocumentInfo { container: container.name.clone(), stored, shard }));
             documents.push((name, encoded));
         }
-        let write =
-            |name| SingleWrite { document: DocumentRef { container, name }, precondition: Precondition::Any, stamp };
+        let precondition = if self.is_verbatim() { Precondition::Absent } else { Precondition::Any };
+        let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
         let first = write(&first.stored.name);
         let outcome = match first_placement {
             Some(to) => Box::pin(self.put_keyed_batch(first, to, documents, deadline)).await?,
             None => {
-                let put =
-                    |(name, encoded)| WriteOp { name, precondition: Precondition::Any, change: Change::Put(encoded) };
+                let put = |(name, encoded)| WriteOp { name, precondition, change: Change::Put(encoded) };
                 let command = ShardCommand::Write {
                     epoch: Default::default(),
                     container: container.id,

@@ -175,6 +175,11 @@ impl Router {
         self.record_quorum(shard);
     }
 
+    /// Whether a majority of the shard's replicas was silent when this node last asked them.
+    pub(crate) fn has_lost_quorum(&self, shard: ShardId) -> bool {
+        self.quorum_losses.lock().contains_key(&shard)
+    }
+
     /// Remembers that a majority of the shard's replicas answers.
     pub(crate) fn record_quorum(&self, shard: ShardId) {
         let mut losses = self.quorum_losses.lock();

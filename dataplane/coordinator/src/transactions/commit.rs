@@ -125,7 +125,7 @@ impl Coordinator {
             None => anchor.expect("a transaction with writes has a first one"),
         };
         let reads = match is_serializable && !buffer.writes.is_empty() {
-            true => self.reads_by_shard(&buffer.reads, &entries)?,
+            true => self.reads_by_shard(&buffer.reads, &buffer.writes, &entries)?,
             false => BTreeMap::new(),
         };
         let writes = self.with_kept_metadata(&buffer.writes, &changes, entry, start_ts, deadline).await?;
@@ -154,6 +154,7 @@ impl Coordinator {
     fn reads_by_shard(
         &self,
         reads: &Reads,
+        writes: &Writes,
         entries: &BTreeMap<DocumentKey, Option<Placement>>,
     ) -> Result<BTreeMap<ShardId, ReadSet>, CoordinatorError> {
         let mut by_shard: BTreeMap<ShardId, ReadSet> = BTreeMap::new();
@@ -163,6 +164,8 @@ impl Coordinator {
                 by_shard.entry(shard).or_default().documents.push((container, key.name.clone()));
             };
             match entries.get(key) {
+                // The check for write conflicts covers this read.
+                None if writes.contains_key(key) => {}
                 None => add(name_shard, key.container),
                 Some(entry) => {
                     add(name_shard, key.container.directory());

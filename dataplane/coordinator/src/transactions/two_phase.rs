@@ -20,7 +20,7 @@ use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{Epoch, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{Epoch, Feature, ShardId, Timestamp, TxnHandle, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +73,10 @@ impl CommitDriver {
         if touched.len() == 1 && self.commit_stamp.is_none() {
             return answer(self.commit_on_one_shard().await);
         }
-        let mut protocol = CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect());
+        let mut protocol = match self.lets_anchor_commit_last() {
+            true => CommitProtocol::anchor_last(self.txn, writers),
+            false => CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect()),
+        };
         let participants = protocol.participants();
         let mut running = FuturesUnordered::new();
         let mut answer = Some(answer);
@@ -91,6 +94,7 @@ impl CommitDriver {
                     | Action::TakeTimestamp
                     | Action::Refresh(..)
                     | Action::Decide(_)
+                    | Action::CommitLast
                     | Action::Abort
                     | Action::Resolve(..)) => running.push(self.perform(action, &participants)),
                 }
@@ -99,6 +103,47 @@ impl CommitDriver {
             if let Some(event) = event {
                 actions = protocol.on(event);
             }
+        }
+    }
+
+    /// Reads are validated at the commit timestamp before the decision, and the retries of a write id rely on the anchor's
+    /// locks, so both need the anchor to prepare. So does an anchor without a quorum: a failed prepare lets the other
+    /// shards roll back at once, whereas a failed `CommitLast` leaves their locks until the anchor returns.
+    fn lets_anchor_commit_last(&self) -> bool {
+        self.reads.is_empty()
+            && self.stamp.is_none()
+            && self.commit_stamp.is_none()
+            && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
+            && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::AnchorLastCommits))
+    }
+
+    async fn commit_last(&self, participants: &[ShardId]) -> Event {
+        let step = |epoch| TxnCommand::CommitLast {
+            txn: self.txn,
+            epoch,
+            commit_ts: Timestamp::ZERO,
+            deadline: self.expires,
+            participants: participants.to_vec(),
+            intents: self.intents(self.txn.anchor),
+        };
+        let verdict = match self.step_in_epoch(self.txn.anchor, step, self.deadline).await {
+            Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Event::Decided(status),
+            Ok(Outcome::Refused(refusal)) => Verdict::Refused(refusal),
+            Ok(outcome) => Verdict::Unreachable(unexpected_outcome(&outcome).to_string()),
+            Err(error) => {
+                let reason = error.to_string();
+                // A single write reports this once its transaction is known to be aborted.
+                if matches!(error, CoordinatorError::ReadOnly { .. }) {
+                    self.findings.failure.lock().get_or_insert(error);
+                }
+                Verdict::Unreachable(reason)
+            }
+        };
+        // Another copy of the step may have committed before, or may still commit.
+        match self.abort_unless_committed("the anchor did not confirm the commit").await {
+            Ok(status @ TxnStatus::Committed { .. }) => Event::Decided(status),
+            Ok(TxnStatus::Aborted | TxnStatus::Pending { .. } | TxnStatus::Absent) => Event::Failed(verdict),
+            Err(_) => Event::DecisionLost,
         }
     }
 
@@ -321,6 +366,7 @@ impl CommitDriver {
             Action::TakeTimestamp => "timestamp",
             Action::Refresh(..) => "refresh",
             Action::Decide(_) => "decide",
+            Action::CommitLast => "commit",
             Action::Abort => "abort",
             Action::Answer(_) => "answer",
             Action::Resolve(shard, _) if at_anchor(shard) => "resolve-anchor",
@@ -332,6 +378,7 @@ impl CommitDriver {
         let txn = self.txn;
         match action {
             Action::Prepare(shard) => Some(self.prepare(shard, participants).await),
+            Action::CommitLast => Some(self.commit_last(participants).await),
             Action::TakeTimestamp => {
                 let left = self.deadline.saturating_duration_since(Instant::now());
                 Some(match self.coordinator.transport().timestamp(left).await {

@@ -22,21 +22,25 @@ use phoenixmldb_raft::{LeaderToken, RaftGroup};
 use phoenixmldb_types::ShardId;
 
 impl Replicas {
-    /// Runs one round of background work on a shard, unless a round is running already.
+    /// Runs one round of background work on a shard, unless a round is running already. Returns whether no
+    /// work is pending.
     pub(crate) async fn maintain(
         &self,
         shard: ShardId,
         group: &RaftGroup,
         token: LeaderToken,
         timestamps: &Timestamps,
-    ) {
-        let Some(round) = self.maintenance().begin(shard) else { return };
-        if let Err(error) = self.recover_transactions(shard, group, timestamps).await {
+    ) -> bool {
+        let Some(round) = self.maintenance().begin(shard) else { return false };
+        let recovered = self.recover_transactions(&round, group, token, timestamps).await;
+        if let Err(error) = &recovered {
             tracing::debug!(%shard, %error, "recovery of unfinished transactions failed; will retry");
         }
         self.forget(&round, group, token, timestamps).await;
-        if let Err(error) = self.collect_versions(&round, group, token, timestamps).await {
+        let collected = self.collect_versions(&round, group, token, timestamps).await;
+        if let Err(error) = &collected {
             tracing::debug!(%shard, %error, "garbage collection of old versions failed; will retry");
         }
+        matches!((recovered, collected), (Ok(0), Ok(()))) && round.gc_pass().next.is_none()
     }
 }

@@ -1,9 +1,10 @@
 //! How far the background work on each shard has got. In memory: a new leader starts over.
 
+use crate::limits::FINISHED_TRANSACTIONS_MAX;
 use parking_lot::Mutex;
 use phoenixmldb_shard::limits::SESSION_LIFETIME_MS;
 use phoenixmldb_types::{SessionId, ShardId, Timestamp};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,12 +16,14 @@ struct ShardProgress {
     forgot_at: Instant,
     gc: GcPass,
     sessions: SessionExpiry,
+    /// The starts of transactions that all participants have resolved, and whose marks are still to be removed.
+    finished: BTreeSet<Timestamp>,
 }
 
 impl ShardProgress {
     fn new() -> Self {
         let (forgot_at, gc, sessions) = (Instant::now(), GcPass::none(), SessionExpiry::default());
-        Self { is_running: false, forgot_at, gc, sessions }
+        Self { is_running: false, forgot_at, gc, sessions, finished: BTreeSet::new() }
     }
 }
 
@@ -31,6 +34,19 @@ pub(super) struct Round<'a> {
 }
 
 impl MaintenanceProgress {
+    /// Notes a transaction for the next round. Returns false if too many are waiting.
+    pub(crate) fn note_finished(&self, shard: ShardId, start_ts: Timestamp) -> bool {
+        let mut shards = self.0.lock();
+        let finished = &mut shards.entry(shard).or_insert_with(ShardProgress::new).finished;
+        let has_room = finished.len() < FINISHED_TRANSACTIONS_MAX;
+        finished.extend(has_room.then_some(start_ts));
+        has_room
+    }
+
+    pub(crate) fn is_finished(&self, shard: ShardId, start_ts: Timestamp) -> bool {
+        self.0.lock().get(&shard).is_some_and(|progress| progress.finished.contains(&start_ts))
+    }
+
     /// Begins a round; `None` while another round runs on the shard.
     pub(super) fn begin(&self, shard: ShardId) -> Option<Round<'_>> {
         let mut shards = self.0.lock();
@@ -55,6 +71,15 @@ impl Round<'_> {
             }
             is_time
         })
+    }
+
+    pub(super) fn finished_transactions(&self) -> Vec<Timestamp> {
+        self.with(|progress| progress.finished.iter().copied().collect())
+    }
+
+    /// Drops the transactions whose marks have been removed. `starts` must be sorted.
+    pub(super) fn forget_finished(&self, starts: &[Timestamp]) {
+        self.with(|progress| progress.finished.retain(|start| starts.binary_search(start).is_err()));
     }
 
     pub(super) fn gc_pass(&self) -> GcPass {

@@ -5,6 +5,7 @@
 //!  lock here, record on another shard ─► deadline passed: resolve the lock, as a writer that meets it would
 //! ```
 
+use super::progress::Round;
 use crate::error::failed;
 use crate::limits::{LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, RECOVERED_TRANSACTIONS_MAX, RESOLVE_AFTER_MS};
 use crate::replicas::Replicas;
@@ -13,7 +14,8 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_raft::{RaftGroup, blocking};
+use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
+use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::txn::recovery::Requester;
 use phoenixmldb_shard::txn::unfinished::{self, UnfinishedTxn};
 use phoenixmldb_shard::txn::{Promise, TxnCommand, TxnStatus};
@@ -48,22 +50,35 @@ impl SilentShards {
 }
 
 impl Replicas {
-    /// Recovers the unfinished transactions of a shard, several at the same time.
+    /// Recovers the unfinished transactions of a shard, several at the same time. Returns how many there were.
     pub(super) async fn recover_transactions(
         &self,
-        shard: ShardId,
+        round: &Round<'_>,
         group: &RaftGroup,
+        token: LeaderToken,
         timestamps: &Timestamps,
-    ) -> Result<(), TransportError> {
-        let open = blocking(|| unfinished::list(&*self.kv().snapshot(), shard, RECOVERED_TRANSACTIONS_MAX));
-        let open = open.map_err(|error| failed(&error))?;
-        if open.is_empty() || planted::on(Bug::ForgetLocks) {
-            return Ok(());
+    ) -> Result<usize, TransportError> {
+        let shard = round.shard;
+        let starts = round.finished_transactions();
+        if !starts.is_empty() {
+            self.propose(group, token, &ShardCommand::Transaction(TxnCommand::Finish { starts: starts.clone() }))
+                .await?;
+            round.forget_finished(&starts);
         }
+        let list = |limit| unfinished::list(&*self.kv().snapshot(), shard, limit).map_err(|error| failed(&error));
+        // Most shards have none, which is not worth a switch of threads.
+        if list(1)?.is_empty() || planted::on(Bug::ForgetLocks) {
+            return Ok(0);
+        }
+        let open = blocking(|| list(RECOVERED_TRANSACTIONS_MAX))?;
+        let count = open.len();
         let now = timestamps.next().await.map_err(TransportError::Clock)?;
         let (coordinator, silent) = (self.coordinator()?, &SilentShards::default());
         futures::stream::iter(open)
             .for_each_concurrent(LOCKS_RESOLVED_AT_ONCE_MAX, |open| async move {
+                if self.maintenance().is_finished(shard, open.txn.start_ts) {
+                    return;
+                }
                 if open.txn.anchor == shard {
                     return finish_transaction(coordinator, silent, &open, now).await;
                 }
@@ -76,7 +91,7 @@ impl Replicas {
                 }
             })
             .await;
-        Ok(())
+        Ok(count)
     }
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::{OUTCOME_KEPT_MS, SESSIONS_FORGOTTEN_MAX, UPLOAD_LIFETIME_MS};
-use phoenixmldb_shard::txn::{TxnCommand, record};
+use phoenixmldb_shard::txn::{TxnCommand, record, unfinished};
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{ShardCommand, session};
 use phoenixmldb_store::upload;
@@ -72,6 +72,9 @@ impl Replicas {
         token: LeaderToken,
         below: Timestamp,
     ) -> Result<(), TransportError> {
+        if !unfinished::has_older(&*self.kv().snapshot(), shard, below).map_err(|error| failed(&error))? {
+            return Ok(());
+        }
         let watermark = || record::watermark(&*self.kv().snapshot(), shard).map_err(|error| failed(&error));
         let mut reached = watermark()?;
         for _ in 0..FORGET_STEPS_MAX {

@@ -73,7 +73,11 @@ impl DocumentCounts {
             interval.tick().await;
             let led = replicas.led();
             self.shards.lock().retain(|shard, _| led.contains(shard));
-            for shard in led {
+            let is_current = |shard: &ShardId| {
+                let last_commit = meta::timestamp(&*replicas.kv().snapshot(), *shard, MetaTag::LastCommit);
+                last_commit.is_ok_and(|last_commit| !self.is_due(*shard, last_commit))
+            };
+            for shard in led.into_iter().filter(|shard| !is_current(shard)) {
                 let (this, replicas) = (self.clone(), replicas.clone());
                 let work = move || {
                     let guard = replicas.state_changes(shard).guard();

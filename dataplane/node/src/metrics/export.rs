@@ -11,8 +11,6 @@ use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
-use phoenixmldb_shard::meta;
-use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::{Buckets, Family, Labels};
 use phoenixmldb_types::{Code, GroupId, Retry, ShardId, Timestamp};
@@ -90,7 +88,7 @@ impl NodeMetrics {
         drop(samples);
         let mut reports = BTreeMap::new();
         for shard in self.replicas.hosted() {
-            let resolved = meta::timestamp(&*self.replicas.kv().snapshot(), shard, MetaTag::Resolved);
+            let resolved = self.replicas.newest_resolved(shard);
             let counts = self.document_counts.of(shard).unwrap_or_default();
             let containers: Vec<ContainerCount> = counts
                 .iter()
@@ -139,14 +137,14 @@ impl NodeMetrics {
     }
 
     /// For each copy, how far it is behind its leader in time. Leaders resolve a timestamp about once a second, and
-    /// followers get it through the log. A new copy has none yet, and is left out.
+    /// followers get it through the log or with a heartbeat. A new copy has none yet, and is left out.
     fn lag_ms(&self, now: Timestamp) -> BTreeMap<ShardId, u64> {
-        let (view, led) = (self.replicas.kv().snapshot(), self.replicas.led());
+        let led = self.replicas.led();
         let lag_ms = |shard: ShardId| {
             if led.contains(&shard) {
                 return Some((shard, 0));
             }
-            let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved).ok().filter(|ts| *ts > Timestamp::ZERO)?;
+            let resolved = self.replicas.newest_resolved(shard).ok().filter(|ts| *ts > Timestamp::ZERO)?;
             Some((shard, now.ms_since(resolved)))
         };
         self.replicas.hosted().into_iter().filter_map(lag_ms).collect()

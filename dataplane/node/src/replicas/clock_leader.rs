@@ -9,17 +9,19 @@ use crate::machine::clock_state;
 use crate::metrics::counters::increment;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_raft::GroupError;
+use phoenixmldb_raft::{GroupError, Peer};
 use phoenixmldb_shard::clock::{self, Grant, TimestampAllocator};
-use phoenixmldb_types::{GroupId, Timestamp};
+use phoenixmldb_shard::limits::GRANT_MAX;
+use phoenixmldb_types::{GroupId, MapNode, Timestamp};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Replicas {
-    /// A timestamp without a round through the shared request, if this node is the only voter of the clock group and
-    /// nothing has to be waited for.
+    /// A timestamp without a round through the shared request, if this node leads the clock group and need not
+    /// confirm that.
     pub(crate) fn grant_at_once(&self) -> Option<Timestamp> {
         let group = self.groups.get(GroupId::CLOCK)?;
-        let token = group.leadership().filter(|token| group.leads_alone() && group.leadership() == Some(*token))?;
+        let token = group.leadership().filter(|token| group.is_confirmed() && group.leadership() == Some(*token))?;
         let mut allocator = self.allocator.try_lock().ok()?;
         let (_, current) = allocator.as_mut().filter(|(term, _)| *term == token.term)?;
         let Grant::Given(timestamp) = current.grant(1, self.clock.wall_ms(), self.clock.monotonic()) else {
@@ -28,6 +30,33 @@ impl Replicas {
         increment(&self.counters.clock_grants);
         increment(&self.counters.clock_timestamps);
         Some(timestamp)
+    }
+
+    /// Lets other nodes ask for timestamps with Raft frames: the count, and in return the first timestamp, both big-endian.
+    pub(super) fn serve_grants(self: &Arc<Self>) {
+        let replicas = Arc::downgrade(self);
+        self.groups.handle_requests(Box::new(move |group, body| {
+            let count = body.try_into().map(u32::from_be_bytes).ok();
+            let count = count.filter(|count| group == GroupId::CLOCK && (1..=GRANT_MAX).contains(count));
+            let replicas = replicas.upgrade();
+            Box::pin(async move {
+                let count = count.ok_or("the request for timestamps is malformed")?;
+                let first = replicas.ok_or("the node is stopping")?.grant(count).await;
+                Ok(Bytes::copy_from_slice(&first.map_err(|error| error.to_string())?.0.to_be_bytes()))
+            })
+        }));
+    }
+
+    /// Asks another node for timestamps with a Raft frame. `Ok(None)`: the node has refused, and a call tells why.
+    pub(crate) async fn request_grant(&self, node: &MapNode, count: u32) -> Result<Option<Timestamp>, TransportError> {
+        let peer = Peer { raft_id: node.raft_id.0, name: node.name.to_string(), address: node.peer_address.clone() };
+        match self.groups.request(&peer, GroupId::CLOCK, Bytes::copy_from_slice(&count.to_be_bytes())).await {
+            Ok(body) => Ok(body[..].try_into().ok().map(|first| Timestamp(u64::from_be_bytes(first)))),
+            Err(phoenixmldb_raft::TransportError::Refused { .. }) => Ok(None),
+            Err(phoenixmldb_raft::TransportError::Unreachable { reason, .. }) => {
+                Err(TransportError::Unreachable(reason))
+            }
+        }
     }
 
     /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the clock group.

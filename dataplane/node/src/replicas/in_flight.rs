@@ -29,6 +29,8 @@ struct Writes {
     next: u64,
     /// Undecided writes by number; `None` until the write has its timestamp.
     open: BTreeMap<u64, Option<Timestamp>>,
+    /// The start timestamps of the transactions that some of these writes commit.
+    commits: BTreeMap<u64, Timestamp>,
 }
 
 /// A registered write. Drop it when the write is decided.
@@ -42,6 +44,8 @@ pub(crate) struct Latch {
     shard: Arc<InFlight>,
     key: (ContainerId, DocumentName),
     guard: Option<OwnedMutexGuard<()>>,
+    /// Another write held the latch when this one asked for it.
+    pub(crate) was_contended: bool,
 }
 
 impl InFlight {
@@ -59,6 +63,18 @@ impl InFlight {
         writes.next += 1;
         writes.open.insert(number, None);
         Ticket { shard: self.clone(), number }
+    }
+
+    /// Waits until no registered write can commit the transaction that began at `start_ts`. Cancel safe.
+    pub(crate) async fn wait_commit_decided(&self, start_ts: Timestamp) {
+        let registered = self.writes.lock().next;
+        loop {
+            let changed = self.changed.notified();
+            if !self.writes.lock().commits.range(..registered).any(|(_, start)| *start == start_ts) {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Waits until no write can commit at or below `at`. Call it after `at` was given out. Cancel safe.
@@ -89,18 +105,28 @@ impl InFlight {
         }
     }
 
+    /// Waits for the right to write these documents, which are sorted: all writers latch in the same order, so that they
+    /// cannot deadlock. Cancel safe.
+    pub(crate) async fn latch_all(self: &Arc<Self>, documents: &[(ContainerId, DocumentName)]) -> Vec<Latch> {
+        let mut latches = Vec::with_capacity(documents.len());
+        for (container, name) in documents {
+            latches.push(self.latch(*container, name).await);
+        }
+        latches
+    }
+
     /// Waits for the right to write a document. Cancel safe.
     pub(crate) async fn latch(self: &Arc<Self>, container: ContainerId, name: &DocumentName) -> Latch {
         let key = (container, name.clone());
         let mutex = self.latches.lock().entry(key.clone()).or_default().clone();
-        let guard = match mutex.clone().try_lock_owned() {
-            Ok(guard) => guard,
+        let (guard, was_contended) = match mutex.clone().try_lock_owned() {
+            Ok(guard) => (guard, false),
             Err(_) => {
                 let _waiting = CountedWaiter::new(&self.waiting_for_latch);
-                mutex.lock_owned().await
+                (mutex.lock_owned().await, true)
             }
         };
-        Latch { shard: self.clone(), key, guard: Some(guard) }
+        Latch { shard: self.clone(), key, guard: Some(guard), was_contended }
     }
 }
 
@@ -121,6 +147,11 @@ impl Drop for CountedWaiter<'_> {
 }
 
 impl Ticket {
+    /// Notes that the write commits a transaction. Call it before asking for the write's timestamp.
+    pub(crate) fn set_transaction(&self, start_ts: Timestamp) {
+        self.shard.writes.lock().commits.insert(self.number, start_ts);
+    }
+
     pub(crate) fn set_timestamp(&self, ts: Timestamp) {
         self.shard.writes.lock().open.insert(self.number, Some(ts));
         self.shard.changed.notify_waiters();
@@ -129,7 +160,10 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.shard.writes.lock().open.remove(&self.number);
+        let mut writes = self.shard.writes.lock();
+        writes.open.remove(&self.number);
+        writes.commits.remove(&self.number);
+        drop(writes);
         self.shard.changed.notify_waiters();
     }
 }

@@ -7,6 +7,8 @@
 //! | `remove` | removes copies that the map has moved to other nodes |
 //! | `seed` | fetches the state of a new replica while a backup is staged |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
+//! | `write_queue` | proposes the writes of all shards in rounds |
+//! | `resolved` | the timestamps at which replicas serve stale reads |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
@@ -23,10 +25,13 @@ pub(crate) mod index_builds;
 mod read;
 mod reconcile;
 mod remove;
+mod resolved;
 mod seed;
 mod write;
+pub(crate) mod write_queue;
 
 pub use read::Reader;
+pub(crate) use write::Leading;
 
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
@@ -45,12 +50,13 @@ use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{ClusterMap, Epoch, GroupId, NodeName, RaftId, ShardId};
+use phoenixmldb_types::{ClusterMap, Epoch, Feature, GroupId, NodeName, RaftId, ShardId};
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use write_queue::WriteQueue;
 
 pub struct ReplicasConfig {
     pub own: NodeName,
@@ -83,6 +89,7 @@ pub struct Replicas {
     recent_commits_bytes_max: usize,
     seeds: Seeds,
     in_flight: Mutex<HashMap<ShardId, Arc<InFlight>>>,
+    write_queue: Arc<WriteQueue>,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     executor: Arc<Executor>,
     counters: Arc<NodeCounters>,
@@ -137,6 +144,7 @@ impl Replicas {
         } = config;
         Arc::new(Self {
             own,
+            write_queue: WriteQueue::new(groups.config().runtime.clone()),
             groups,
             kv,
             clock,
@@ -179,6 +187,11 @@ impl Replicas {
     /// then.
     pub(crate) fn incarnation(&self) -> String {
         self.map.borrow().as_ref().map(|map| map.incarnation.clone()).unwrap_or_default()
+    }
+
+    /// Whether every node understands a feature, according to the map.
+    pub(crate) fn supports(&self, feature: Feature) -> bool {
+        self.map.borrow().as_ref().is_some_and(|map| map.supports(feature))
     }
 
     /// Whether this disk is that of a controller.

@@ -101,10 +101,19 @@ impl Replicas {
         group: &RaftGroup,
         at: Timestamp,
     ) -> Result<(), TransportError> {
-        let in_flight = self.in_flight(shard);
+        self.while_committing(shard, group, self.in_flight(shard).wait_decided(at)).await
+    }
+
+    /// Waits for `decided`, or fails once the replica can commit nothing.
+    pub(crate) async fn while_committing(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        decided: impl Future<Output = ()>,
+    ) -> Result<(), TransportError> {
         tokio::select! {
             biased;
-            () = in_flight.wait_decided(at) => Ok(()),
+            () = decided => Ok(()),
             error = super::contact::wait_rejected(group) => Err(error),
             () = self.wait_cut_off(shard) => Err(self.group_error(group, &GroupError::NoQuorum)),
         }
@@ -118,8 +127,7 @@ impl Replicas {
     /// The newest timestamp of which this replica knows that nothing will commit at or below it. Error: the replica
     /// knows none yet, or a snapshot is replacing it.
     fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
-        let resolved = meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::Resolved);
-        match resolved.map_err(|error| failed(&error))? {
+        match self.newest_resolved(shard).map_err(|error| failed(&error))? {
             Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
             resolved => Ok(resolved),
         }
@@ -147,6 +155,7 @@ impl Replicas {
             bytes_max.map(|bytes_max| content::load(view, &document, info, bytes_max)).transpose()
         };
         let (info, content) = {
+            let announced = self.announced_resolved(shard);
             let view = self.kv.snapshot();
             check_view(&*view, &guard, (shard, container), at)?;
             let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
@@ -154,6 +163,7 @@ impl Replicas {
                 // Report a timestamp at which a later read finds the same version: nothing can commit at or below the
                 // resolved timestamp, and no write to this document can commit below its newest record.
                 let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved).map_err(|error| failed(&error))?;
+                let resolved = resolved.max(announced);
                 served.read_ts = record.as_ref().map_or(resolved, |record| record.commit_ts().max(resolved));
             }
             let Some(info) = record.and_then(|record| record.into_put()) else { return Ok((None, served)) };

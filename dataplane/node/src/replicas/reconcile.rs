@@ -5,22 +5,24 @@
 //!  every shard led here ─► its range and containers ─► failback ─► maintenance ─► resolved timestamp
 //! ```
 //!
-//! Each shard has a task of its own, so that a shard without a quorum delays no other.
+//! Each shard has a task of its own, so that a shard without a quorum delays no other. A shard that has not changed
+//! since a round found nothing to do is skipped.
 
 use super::{Replicas, index_builds};
-use crate::limits::{INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS};
+use crate::limits::{IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS};
 use crate::machine::{ClockMachine, ShardMachine};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_raft::status::DiskState;
-use phoenixmldb_raft::{GroupError, Peer, RaftGroup, StateFault};
+use phoenixmldb_raft::{GroupError, LeaderToken, Peer, RaftGroup, StateFault};
 use phoenixmldb_shard::{ShardCommand, containers, meta};
-use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{ClusterMap, Epoch, GroupId, ShardId};
+use phoenixmldb_types::{ClusterMap, Epoch, Feature, GroupId, ShardId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The epoch in which shards are placed for the first time.
 const FIRST_PLACEMENT: Epoch = Epoch(1);
@@ -33,12 +35,37 @@ struct PlacedGroup<'a> {
     has_first_replicas: bool,
 }
 
+/// What a round of a leader's regular work depends on, apart from the time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct RoundInputs {
+    token: LeaderToken,
+    applied: u64,
+    map_version: u64,
+}
+
+struct LastRound {
+    begun: Instant,
+    inputs: RoundInputs,
+    /// Set when the round has ended and left nothing to do.
+    is_idle: Arc<AtomicBool>,
+}
+
+impl LastRound {
+    fn is_outdated(&self, inputs: RoundInputs, now: Instant) -> bool {
+        let is_idle = self.inputs == inputs && self.is_idle.load(Ordering::Relaxed);
+        now >= self.begun + Duration::from_millis(if is_idle { IDLE_ROUND_INTERVAL_MS } else { RESOLVED_INTERVAL_MS })
+    }
+}
+
 impl Replicas {
     /// Opens the replicas that the map places here, and keeps the shards led here in step with the map, until the node
     /// stops. Error: a replica cannot be opened or removed.
     pub async fn run(self: Arc<Self>, timestamps: Timestamps) -> Result<(), StateFault> {
         let mut map = self.map.clone();
-        let mut last_round: HashMap<ShardId, tokio::time::Instant> = HashMap::new();
+        let mut rounds = HashMap::new();
+        let mut announced_at = None::<Instant>;
+        let mut opened_version = None;
+        self.serve_grants();
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {
@@ -47,23 +74,20 @@ impl Replicas {
                 if !self.seeds.is_transferring() {
                     self.remove_moved_copies(&known).await?;
                 }
-                self.open_replicas(&known).await?;
-                for group in self.groups.all() {
-                    if let Some(shard) = group.id().as_shard()
-                        && group.leadership().is_some()
-                        // Without a quorum proposals would only pile up.
-                        && !group.is_cut_off()
-                        && group.blocking_disks(DiskState::Rejecting).is_empty()
-                    {
-                        let due = last_round
-                            .get(&shard)
-                            .is_none_or(|at| at.elapsed().as_millis() as u64 >= RESOLVED_INTERVAL_MS);
-                        if due {
-                            last_round.insert(shard, tokio::time::Instant::now());
-                            let (this, known, timestamps) = (self.clone(), known.clone(), timestamps.clone());
-                            tokio::spawn(async move { this.lead_shard(shard, &group, &known, &timestamps).await });
-                        }
-                    }
+                let interval = Duration::from_millis(RESOLVED_INTERVAL_MS);
+                let is_new_second = announced_at.is_none_or(|at| at.elapsed() >= interval);
+                if is_new_second || opened_version != Some(known.version) {
+                    opened_version = self.open_replicas(&known).await?.then_some(known.version);
+                }
+                let led = self.start_rounds(&known, &mut rounds, &timestamps);
+                let has_new_shard = led.iter().any(|(_, group)| group.watermark() == 0);
+                if is_new_second {
+                    announced_at = Some(Instant::now());
+                }
+                let announces = known.supports(Feature::Leases) && !led.is_empty() && self.is_distributed(&known);
+                if announces && (is_new_second || has_new_shard) {
+                    let (this, timestamps) = (self.clone(), timestamps.clone());
+                    tokio::spawn(async move { this.announce_resolved(led, &timestamps).await });
                 }
             }
             // Reacts to a changed map at once, and to everything else after a pause.
@@ -71,7 +95,37 @@ impl Replicas {
         }
     }
 
-    async fn open_replicas(self: &Arc<Self>, map: &ClusterMap) -> Result<(), StateFault> {
+    /// Starts the regular work of the shards that are due for it. Returns all shards that are led here and can commit.
+    fn start_rounds(
+        self: &Arc<Self>,
+        map: &Arc<ClusterMap>,
+        rounds: &mut HashMap<ShardId, LastRound>,
+        timestamps: &Timestamps,
+    ) -> Vec<(ShardId, RaftGroup)> {
+        let now = Instant::now();
+        let mut led = Vec::new();
+        for group in self.groups.all() {
+            let Some((shard, token)) = group.id().as_shard().zip(group.leadership()) else { continue };
+            // Without a quorum proposals would only pile up.
+            if group.is_cut_off() || !group.blocking_disks(DiskState::Rejecting).is_empty() {
+                continue;
+            }
+            let inputs = RoundInputs { token, applied: group.applied(), map_version: map.version };
+            if rounds.get(&shard).is_none_or(|last| last.is_outdated(inputs, now)) {
+                let is_idle = Arc::new(AtomicBool::new(false));
+                rounds.insert(shard, LastRound { begun: now, inputs, is_idle: is_idle.clone() });
+                let (this, group, map, timestamps) = (self.clone(), group.clone(), map.clone(), timestamps.clone());
+                tokio::spawn(async move {
+                    is_idle.store(this.lead_shard(shard, &group, &map, &timestamps).await, Ordering::Relaxed);
+                });
+            }
+            led.push((shard, group));
+        }
+        led
+    }
+
+    /// Returns whether every replica that the map places here is open and has members.
+    async fn open_replicas(self: &Arc<Self>, map: &ClusterMap) -> Result<bool, StateFault> {
         let members = |replicas: &[Replica]| -> BTreeMap<u64, Peer> {
             let peer = |replica: &Replica| {
                 let node = map.node(&replica.node)?;
@@ -108,7 +162,8 @@ impl Replicas {
             self.opened_at.lock().insert(id, tokio::time::Instant::now());
             drop(group);
         }
-        self.initialise_groups(&members, &wanted).await
+        self.initialise_groups(&members, &wanted).await?;
+        Ok(wanted.iter().all(|placed| self.groups.get(placed.id).is_some_and(|group| group.has_members())))
     }
 
     /// Whether the map leaves a shard with the copy of this node alone, and the shard has not gone on like that yet. The shard
@@ -133,7 +188,7 @@ impl Replicas {
         wanted: &[PlacedGroup<'_>],
     ) -> Result<(), StateFault> {
         for PlacedGroup { id, replicas, .. } in wanted.iter().filter(|placed| placed.has_first_replicas) {
-            let Some(group) = self.groups.get(*id).filter(|group| group.status().voters.is_empty()) else { continue };
+            let Some(group) = self.groups.get(*id).filter(|group| !group.has_members()) else { continue };
             let preferred = replicas.first().is_some_and(|first| first.node == self.own);
             let waited = self.opened_at.lock().get(id).map_or(Duration::ZERO, tokio::time::Instant::elapsed);
             if !preferred && waited < Duration::from_millis(INITIALISE_AFTER_MS) {
@@ -147,10 +202,11 @@ impl Replicas {
     }
 
     /// The regular work of a shard's leader: tells the shard its range, and the containers and indexes that exist, hands the
-    /// shard back to its preferred copy, maintains it, resolves a timestamp, and builds indexes.
-    async fn lead_shard(&self, shard: ShardId, group: &RaftGroup, map: &ClusterMap, timestamps: &Timestamps) {
-        let Some(placed) = map.shards.shard(shard) else { return };
-        let Some(token) = group.leadership() else { return };
+    /// shard back to its preferred copy, maintains it, resolves a timestamp, and builds indexes. Returns whether nothing is
+    /// left to do until the shard or the map changes.
+    async fn lead_shard(&self, shard: ShardId, group: &RaftGroup, map: &ClusterMap, timestamps: &Timestamps) -> bool {
+        let Some(placed) = map.shards.shard(shard) else { return false };
+        let Some(token) = group.leadership() else { return false };
         let commands = {
             let view = self.kv.snapshot();
             let mut commands = Vec::new();
@@ -168,32 +224,16 @@ impl Replicas {
         for command in commands {
             if let Err(error) = group.propose_as(token, Bytes::from(command.to_bytes())).await {
                 tracing::debug!(%shard, %error, "failed to update the shard's range, containers or indexes");
-                return;
+                return false;
             }
         }
         self.fail_back(group, placed, token.term).await;
-        self.maintain(shard, group, token, timestamps).await;
-        // A shard without writes resolves timestamps as well: a stale read of several shards is as old as the oldest of
-        // them. A node with all replicas reads the current state instead, so one resolved timestamp after the last
-        // commit is enough.
-        let is_distributed =
-            map.shards.groups().flat_map(|(_, replicas)| replicas).any(|replica| replica.node != self.own);
-        let unresolved = {
-            let view = self.kv.snapshot();
-            let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
-            // Followers with exhausted disks need their allowance for entries that cannot be omitted.
-            let has_space = group.blocking_disks(DiskState::Exhausted).is_empty();
-            (is_distributed && has_space) || at(MetaTag::LastCommit) > at(MetaTag::Resolved)
-        };
-        // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
-        if unresolved
-            && let Ok(ts) = timestamps.next().await
-            && self.wait_decided(shard, group, ts).await.is_ok()
-        {
-            let command = ShardCommand::AdvanceResolved { ts };
-            drop(group.propose_as(token, Bytes::from(command.to_bytes())).await);
-        }
+        let is_maintained = self.maintain(shard, group, token, timestamps).await;
+        let was_unresolved = self.log_resolved(shard, group, token, map, timestamps).await;
         self.build_indexes(shard, group, token).await;
+        let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
+        let is_building = map.containers.iter().any(|container| container.index_changes.is_building());
+        is_maintained && !was_unresolved && is_preferred && !is_building
     }
 
     /// Gives leadership to the preferred copy, once that copy has the whole log and `failback.rs` says that it is time.

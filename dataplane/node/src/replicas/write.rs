@@ -7,27 +7,30 @@
 //! ```
 //!
 //! A write registers before it has its timestamp. So a reader at a timestamp can wait for every write that may still
-//! commit at or below it (`in_flight.rs`). `transactions/steps.rs` continues with the steps of transactions,
-//! `transactions/locks.rs` with locks.
+//! commit at or below it (`in_flight.rs`). `write_queue.rs` takes these steps for many writes at once.
+//! `transactions/steps.rs` continues with the steps of transactions, `transactions/locks.rs` with locks.
 
 use super::Replicas;
-use super::contact::{check_disks, wait_rejected};
+use super::contact::check_disks;
+use super::in_flight::Latch;
+use super::write_queue::{Guards, QueuedWrite, WriteFailure};
 use crate::error::failed;
-use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, SUPERSEDED_ATTEMPTS_MAX};
+use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, RECALLED_WRITE_BYTES_MIN, SUPERSEDED_ATTEMPTS_MAX};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
+use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::uploads::UploadCommand;
-use phoenixmldb_shard::{Outcome, Refusal, SessionStamp, ShardCommand, apply, containers};
+use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp, ShardCommand, WriteOp, apply, containers};
 use phoenixmldb_store::kv::Overlay;
-use phoenixmldb_types::ShardId;
 use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{GroupId, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Whether a command stores more documents. Others end what has begun, and need little room.
 fn adds_data(command: &ShardCommand) -> bool {
@@ -35,13 +38,32 @@ fn adds_data(command: &ShardCommand) -> bool {
         command,
         ShardCommand::Write { .. }
             | ShardCommand::Upload(UploadCommand::Add { .. })
-            | ShardCommand::Transaction(TxnCommand::Prepare { .. } | TxnCommand::CommitOnePhase { .. })
+            | ShardCommand::Transaction(
+                TxnCommand::Prepare { .. } | TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. }
+            )
     )
 }
 
+fn is_large(ops: &[WriteOp]) -> bool {
+    let bytes = |op: &WriteOp| match &op.change {
+        Change::Put(document) => document.text_bytes,
+        Change::Delete => 0,
+    };
+    ops.iter().map(bytes).fold(0, u64::saturating_add) >= RECALLED_WRITE_BYTES_MIN
+}
+
+/// A shard that is led here, as one request uses it.
+#[derive(Clone, Copy)]
+pub(crate) struct Leading<'a> {
+    pub(crate) shard: ShardId,
+    pub(crate) group: &'a RaftGroup,
+    pub(crate) token: LeaderToken,
+    pub(crate) timestamps: &'a Timestamps,
+}
+
 impl Replicas {
-    /// Gives a write its timestamp, replicates and applies it. The write runs in a task of its own: a caller that is
-    /// cancelled does not release its latches too early.
+    /// Gives a write its timestamp, replicates and applies it. Cancel safe: a write that has been queued keeps its latches
+    /// until it is decided.
     pub async fn write(
         self: &Arc<Self>,
         shard: ShardId,
@@ -60,14 +82,11 @@ impl Replicas {
         }
         check_disks(&group, if adds_data(&command) { DiskState::Full } else { DiskState::Rejecting })?;
         self.counters.record_shard_request(shard);
-        let (in_flight, timestamps, this) = (self.in_flight(shard), timestamps.clone(), self.clone());
-        let leader = group.clone();
-        let write = match command {
-            ShardCommand::Write { epoch, container, session, ops, .. } => (epoch, container, session, ops),
+        let leading = Leading { shard, group: &group, token, timestamps };
+        match command {
+            ShardCommand::Write { .. } => self.while_leading(leading, self.write_documents(leading, command)).await,
             ShardCommand::Transaction(step) => {
-                let task =
-                    tokio::spawn(async move { this.transaction_step(shard, &group, token, step, &timestamps).await });
-                return self.while_leading(shard, &leader, token, task).await;
+                self.while_leading(leading, Box::pin(self.transaction_step(leading, step))).await
             }
             // The node that deletes a container waits until no shard serves the container any more.
             ShardCommand::RetainContainers { below, ref live } => {
@@ -75,24 +94,23 @@ impl Replicas {
                 if !others.map_err(|error| failed(&error))? {
                     return Ok(Outcome::Done);
                 }
-                return self.propose(&group, token, &command).await;
+                self.propose(&group, token, &command).await
             }
             ShardCommand::GiveUp { container, name, session, outcome, .. } => {
-                let at = self.commit_ts(&group, &timestamps).await?;
+                let at = self.commit_ts(&group, timestamps).await?;
                 let command = ShardCommand::GiveUp { container, name, at, session, outcome };
-                return self.propose(&group, token, &command).await;
+                self.propose(&group, token, &command).await
             }
             ShardCommand::Recall(_) => {
                 group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
                 let guard = self.state_changes(shard).guard();
                 let view = self.kv.snapshot();
                 guard.check()?;
-                return apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error));
+                apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error))
             }
             // Nobody sees these blocks, so they need neither a latch nor a timestamp.
             ShardCommand::Upload(UploadCommand::Add { .. } | UploadCommand::Cancel { .. }) => {
-                let task = tokio::spawn(async move { this.propose(&group, token, &command).await });
-                return self.while_leading(shard, &leader, token, task).await;
+                self.while_leading(leading, self.propose(&group, token, &command)).await
             }
             ShardCommand::Upload(UploadCommand::Forget { .. })
             | ShardCommand::AdvanceResolved { .. }
@@ -102,60 +120,70 @@ impl Replicas {
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::ForgetSessions { .. } => {
                 // The leader proposes these commands itself.
-                return Err(failed(&"only writes are accepted from other nodes"));
+                Err(failed(&"only writes are accepted from other nodes"))
             }
+        }
+    }
+
+    async fn write_documents(&self, leading: Leading<'_>, command: ShardCommand) -> Result<Outcome, TransportError> {
+        let Leading { shard, group, timestamps, .. } = leading;
+        let ShardCommand::Write { container, session, ops, .. } = &command else {
+            return Err(failed(&"the command writes no documents"));
         };
-        let (epoch, container, session, ops) = write;
-        let task = tokio::spawn(async move {
-            let mut names: Vec<_> = ops.iter().map(|op| op.name.clone()).collect();
-            names.sort();
-            names.dedup();
-            let mut latches = Vec::with_capacity(names.len());
-            for name in &names {
-                latches.push(in_flight.latch(container, name).await);
-            }
-            // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
-            if let Some(answer) = session.and_then(|stamp| this.stored_answer(shard, &stamp)) {
-                return Ok(answer);
-            }
-            for _ in 0..SUPERSEDED_ATTEMPTS_MAX {
-                let ticket = in_flight.register();
-                let commit_ts = this.commit_ts(&group, &timestamps).await?;
-                ticket.set_timestamp(commit_ts);
-                let command = ShardCommand::Write { epoch, container, commit_ts, session, ops: ops.clone() };
-                if planted::on(Bug::AckBeforeQuorum) {
-                    return this.acknowledge_early(shard, group, token, command);
-                }
-                let reply = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-                if let Err(error @ GroupError::Ambiguous) = &reply {
-                    // The write may still commit. Readers and the next writers wait until it has, or no longer can.
-                    let unknown = this.group_error(&group, error);
-                    tokio::spawn(async move {
-                        group.settled(token).await;
-                        drop((ticket, latches));
-                    });
-                    return Err(unknown);
-                }
-                let outcome = Outcome::from_bytes(&reply.map_err(|error| this.group_error(&group, &error))?);
-                drop(ticket);
-                match outcome.map_err(|error| failed(&error))? {
-                    Outcome::Refused(Refusal::WriteTooOld(_)) => {}
-                    Outcome::Refused(Refusal::Locked { .. }) => {
-                        let documents: Vec<_> = names.iter().map(|name| (container, name.clone())).collect();
-                        let remaining =
-                            this.resolve_locks_for_writer(shard, &group, &documents, None, &timestamps).await?;
-                        if let Some(refusal) = remaining {
-                            return Ok(Outcome::Refused(refusal));
-                        }
+        let mut documents: Vec<_> = ops.iter().map(|op| (*container, op.name.clone())).collect();
+        documents.sort();
+        documents.dedup();
+        let mut latches = self.in_flight(shard).latch_all(&documents).await;
+        // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
+        // Retries that pile up behind a slow attempt must not each add an entry, which would slow the shard further.
+        let is_worth_lookup = is_large(ops) || latches.iter().any(|latch| latch.was_contended);
+        if let Some(answer) = session.filter(|_| is_worth_lookup).and_then(|stamp| self.stored_answer(shard, &stamp)) {
+            return Ok(answer);
+        }
+        if planted::on(Bug::AckBeforeQuorum) {
+            return Box::pin(self.acknowledge_early(leading, command)).await;
+        }
+        for _ in 0..SUPERSEDED_ATTEMPTS_MAX {
+            let guards = Guards { latches, ticket: None };
+            let outcome;
+            (outcome, latches) = self.submit(leading, Entry::without_timestamp(&command), None, guards).await?;
+            match outcome {
+                Outcome::Refused(Refusal::WriteTooOld(_)) => {}
+                Outcome::Refused(Refusal::Locked { .. }) => {
+                    let remaining = Box::pin(self.resolve_locks_for_writer(shard, group, &documents, None, timestamps));
+                    if let Some(refusal) = remaining.await? {
+                        return Ok(Outcome::Refused(refusal));
                     }
-                    outcome => return Ok(outcome),
                 }
+                outcome => return Ok(outcome),
             }
-            Err(TransportError::Overloaded(
-                "the document is being written faster than timestamps can be issued".to_owned(),
-            ))
-        });
-        self.while_leading(shard, &leader, token, task).await
+        }
+        Err(TransportError::Overloaded("the document is being written faster than timestamps can be issued".to_owned()))
+    }
+
+    /// Takes an entry through the write queue, and returns its outcome and the latches. `start_ts` is that of the
+    /// transaction which the entry commits.
+    pub(crate) async fn submit(
+        &self,
+        leading: Leading<'_>,
+        entry: Entry,
+        start_ts: Option<Timestamp>,
+        guards: Guards,
+    ) -> Result<(Outcome, Vec<Latch>), TransportError> {
+        let Leading { shard, group, token, timestamps } = leading;
+        let in_flight = self.in_flight(shard);
+        let write = QueuedWrite { group: group.clone(), token, in_flight, entry, start_ts, guards };
+        match self.write_queue.submit(write, timestamps).await {
+            Ok((reply, latches)) => Ok((Outcome::from_bytes(&reply).map_err(|error| failed(&error))?, latches)),
+            Err(WriteFailure::Clock(reason)) => Err(self.clock_error(group, reason)),
+            Err(WriteFailure::Group(error)) => Err(self.group_error(group, &error)),
+            Err(WriteFailure::BeginsAfter(commit_ts)) => {
+                let start_ts = start_ts.unwrap_or_default();
+                Err(failed(&format!(
+                    "shard {shard} cannot commit the transaction: it began at {start_ts}, which is not before {commit_ts}"
+                )))
+            }
+        }
     }
 
     /// The answer to an earlier attempt of a write. It is committed and final, so it holds even if this replica has been
@@ -168,42 +196,47 @@ impl Replicas {
 
     /// Implements [`Bug::AckBeforeQuorum`]: answers with the outcome that the write would have on this replica, before
     /// it commits.
-    fn acknowledge_early(
-        &self,
-        shard: ShardId,
-        group: RaftGroup,
-        token: LeaderToken,
-        command: ShardCommand,
-    ) -> Result<Outcome, TransportError> {
-        let view = self.kv.snapshot();
-        let outcome = apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error));
-        tokio::spawn(async move { drop(group.propose_as(token, Bytes::from(command.to_bytes())).await) });
+    async fn acknowledge_early(&self, leading: Leading<'_>, command: ShardCommand) -> Result<Outcome, TransportError> {
+        let Leading { shard, group, token, timestamps } = leading;
+        let entry = Entry::without_timestamp(&command).into_bytes(self.commit_ts(group, timestamps).await?);
+        let command = ShardCommand::from_bytes(&entry).map_err(|error| failed(&error))?;
+        let outcome = apply(&mut Overlay::new(&*self.kv.snapshot()), shard, &command).map_err(|error| failed(&error));
+        let group = group.clone();
+        tokio::spawn(async move { drop(group.propose_as(token, Bytes::from(entry)).await) });
         outcome
     }
 
-    /// Returns the outcome of `task`, or an error as soon as this leader has lost its quorum or its office. The task itself
-    /// goes on.
+    /// Returns the outcome of `work`, or an error as soon as this leader has lost its quorum or its office.
     async fn while_leading(
         &self,
-        shard: ShardId,
-        group: &RaftGroup,
-        token: LeaderToken,
-        task: tokio::task::JoinHandle<Result<Outcome, TransportError>>,
+        leading: Leading<'_>,
+        work: impl Future<Output = Result<Outcome, TransportError>>,
     ) -> Result<Outcome, TransportError> {
-        let replaced = async {
-            while group.leadership().is_some_and(|now| now.term == token.term) {
+        let Leading { shard, group, token, .. } = leading;
+        let lost = async {
+            let mut replaced_at = None;
+            loop {
                 sleep(Duration::from_millis(CUT_OFF_POLL_MS)).await;
+                if self.is_cut_off(GroupId::shard(shard)) {
+                    return "the leader has lost its quorum".to_owned();
+                }
+                // The entry may already be in the log, and then commits when space is freed.
+                if let Err(reason) = check_disks(group, DiskState::Rejecting) {
+                    return reason.to_string();
+                }
+                // Usually the next leader soon tells this replica what has become of its last entries. It cannot if this
+                // node is heard by nobody.
+                if group.leadership() != Some(token)
+                    && replaced_at.get_or_insert_with(Instant::now).elapsed() >= Duration::from_millis(CUT_OFF_GRACE_MS)
+                {
+                    return "another replica is now the leader".to_owned();
+                }
             }
-            // Usually the next leader soon tells this replica what has become of its last entries. It cannot if this node is
-            // heard by nobody.
-            sleep(Duration::from_millis(CUT_OFF_GRACE_MS)).await;
         };
         tokio::select! {
-            done = task => done.map_err(|error| failed(&error))?,
-            () = self.wait_cut_off(shard) => Err(TransportError::Lost("the leader has lost its quorum".to_owned())),
-            // The entry may already be in the log, and then commits when space is freed.
-            reason = wait_rejected(group) => Err(TransportError::Lost(reason.to_string())),
-            () = replaced => Err(TransportError::Lost("another replica is now the leader".to_owned())),
+            biased;
+            done = work => done,
+            reason = lost => Err(TransportError::Lost(reason)),
         }
     }
 }

@@ -128,7 +128,11 @@ impl DocumentRpc {
         Ok(put_response(info))
     }
 
-    async fn put_all(&self, request: Request<PutDocumentsRequest>) -> Result<Response<PutDocumentsResponse>, Status> {
+    async fn put_all(
+        &self,
+        request: Request<PutDocumentsRequest>,
+        is_restore: bool,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
         for at in 0..request.get_ref().documents.len() {
             note_document(&request, |asked| (&asked.container, &asked.documents[at].name));
         }
@@ -142,7 +146,8 @@ impl DocumentRpc {
             documents.push(NewDocument { name, content, metadata });
         }
         let stamp = session_stamp(request.write_id.clone())?;
-        let results = coordinator.put_documents(&request.container, &documents, stamp, limit).await;
+        let results =
+            coordinator.verbatim_if(is_restore).put_documents(&request.container, &documents, stamp, limit).await;
         let result = |result: PutResult| match result {
             Ok(info) => v1::PutResult { document: Some(document_to_wire(info)), ..v1::PutResult::default() },
             Err(error) => {
@@ -280,7 +285,14 @@ impl DocumentService for DocumentRpc {
         &self,
         request: Request<PutDocumentsRequest>,
     ) -> Result<Response<PutDocumentsResponse>, Status> {
-        self.counters.observe(Method::Put, self.put_all(request)).await
+        self.counters.observe(Method::Put, self.put_all(request, false)).await
+    }
+
+    async fn restore_documents(
+        &self,
+        request: Request<PutDocumentsRequest>,
+    ) -> Result<Response<PutDocumentsResponse>, Status> {
+        self.counters.observe(Method::Put, self.put_all(request, true)).await
     }
 
     async fn get_document(

@@ -7,7 +7,8 @@ use phoenixmldb_coordinator::transport::{TransportError, Unfinished};
 use phoenixmldb_shard::txn::record;
 use phoenixmldb_shard::txn::unfinished::{self, UnfinishedTxn};
 use phoenixmldb_shard::txn::{TxnStatus, lock};
-use phoenixmldb_types::{ShardId, TxnId};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{Feature, ShardId, Timestamp, TxnId};
 use std::collections::BTreeMap;
 
 impl Replicas {
@@ -23,6 +24,9 @@ impl Replicas {
             }
             let open = unfinished::list(&*view, shard, UNFINISHED_SHOWN_MAX).map_err(|error| failed(&error))?;
             for UnfinishedTxn { txn, status, .. } in open {
+                if self.maintenance().is_finished(shard, txn.start_ts) {
+                    continue;
+                }
                 let deadline = match status {
                     TxnStatus::Pending { deadline, .. } => Some(deadline),
                     TxnStatus::Committed { .. } | TxnStatus::Aborted | TxnStatus::Absent => None,
@@ -34,9 +38,31 @@ impl Replicas {
         Ok(found.into_values().collect())
     }
 
+    /// Notes that all other participants of a transaction have resolved, if the anchor itself has nothing left to resolve.
+    /// One entry then finishes all such transactions of a second. If it is lost, recovery repeats their last steps.
+    pub(super) fn finish_later(
+        &self,
+        shard: ShardId,
+        txn: TxnId,
+        commit_ts: Timestamp,
+    ) -> Result<Option<TxnStatus>, TransportError> {
+        if txn.anchor != shard || !self.supports(Feature::AnchorLastCommits) {
+            return Ok(None);
+        }
+        let committed =
+            record::awaits_only_others(&*self.kv().snapshot(), shard, txn).map_err(|error| failed(&error))?;
+        let is_noted = committed == Some(commit_ts) && self.maintenance().note_finished(shard, txn.start_ts);
+        Ok(is_noted.then_some(TxnStatus::Committed { commit_ts }))
+    }
+
     /// Reads the newest status of a transaction on a shard, and the shards that take part in it.
     pub async fn transaction(&self, shard: ShardId, txn: TxnId) -> Result<(TxnStatus, Vec<ShardId>), TransportError> {
         let group = self.group(shard)?;
+        // An anchor that commits last has no record while its entry is in flight, although it already has its timestamp.
+        if !planted::on(Bug::StatusPastWrites) {
+            let in_flight = self.in_flight(shard);
+            self.while_committing(shard, &group, in_flight.wait_commit_decided(txn.start_ts)).await?;
+        }
         // Without the barrier a deposed leader could answer "absent" for a transaction that has committed. The guard
         // covers a leader that is deposed after the barrier, while a snapshot replaces its state.
         group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;

@@ -4,22 +4,23 @@
 //! |---|---|---|---|
 //! | prepare | yes | no | the commit timestamp is taken after the step is applied, above all readers that came before |
 //! | commit on this shard alone | yes | yes | as for a single write; Serializable also waits for smaller timestamps |
+//! | commit last, on the anchor | yes | yes | as for a single write; lookups of the record wait for it |
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use crate::error::failed;
-use crate::replicas::Replicas;
-use crate::replicas::in_flight::{InFlight, Latch};
+use crate::replicas::write_queue::Guards;
+use crate::replicas::{Leading, Replicas};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::crash_point::reach;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
+use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, proposal, validation};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
-use std::sync::Arc;
 
-/// The documents of a step, sorted: all writers latch in the same order, so that they cannot deadlock.
+/// The documents of a step, in the order in which they are latched.
 fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
     let mut documents: Vec<_> = intents.iter().map(|intent| (intent.container, intent.name.clone())).collect();
     documents.sort();
@@ -27,67 +28,71 @@ fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
     documents
 }
 
-async fn latch_all(in_flight: &Arc<InFlight>, documents: &[(ContainerId, DocumentName)]) -> Vec<Latch> {
-    let mut latches = Vec::with_capacity(documents.len());
-    for (container, name) in documents {
-        latches.push(in_flight.latch(*container, name).await);
-    }
-    latches
-}
-
 impl Replicas {
-    /// Carries out a step. Call it in a task of its own: a cancelled step would release its latches too early.
+    /// Carries out a step. Cancel safe.
     pub(crate) async fn transaction_step(
-        self: &Arc<Self>,
-        shard: ShardId,
-        group: &RaftGroup,
-        token: LeaderToken,
-        step: TxnCommand,
-        timestamps: &Timestamps,
+        &self,
+        leading: Leading<'_>,
+        mut step: TxnCommand,
     ) -> Result<Outcome, TransportError> {
+        let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
-        match step {
-            TxnCommand::Prepare { txn, ref intents, .. } => {
-                let documents = documents(intents);
-                let latches = latch_all(&in_flight, &documents).await;
-                // The transaction's own locks are no conflict: the step is a repetition and gets its first answer
-                // again.
-                if let Some(refusal) =
-                    self.resolve_locks_for_writer(shard, group, &documents, Some(txn), timestamps).await?
-                {
-                    return Ok(Outcome::Refused(refusal));
-                }
-                self.propose_guarded(shard, group, token, step, latches).await
+        let mut guards = Guards::default();
+        if let TxnCommand::Prepare { txn, intents, .. }
+        | TxnCommand::CommitOnePhase { txn, intents, .. }
+        | TxnCommand::CommitLast { txn, intents, .. } = &step
+        {
+            let documents = documents(intents);
+            guards.latches = in_flight.latch_all(&documents).await;
+            // The transaction's own locks are no conflict: the step is a repetition and gets its first answer again.
+            if let Some(refusal) =
+                self.resolve_locks_for_writer(shard, group, &documents, Some(*txn), timestamps).await?
+            {
+                return Ok(Outcome::Refused(refusal));
             }
-            TxnCommand::CommitOnePhase { txn, epoch, deadline, intents, reads, stamp, .. } => {
-                let documents = documents(&intents);
-                let latches = latch_all(&in_flight, &documents).await;
-                if let Some(refusal) =
-                    self.resolve_locks_for_writer(shard, group, &documents, Some(txn), timestamps).await?
-                {
-                    return Ok(Outcome::Refused(refusal));
-                }
+        }
+        match &mut step {
+            TxnCommand::CommitOnePhase { txn, commit_ts, reads, .. } if !reads.is_empty() => {
                 let ticket = in_flight.register();
-                let commit_ts = self.commit_ts(group, timestamps).await?;
-                ticket.set_timestamp(commit_ts);
-                if !reads.is_empty() {
-                    // Writes with smaller timestamps have to be in the log before the reads are checked.
-                    in_flight.wait_others_decided(&ticket, commit_ts).await;
-                    if let Some(refusal) = self.resolve_locks_on_reads(shard, group, txn, &reads, timestamps).await? {
-                        return Ok(Outcome::Refused(refusal));
-                    }
+                *commit_ts = self.commit_ts(group, timestamps).await?;
+                ticket.set_timestamp(*commit_ts);
+                // Writes with smaller timestamps have to be in the log before the reads are checked.
+                in_flight.wait_others_decided(&ticket, *commit_ts).await;
+                if let Some(refusal) = self.resolve_locks_on_reads(shard, group, *txn, reads, timestamps).await? {
+                    return Ok(Outcome::Refused(refusal));
                 }
-                let step = TxnCommand::CommitOnePhase { txn, epoch, commit_ts, deadline, intents, reads, stamp };
-                self.propose_guarded(shard, group, token, step, (ticket, latches)).await
+                guards.ticket = Some(ticket);
             }
-            TxnCommand::Decide { .. }
+            // The write queue fills in the timestamp, and checks it.
+            TxnCommand::CommitOnePhase { commit_ts, .. } | TxnCommand::CommitLast { commit_ts, .. } => {
+                *commit_ts = Timestamp::MAX;
+            }
+            TxnCommand::Resolve { txn, commit_ts: Some(commit_ts), last: true } => {
+                if let Some(status) = self.finish_later(shard, *txn, *commit_ts)? {
+                    return Ok(Outcome::Transaction(status));
+                }
+            }
+            TxnCommand::Prepare { .. }
+            | TxnCommand::Decide { .. }
             | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
             | TxnCommand::Push { .. }
-            | TxnCommand::Resolve { .. } => self.propose_guarded(shard, group, token, step, ()).await,
-            // The leader proposes it itself, in `maintenance/retention.rs`.
-            TxnCommand::Forget { .. } => Err(failed(&"only the shard's leader may discard transaction records")),
+            | TxnCommand::Resolve { .. } => {}
+            // The leader proposes these itself, in `maintenance/`.
+            TxnCommand::Finish { .. } | TxnCommand::Forget { .. } => {
+                return Err(failed(&"only the shard's leader may discard transaction records"));
+            }
         }
+        self.check_step(shard, &step)?;
+        let verb = step.verb();
+        let start_ts = step.txn().map(|txn| txn.start_ts);
+        let command = ShardCommand::Transaction(step);
+        let entry = if guards.ticket.is_some() { Entry::new(&command) } else { Entry::without_timestamp(&command) };
+        drop(command);
+        reach("proposing", verb).await;
+        let submitted = self.submit(leading, entry, start_ts, guards).await;
+        reach("applied", verb).await;
+        Ok(submitted?.0)
     }
 
     /// Gets a timestamp for a write.
@@ -96,12 +101,12 @@ impl Replicas {
         group: &RaftGroup,
         timestamps: &Timestamps,
     ) -> Result<Timestamp, TransportError> {
-        timestamps.next().await.map_err(|reason| match group.is_cut_off() {
-            // The shard and the clock group may have lost the same nodes. A writer has to know that the shard has no
-            // quorum.
-            true => self.group_error(group, &GroupError::NoQuorum),
-            false => TransportError::Clock(reason),
-        })
+        timestamps.next().await.map_err(|reason| self.clock_error(group, reason))
+    }
+
+    pub(crate) fn clock_error(&self, group: &RaftGroup, reason: String) -> TransportError {
+        // The shard and the clock group may have lost the same nodes. A writer has to know that the shard has no quorum.
+        if group.is_cut_off() { self.group_error(group, &GroupError::NoQuorum) } else { TransportError::Clock(reason) }
     }
 
     /// Proposes a command that needs no latch, and returns its outcome.
@@ -123,34 +128,6 @@ impl Replicas {
         let reason = format!("shard {shard} cannot {} transaction {txn}: {objection}", step.verb());
         tracing::error!(%reason, "rejected an invalid transaction step");
         Err(failed(&reason))
-    }
-
-    /// Proposes a step. Holds its guards until the step is decided, even if the answer to the caller is lost before.
-    async fn propose_guarded<G: Send + 'static>(
-        &self,
-        shard: ShardId,
-        group: &RaftGroup,
-        token: LeaderToken,
-        step: TxnCommand,
-        guards: G,
-    ) -> Result<Outcome, TransportError> {
-        self.check_step(shard, &step)?;
-        let verb = step.verb();
-        let command = ShardCommand::Transaction(step);
-        reach("proposing", verb).await;
-        let reply = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-        reach("applied", verb).await;
-        if let Err(error @ GroupError::Ambiguous) = &reply {
-            let (unknown, group) = (self.group_error(group, error), group.clone());
-            tokio::spawn(async move {
-                group.settled(token).await;
-                drop(guards);
-            });
-            return Err(unknown);
-        }
-        let outcome = Outcome::from_bytes(&reply.map_err(|error| self.group_error(group, &error))?);
-        drop(guards);
-        outcome.map_err(|error| failed(&error))
     }
 
     /// Resolves the locks of decided and expired transactions on everything that was read. Returns the first lock that

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
-use phoenixmldb_types::{ClusterMap, GroupId, MapNode, NodeName, Timestamp};
+use phoenixmldb_types::{ClusterMap, Feature, GroupId, MapNode, NodeName, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -46,6 +46,13 @@ impl ClockGroup {
         let limit = Duration::from_millis(CONNECT_TIMEOUT_MS * 2);
         if node.name == self.own {
             return with_limit(limit, self.replicas.grant(count)).await;
+        }
+        let is_known_leader = self.leader.lock().as_ref() == Some(&node.name);
+        if is_known_leader
+            && self.replicas.supports(Feature::Leases)
+            && let Some(first) = with_limit(limit, self.replicas.request_grant(node, count)).await?
+        {
+            return Ok(first);
         }
         let context = RequestContext {
             cluster_id: self.cluster_id.clone(),

@@ -57,6 +57,20 @@ pub enum TxnCommand {
         reads: ReadSet,
         stamp: Option<SessionStamp>,
     },
+    /// Commits a transaction on its anchor after all other participants have prepared: checks and publishes the anchor's
+    /// changes, and creates the record as committed. Nothing is locked on the anchor.
+    CommitLast {
+        txn: TxnId,
+        epoch: Epoch,
+        commit_ts: Timestamp,
+        /// The entry is refused if `commit_ts` is not below this.
+        deadline: Timestamp,
+        /// All shards that the transaction changes, including the anchor.
+        participants: Vec<ShardId>,
+        intents: Vec<Intent>,
+    },
+    /// On the anchor: all participants of the transactions that began at these timestamps have resolved.
+    Finish { starts: Vec<Timestamp> },
     /// Commits the record, if it is pending and no reader has pushed it above `commit_ts`.
     Decide {
         txn: TxnId,
@@ -142,12 +156,13 @@ impl TxnCommand {
         match self {
             Self::Prepare { txn, .. }
             | Self::CommitOnePhase { txn, .. }
+            | Self::CommitLast { txn, .. }
             | Self::Decide { txn, .. }
             | Self::DecideOnce { txn, .. }
             | Self::Abort { txn, .. }
             | Self::Push { txn, .. }
             | Self::Resolve { txn, .. } => Some(*txn),
-            Self::Forget { .. } => None,
+            Self::Finish { .. } | Self::Forget { .. } => None,
         }
     }
 
@@ -156,7 +171,8 @@ impl TxnCommand {
     pub fn verb(&self) -> &'static str {
         match self {
             Self::Prepare { .. } => "prepare",
-            Self::CommitOnePhase { .. } => "commit",
+            Self::CommitOnePhase { .. } | Self::CommitLast { .. } => "commit",
+            Self::Finish { .. } => "finish",
             Self::Decide { .. } | Self::DecideOnce { .. } => "decide",
             Self::Abort { .. } => "abort",
             Self::Push { .. } => "push",
@@ -183,6 +199,13 @@ impl TxnCommand {
                 write_txn(writer.u8(6), *txn).u64(commit_ts.map_or(0, |commit_ts| commit_ts.0)).u8(u8::from(*last))
             }
             Self::Forget { below } => writer.u8(7).u64(below.0),
+            Self::CommitLast { txn, epoch, commit_ts, deadline, participants, intents } => {
+                let writer = write_txn(writer.u8(9), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
+                write_intents(write_shards(writer, participants), intents)
+            }
+            Self::Finish { starts } => {
+                starts.iter().fold(writer.u8(10).varint(starts.len() as u64), |writer, start| writer.u64(start.0))
+            }
             Self::DecideOnce { txn, commit, stamp } => {
                 SessionStamp::write_last(Some(*stamp), commit.write(write_txn(writer.u8(8), *txn)))
             }
@@ -221,6 +244,15 @@ impl TxnCommand {
                 commit: Committed::read(reader)?,
                 stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
             },
+            9 => Self::CommitLast {
+                txn: read_txn(reader)?,
+                epoch: Epoch(reader.u64()?),
+                commit_ts: Timestamp(reader.u64()?),
+                deadline: Timestamp(reader.u64()?),
+                participants: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
+                intents: read_list(reader, Intent::read)?,
+            },
+            10 => Self::Finish { starts: read_list(reader, |reader| Ok(Timestamp(reader.u64()?)))? },
             kind => return Err(KvError::damaged("command", format!("unknown transaction step {kind}"))),
         })
     }

@@ -12,6 +12,9 @@
 //!
 //! Only `Decide` can commit a transaction, and nobody else sends it. Until then, giving up is safe, whatever messages
 //! were lost.
+//!
+//! If nothing has to be refreshed, the anchor can commit last instead. Only the other writers prepare, and `CommitLast`
+//! takes the place of the anchor's prepare, the timestamp, `Decide` and the anchor's resolve.
 
 use crate::outcome::Refusal;
 use crate::txn::status::TxnStatus;
@@ -33,6 +36,8 @@ pub enum Event {
     Refreshed(ShardId),
     /// State of the record after `Decide`.
     Decided(TxnStatus),
+    /// `CommitLast` has failed for this reason, and the record has been aborted since.
+    Failed(Verdict),
     /// `Decide` was sent, and there is no hope for an answer.
     DecisionLost,
     Resolved(ShardId),
@@ -48,6 +53,8 @@ pub enum Action {
     Refresh(ShardId, Timestamp),
     /// Ask the anchor to commit the record at this timestamp.
     Decide(Timestamp),
+    /// Ask the anchor to commit its own changes and the record in one step.
+    CommitLast,
     /// Ask the anchor to abort the record.
     Abort,
     /// Answer the client. Nothing that happens later changes the answer.
@@ -77,6 +84,7 @@ enum State {
     TakingTimestamp,
     Refreshing { commit_ts: Timestamp, waiting: BTreeSet<ShardId> },
     Deciding { commit_ts: Timestamp },
+    Committing,
     Resolving { commit_ts: Option<Timestamp>, waiting: BTreeSet<ShardId> },
     Done,
 }
@@ -87,6 +95,7 @@ pub struct CommitProtocol {
     txn: TxnId,
     writers: BTreeSet<ShardId>,
     readers: BTreeSet<ShardId>,
+    is_anchor_last: bool,
     state: State,
 }
 
@@ -96,7 +105,13 @@ impl CommitProtocol {
     #[must_use]
     pub fn new(txn: TxnId, writers: BTreeSet<ShardId>, readers: BTreeSet<ShardId>) -> Self {
         let writers = writers.into_iter().chain([txn.anchor]).collect();
-        Self { txn, writers, readers, state: State::Idle }
+        Self { txn, writers, readers, is_anchor_last: false, state: State::Idle }
+    }
+
+    /// A commit in which the anchor does not prepare. `writers` must have another shard.
+    #[must_use]
+    pub fn anchor_last(txn: TxnId, writers: BTreeSet<ShardId>) -> Self {
+        Self { is_anchor_last: true, ..Self::new(txn, writers, BTreeSet::new()) }
     }
 
     /// The shards that prepare.
@@ -117,11 +132,18 @@ impl CommitProtocol {
     pub fn on(&mut self, event: Event) -> Vec<Action> {
         match (std::mem::replace(&mut self.state, State::Done), event) {
             (State::Idle, Event::Begin) => {
-                self.state = State::Preparing { waiting: self.writers.clone() };
-                self.writers.iter().copied().map(Action::Prepare).collect()
+                let mut waiting = self.writers.clone();
+                waiting.retain(|shard| !self.is_anchor_last || *shard != self.txn.anchor);
+                let actions = waiting.iter().copied().map(Action::Prepare).collect();
+                self.state = State::Preparing { waiting };
+                actions
             }
             (State::Preparing { mut waiting }, Event::Prepared(shard)) => {
                 waiting.remove(&shard);
+                if waiting.is_empty() && self.is_anchor_last {
+                    self.state = State::Committing;
+                    return vec![Action::CommitLast];
+                }
                 if waiting.is_empty() {
                     self.state = State::TakingTimestamp;
                     return vec![Action::TakeTimestamp];
@@ -148,7 +170,12 @@ impl CommitProtocol {
             (State::Preparing { .. } | State::TakingTimestamp | State::Refreshing { .. }, Event::Unreachable(what)) => {
                 self.abort(Verdict::Unreachable(what))
             }
-            (State::Deciding { .. }, Event::Decided(TxnStatus::Committed { commit_ts })) => {
+            (State::Committing, Event::Failed(verdict)) => {
+                let mut actions = vec![Action::Answer(verdict)];
+                actions.extend(self.resolve(None));
+                actions
+            }
+            (State::Deciding { .. } | State::Committing, Event::Decided(TxnStatus::Committed { commit_ts })) => {
                 let mut actions = vec![Action::Answer(Verdict::Committed(commit_ts))];
                 actions.extend(self.resolve(Some(commit_ts)));
                 actions
@@ -165,7 +192,7 @@ impl CommitProtocol {
                 actions
             }
             // Recovery resolves the locks. It finds the decision in the record.
-            (State::Deciding { .. }, Event::DecisionLost) => vec![Action::Answer(Verdict::Unknown)],
+            (State::Deciding { .. } | State::Committing, Event::DecisionLost) => vec![Action::Answer(Verdict::Unknown)],
             (State::Resolving { commit_ts, mut waiting }, Event::Resolved(shard)) => {
                 waiting.remove(&shard);
                 let others = waiting.iter().any(|shard| *shard != self.txn.anchor);
@@ -186,6 +213,7 @@ impl CommitProtocol {
                 | Event::Timestamp(_)
                 | Event::Refreshed(_)
                 | Event::Decided(_)
+                | Event::Failed(_)
                 | Event::DecisionLost
                 | Event::Resolved(_),
             ) => {

@@ -34,6 +34,27 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
             let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: stamp.as_ref() };
             commit_one_phase(overlay, shard, &changes, *commit_ts, reads)
         }
+        TxnCommand::CommitLast { txn, epoch, commit_ts, deadline, participants, intents } => {
+            if commit_ts >= deadline || shard != txn.anchor {
+                return Ok(Outcome::Refused(Refusal::Expired));
+            }
+            let is_new = record::status(overlay, shard, *txn)?.0 == TxnStatus::Absent;
+            let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: None };
+            let outcome = commit_one_phase(overlay, shard, &changes, *commit_ts, &ReadSet::default())?;
+            if is_new && let Outcome::Transaction(status) = outcome {
+                record::store(overlay, shard, *txn, &TxnRecord { status, participants: participants.clone() });
+            }
+            Ok(outcome)
+        }
+        TxnCommand::Finish { starts } => {
+            for start_ts in starts {
+                let txn = TxnId { anchor: shard, start_ts: *start_ts };
+                if record::awaits_only_others(overlay, shard, txn)?.is_some() {
+                    record::mark_finished(overlay, shard, txn);
+                }
+            }
+            Ok(Outcome::Done)
+        }
         TxnCommand::Decide { txn, commit_ts } => {
             let status = record::change(overlay, shard, *txn, RecordChange::Commit(*commit_ts))?;
             Ok(Outcome::Transaction(status))

@@ -24,7 +24,8 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
             }
             check_intents(snapshot, shard, *txn, intents)
         }
-        TxnCommand::CommitOnePhase { txn, commit_ts, intents, .. } => {
+        TxnCommand::CommitOnePhase { txn, commit_ts, intents, .. }
+        | TxnCommand::CommitLast { txn, commit_ts, intents, .. } => {
             if *commit_ts <= txn.start_ts {
                 return Ok(Some(format!("it began at {}, which is not before {commit_ts}", txn.start_ts)));
             }
@@ -50,6 +51,7 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
         | TxnCommand::DecideOnce { .. }
         | TxnCommand::Abort { .. }
         | TxnCommand::Push { .. }
+        | TxnCommand::Finish { .. }
         | TxnCommand::Forget { .. } => Ok(None),
     }
 }

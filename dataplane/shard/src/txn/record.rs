@@ -9,6 +9,8 @@
 //!     └──────────────────────────────────────────────────────────────────► ABORTED ◄── Abort, when there is no record yet
 //! ```
 //!
+//! An anchor that commits last creates the record as committed, unless it was aborted before.
+//!
 //! The record changes by compare-and-set while the anchor applies its log, and a decided record never changes again. It
 //! is forgotten when the *watermark* rises above the transaction's start. No record can be created below the watermark,
 //! so a prepare that arrives late cannot bring an aborted transaction back to life.
@@ -190,6 +192,14 @@ pub(crate) fn mark_unfinished(overlay: &mut Overlay<'_>, shard: ShardId, txn: Tx
 /// the transaction can be forgotten.
 pub(crate) fn mark_finished(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId) {
     overlay.delete(Cf::Txn, keyspace::transaction(shard, TxnPart::Unfinished, txn.start_ts));
+}
+
+/// The commit timestamp, if this shard is the anchor of a committed transaction and has published its own changes.
+pub fn awaits_only_others(snapshot: &dyn Snapshot, shard: ShardId, txn: TxnId) -> Result<Option<Timestamp>, KvError> {
+    let Some(TxnRecord { status: TxnStatus::Committed { commit_ts }, .. }) = load(snapshot, shard, txn)? else {
+        return Ok(None);
+    };
+    Ok(ParticipantState::load(snapshot, shard, txn)?.filter(ParticipantState::is_finished).map(|_| commit_ts))
 }
 
 /// No transaction that began below this timestamp can create a record or prepare on this shard.

@@ -53,7 +53,7 @@ pub fn action_on_lock(promise: Promise, record: TxnStatus, requester: Requester,
         // state.
         (TxnStatus::Pending { .. }, Requester::ReaderAt(_) | Requester::LatestReader) => LockAction::Ignore,
         (TxnStatus::Pending { .. }, Requester::Writer) => LockAction::Conflict,
-        // The commit timestamp is taken once the record exists, and so after this reader has asked.
+        // The commit timestamp is taken after this reader has asked: the lookup waits for an anchor that is committing.
         (TxnStatus::Absent, _) if now >= promise.deadline => LockAction::Abort,
         (TxnStatus::Absent, Requester::ReaderAt(_) | Requester::LatestReader) => LockAction::Ignore,
         (TxnStatus::Absent, Requester::Writer) => LockAction::Conflict,

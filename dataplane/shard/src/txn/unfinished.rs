@@ -46,6 +46,16 @@ pub fn list(snapshot: &dyn Snapshot, shard: ShardId, limit: usize) -> Result<Vec
         .collect()
 }
 
+/// Whether the shard stores anything about a transaction that began below a timestamp.
+pub fn has_older(snapshot: &dyn Snapshot, shard: ShardId, below: Timestamp) -> Result<bool, KvError> {
+    for part in [TxnPart::Record, TxnPart::Participant] {
+        if snapshot.scan(Cf::Txn, keyspace::transactions(shard, part, below)).next().transpose()?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Forgets finished transactions that began below a timestamp, and raises the watermark: up to the oldest unfinished
 /// transaction, and past [`FORGOTTEN_ENTRIES_MAX`] entries at most.
 pub(crate) fn forget(overlay: &mut Overlay<'_>, shard: ShardId, below: Timestamp) -> Result<(), KvError> {

@@ -55,6 +55,8 @@ pub(crate) struct World {
     pub(crate) shards: BTreeMap<ShardId, Replica>,
     pub(crate) clock: u64,
     pub(crate) txns: BTreeMap<String, Txn>,
+    /// Whether anchors commit last where they can.
+    pub(crate) is_anchor_last: bool,
     /// What recovery did, for the output of scripts.
     pub(crate) notes: Vec<String>,
 }
@@ -270,7 +272,10 @@ impl World {
             (None, _) => self.txns.get_mut(txn).unwrap().verdict = Some(Verdict::Committed(state.id.start_ts)),
             (Some(shard), 1) => self.commit_one_phase(txn, shard),
             (Some(_), _) => {
-                let mut protocol = CommitProtocol::new(state.id, writers, readers);
+                let mut protocol = match self.is_anchor_last && readers.is_empty() {
+                    true => CommitProtocol::anchor_last(state.id, writers),
+                    false => CommitProtocol::new(state.id, writers, readers),
+                };
                 let actions = protocol.on(Event::Begin);
                 let state = self.txns.get_mut(txn).unwrap();
                 (state.protocol, state.actions) = (Some(protocol), actions);
@@ -352,6 +357,27 @@ impl World {
                 let Outcome::Transaction(status) = outcome else { panic!("{outcome:?}") };
                 let words = format!("decide {}: {}", commit_ts.0, self.show(&outcome));
                 (words, Some(Event::Decided(status)))
+            }
+            Action::CommitLast => {
+                let commit_ts = self.tick();
+                let step = TxnCommand::CommitLast {
+                    txn: id,
+                    epoch: Epoch(1),
+                    commit_ts,
+                    deadline: Timestamp(commit_ts.0 + DEADLINE),
+                    participants: self.txns[txn].protocol.as_ref().unwrap().participants(),
+                    intents: self.intents(txn, id.anchor),
+                };
+                let outcome = self.step(id.anchor, step);
+                let event = match &outcome {
+                    Outcome::Transaction(status) => Event::Decided(*status),
+                    Outcome::Refused(refusal) => {
+                        self.step(id.anchor, TxnCommand::Abort { txn: id, now: Timestamp::MAX });
+                        Event::Failed(Verdict::Refused(refusal.clone()))
+                    }
+                    other => panic!("{other:?}"),
+                };
+                (format!("commit {}: {}", commit_ts.0, self.show(&outcome)), Some(event))
             }
             Action::Abort => {
                 let outcome = self.step(id.anchor, TxnCommand::Abort { txn: id, now: Timestamp::MAX });

@@ -7,6 +7,7 @@ pub mod copies;
 pub mod counter;
 pub mod epochs;
 pub mod leader;
+pub mod lease;
 pub mod locks;
 pub mod log;
 pub mod postings;

@@ -7,9 +7,10 @@ use super::{ClusterConfig, Running, World};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::{Coordinator, Router};
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
-use phoenixmldb_raft::testing::SimLog;
+use phoenixmldb_raft::testing::{Dice, SimLog};
 use phoenixmldb_raft::{Groups, GroupsConfig, Tuning};
 use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
+use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,6 +20,9 @@ const EXIT_MS: u64 = 50;
 
 /// Log entries that are kept behind a snapshot in half of the seeds.
 const LOG_MARGIN_MIN: u64 = 5;
+
+/// How fast the clocks of nodes run, in percent of simulated time: as far apart as leases allow.
+const CLOCK_RATES_PERCENT: [u32; 3] = [90, 100, 110];
 
 /// A datadb on the same disk as the log. It can only flush if the disk has room and power.
 struct SimKv {
@@ -82,7 +86,12 @@ impl World {
             true => (snapshot_threshold + LOG_MARGIN_MIN, LOG_MARGIN_MIN),
             false => (max_log_entries, purge_margin_entries),
         };
+        let rate_percent = CLOCK_RATES_PERCENT[(Dice::new(self.seed ^ node.id << 16).roll() % 3) as usize];
+        let clock = node.clock.clone();
         let config = GroupsConfig {
+            // In a fifth of the seeds, one node answers heartbeats without promises.
+            allows_leases: !self.seed.is_multiple_of(5) || node.id != 2,
+            lease_clock: Arc::new(move || clock.monotonic() * rate_percent / 100),
             own: node.peer(),
             cluster_id: "sim".to_owned(),
             tuning: Tuning { snapshot_threshold, max_log_entries, ..Tuning::default() },
@@ -92,6 +101,7 @@ impl World {
             on_fatal: Arc::new(move |group, reason| on_fatal(format!("group {group}: {reason}"))),
         };
         let groups = Groups::new(config, Arc::new(node.log.clone()), self.network.transport("sim", node.id));
+        groups.use_lease_heartbeats();
         self.network.attach(&groups);
         let kv: Arc<dyn Kv> = Arc::new(SimKv { memory: node.datadb.lock().clone(), disk: node.log.clone() });
         let (counters, spool) = (Arc::default(), self.folder.path().join(node.name.as_str()));

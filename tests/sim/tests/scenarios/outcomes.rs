@@ -4,7 +4,7 @@ use super::{
     LIMIT, begin_replacing, coordinator, eventually, leader, prepare, propose, roll_back, shard_of, with_cluster,
 };
 use phoenixmldb_coordinator::{BeginRequest, Isolation, TransactionOutcome};
-use phoenixmldb_node::limits::FORGET_INTERVAL_MS;
+use phoenixmldb_node::limits::{FORGET_INTERVAL_MS, IDLE_ROUND_INTERVAL_MS};
 use phoenixmldb_shard::Outcome;
 use phoenixmldb_shard::limits::{OUTCOME_KEPT_MS, OUTCOME_LIFETIME_MS};
 use phoenixmldb_shard::txn::TxnStatus;
@@ -74,7 +74,7 @@ fn a_forgotten_commit_is_never_called_aborted() {
         propose(&world, shard, commit).await;
         let jump_ms = i64::try_from(OUTCOME_KEPT_MS).unwrap() + 3_600_000;
         world.nodes.iter().for_each(|node| node.clock.jump(jump_ms));
-        tokio::time::sleep(Duration::from_millis(FORGET_INTERVAL_MS + 5_000)).await;
+        tokio::time::sleep(Duration::from_millis(FORGET_INTERVAL_MS + IDLE_ROUND_INTERVAL_MS + 5_000)).await;
         let forgotten = TxnId { anchor: shard, start_ts: txn.0 };
         let (status, _) = leader(&world, shard).await.replicas.transaction(shard, forgotten).await.unwrap();
         assert_eq!(status, TxnStatus::Aborted, "so shards say of what they have forgotten");

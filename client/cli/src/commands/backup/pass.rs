@@ -12,7 +12,7 @@
 //! several snapshots, and another pass has to follow. That pass also replaces any document that was read in a later
 //! version than was listed, because it finds the listed version outdated.
 
-use super::calls::Calls;
+use super::calls::{Calls, READS_MAX};
 use super::containers::known;
 use super::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use super::progress::Progress;
@@ -132,7 +132,7 @@ impl<W: Write> Pass<'_, '_, W> {
         let ReadOptions { consistency, at_timestamp, .. } = self.read_options();
         let options = ListOptions { page_size: PAGE_ENTRIES, consistency, at_timestamp, ..ListOptions::default() };
         let mut listing = Listing { options, last: None, resumes_after: None, has_ended: false };
-        let mut calls = Calls::new();
+        let mut calls = Calls::new(READS_MAX);
         let mut documents = 0;
         let mut bytes = 0;
         while !listing.has_ended {

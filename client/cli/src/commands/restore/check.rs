@@ -2,7 +2,7 @@
 //! to be equal to those of the backup.
 
 use super::targets::{Target, in_use, occupied};
-use crate::commands::backup::calls::Calls;
+use crate::commands::backup::calls::{Calls, READS_MAX};
 use crate::commands::backup::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::refused;
@@ -42,7 +42,7 @@ async fn count_there<R: Read + Seek>(
     progress: &mut Progress<'_>,
 ) -> Result<u64, CliError> {
     let mut there = 0;
-    let mut calls = Calls::new();
+    let mut calls = Calls::new(READS_MAX);
     for entry in archive.documents(target.place) {
         let entry = entry.map_err(refused)?;
         let bytes = entry.content.bytes();

@@ -7,20 +7,34 @@ use crate::commands::backup::refused;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
+use futures::future::Either;
+use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_backup::{Archive, Container, Entry};
-use phoenixmldb_client::documents::PutOptions;
+use phoenixmldb_client::documents::{NewDocument, PutOptions};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use serde_json::json;
 use std::io::{self, Read, Seek};
+use std::mem::take;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
 
 /// Most documents that are named when the cluster refuses them, in documents: the rest is only counted.
 const NAMED_MAX: usize = 20;
+
+/// A batch is sent when it has this many documents or bytes. A document of that size is sent alone.
+const BATCH_DOCUMENTS: usize = 256;
+const BATCH_BYTES: u64 = 256 << 10;
+
+/// Batches or single documents in flight: enough to keep all shards busy.
+const CALLS_MAX: usize = 8;
+
+/// Documents of one batch that are sent alone at the same time.
+const ALONE_CALLS_MAX: usize = 8;
 
 /// What became of the documents.
 #[derive(Default)]
@@ -64,25 +78,47 @@ impl Done {
     ) -> Result<(), CliError> {
         let container = &archive.manifest().containers[target.place];
         self.containers += 1;
-        let mut calls = Calls::new();
-        for entry in archive.documents(target.place) {
-            let entry = entry.map_err(refused)?;
-            if !accepts(container, &entry) {
+        let takes_batches = &AtomicBool::new(true);
+        let mut calls = Calls::new(CALLS_MAX);
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        let mut entries = archive.documents(target.place).fuse();
+        loop {
+            let entry = entries.next().transpose().map_err(refused)?;
+            if entry.as_ref().is_some_and(|entry| !accepts(container, entry)) {
                 // Lets an interruption be noticed.
                 tokio::task::yield_now().await;
                 continue;
             }
-            let bytes = entry.content.bytes();
-            progress.add(bytes);
-            while !calls.has_room(bytes) {
-                if let Some(stored) = calls.next().await {
-                    self.add(stored?);
-                }
+            let entry_bytes = entry.as_ref().map_or(0, |entry| entry.content.bytes());
+            if entry.is_some() {
+                progress.add(entry_bytes);
             }
-            calls.add(bytes, store(client, target, entry));
+            let (bytes, call) = match entry {
+                Some(entry) if entry_bytes >= BATCH_BYTES => {
+                    (entry_bytes, Either::Left(store_large(client, target, entry)))
+                }
+                None if batch.is_empty() => break,
+                entry => {
+                    let is_last = entry.is_none();
+                    batch.extend(entry.map(in_memory).transpose()?);
+                    batch_bytes += entry_bytes;
+                    if !is_last && batch.len() < BATCH_DOCUMENTS && batch_bytes < BATCH_BYTES {
+                        continue;
+                    }
+                    (
+                        take(&mut batch_bytes),
+                        Either::Right(store_batch(client, target, take(&mut batch), takes_batches)),
+                    )
+                }
+            };
+            while !calls.has_room(bytes) {
+                calls.next().await.transpose()?.into_iter().flatten().for_each(|stored| self.add(stored));
+            }
+            calls.add(bytes, call);
         }
         while let Some(stored) = calls.next().await {
-            self.add(stored?);
+            stored?.into_iter().for_each(|stored| self.add(stored));
         }
         Ok(())
     }
@@ -120,25 +156,85 @@ impl Done {
     }
 }
 
-/// Stores a document unless there is one of its name, which is expected only in a container that existed before.
-async fn store<R: Read + Seek>(client: &Client, target: &Target, entry: Entry<R>) -> Result<Stored, CliError> {
-    let Entry { name, metadata, content, .. } = entry;
-    let container = target.name.as_str();
-    let bytes = content.bytes();
-    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
-    // A node accepts only a few streams at a time, so one message is preferred.
-    let stored = if bytes <= DOCUMENT_BYTES_MAX as u64 {
-        let text = content.into_text().map_err(|error| CliError::io(&error))?;
-        Box::pin(client.restore_document(container, name.as_str(), text, options)).await
-    } else {
-        let open = || content.reader().map(Blocking);
-        Box::pin(client.restore_document_from(container, name.as_str(), open, options)).await
+fn in_memory<R: Read + Seek>(entry: Entry<R>) -> Result<NewDocument, CliError> {
+    let content = entry.content.into_text().map_err(|error| CliError::io(&error))?.into();
+    Ok(NewDocument { name: entry.name.to_string(), content, metadata: Some(entry.metadata) })
+}
+
+/// Stores documents in one call. Those that fail there are sent alone, to succeed or to say what is wrong. Clears
+/// `takes_batches` after a refusal that every later batch would get too.
+async fn store_batch(
+    client: &Client,
+    target: &Target,
+    documents: Vec<NewDocument>,
+    takes_batches: &AtomicBool,
+) -> Result<Vec<Stored>, CliError> {
+    let answer = match takes_batches.load(Ordering::Relaxed) {
+        true => Box::pin(client.restore_documents(target.name.as_str(), documents.clone())).await,
+        false => Ok(Vec::new()),
     };
+    let results = match answer {
+        Ok(results) => results,
+        Err(error) if error.code() == Some(Code::TooLarge) => Vec::new(),
+        // Nothing was stored: the container has a shard key, or the node runs an earlier release. Such a node requires the
+        // admin permission for a call that it does not know.
+        Err(error)
+            if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied | Code::InvalidArgument)) =>
+        {
+            takes_batches.store(false, Ordering::Relaxed);
+            Vec::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let mut stored = Vec::new();
+    let mut left = Vec::new();
+    for (place, document) in documents.into_iter().enumerate() {
+        match results.get(place) {
+            Some(Ok(_)) => stored.push(Stored::Now(document.content.len() as u64)),
+            Some(Err(_)) | None => left.push(document),
+        }
+    }
+    let alone = futures::stream::iter(left).map(|document| store(client, target, document));
+    stored.extend(alone.buffered(ALONE_CALLS_MAX).try_collect::<Vec<_>>().await?);
+    Ok(stored)
+}
+
+async fn store(client: &Client, target: &Target, document: NewDocument) -> Result<Stored, CliError> {
+    let NewDocument { name, content, metadata } = document;
+    let bytes = content.len() as u64;
+    let options = PutOptions { no_overwrite: true, metadata, ..PutOptions::default() };
+    outcome(
+        target,
+        &name,
+        bytes,
+        Box::pin(client.restore_document(target.name.as_str(), &name, content, options)).await,
+    )
+}
+
+async fn store_large<R: Read + Seek>(
+    client: &Client,
+    target: &Target,
+    entry: Entry<R>,
+) -> Result<Vec<Stored>, CliError> {
+    let bytes = entry.content.bytes();
+    // A node accepts only a few streams at a time, so one message is preferred.
+    if bytes <= DOCUMENT_BYTES_MAX as u64 {
+        return Ok(vec![store(client, target, in_memory(entry)?).await?]);
+    }
+    let Entry { name, metadata, content, .. } = entry;
+    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
+    let open = || content.reader().map(Blocking);
+    let stored = Box::pin(client.restore_document_from(target.name.as_str(), name.as_str(), open, options)).await;
+    Ok(vec![outcome(target, name.as_str(), bytes, stored)?])
+}
+
+/// A document that is already there is expected only in a container that existed before.
+fn outcome<T>(target: &Target, name: &str, bytes: u64, stored: Result<T, ClientError>) -> Result<Stored, CliError> {
     match stored {
         Ok(_) => Ok(Stored::Now(bytes)),
         Err(error) if target.exists && error.code() == Some(Code::DocumentExists) => Ok(Stored::Before),
         Err(ClientError::Refused { error, .. }) if error.code.concerns_one_document() => {
-            Ok(Stored::Refused { what: format!("{container}/{name}"), why: error.message })
+            Ok(Stored::Refused { what: format!("{}/{name}", target.name), why: error.message })
         }
         Err(error) => Err(error.into()),
     }

@@ -1,0 +1,92 @@
+//! Resolved timestamps: nothing can commit at or below them, so any replica can serve a stale read there.
+//!
+//! A stale read of several shards is as old as the oldest of them, so shards without writes resolve timestamps too. A shard
+//! logs one after each commit. In between, its leader announces them with its heartbeats, which needs no entry and no
+//! sync. Garbage collection uses only the logged ones, because it must be the same on all replicas.
+
+use super::Replicas;
+use crate::error::failed;
+use crate::limits::RESOLVED_INTERVAL_MS;
+use crate::timestamps::Timestamps;
+use bytes::Bytes;
+use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_raft::status::DiskState;
+use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark, position_index};
+use phoenixmldb_shard::txn::lock;
+use phoenixmldb_shard::{ShardCommand, meta};
+use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::{Cf, KvError};
+use phoenixmldb_types::{ClusterMap, Feature, GroupId, ShardId, Timestamp};
+use std::time::Duration;
+
+impl Replicas {
+    /// The newest resolved timestamp that the replica has heard of outside the log. It holds for views taken afterwards.
+    pub(super) fn announced_resolved(&self, shard: ShardId) -> Timestamp {
+        Timestamp(self.groups.get(GroupId::shard(shard)).map_or(0, |group| group.watermark()))
+    }
+
+    /// The newest resolved timestamp of the replica, logged or announced; zero if it knows none.
+    pub(crate) fn newest_resolved(&self, shard: ShardId) -> Result<Timestamp, KvError> {
+        Ok(meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::Resolved)?.max(self.announced_resolved(shard)))
+    }
+
+    /// A node with all replicas serves stale reads from the current state, and needs no timestamps for idle shards.
+    pub(super) fn is_distributed(&self, map: &ClusterMap) -> bool {
+        map.shards.groups().flat_map(|(_, replicas)| replicas).any(|replica| replica.node != self.own)
+    }
+
+    /// Logs a resolved timestamp if the shard needs one. Returns whether it needed one.
+    pub(super) async fn log_resolved(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        token: LeaderToken,
+        map: &ClusterMap,
+        timestamps: &Timestamps,
+    ) -> bool {
+        let has_new_commit = {
+            let view = self.kv.snapshot();
+            let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
+            at(MetaTag::LastCommit) > at(MetaTag::Resolved)
+        };
+        let cannot_announce = !map.supports(Feature::Leases) && self.is_distributed(map);
+        // Followers with exhausted disks need their allowance for entries that cannot be omitted.
+        let has_space = group.blocking_disks(DiskState::Exhausted).is_empty();
+        // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
+        if (has_new_commit || cannot_announce && has_space)
+            && let Ok(ts) = timestamps.next().await
+            && self.wait_decided(shard, group, ts).await.is_ok()
+        {
+            let command = ShardCommand::AdvanceResolved { ts };
+            drop(group.propose_as(token, Bytes::from(command.to_bytes())).await);
+        }
+        has_new_commit || cannot_announce
+    }
+
+    /// Resolves one timestamp on all these shards, and announces it to their followers.
+    pub(super) async fn announce_resolved(&self, led: Vec<(ShardId, RaftGroup)>, timestamps: &Timestamps) {
+        let Ok(ts) = timestamps.next().await else { return };
+        let each = led.iter().map(|(shard, group)| async move {
+            match self.resolve(*shard, group, ts).await {
+                Ok(watermark) => group.announce(watermark),
+                Err(error) => tracing::debug!(%shard, %error, "failed to resolve a timestamp; will retry"),
+            }
+        });
+        // The next round replaces this one.
+        drop(tokio::time::timeout(Duration::from_millis(RESOLVED_INTERVAL_MS), futures::future::join_all(each)).await);
+    }
+
+    /// Takes the same steps as a strong read at `ts`, but stays below the locks instead of resolving them.
+    async fn resolve(&self, shard: ShardId, group: &RaftGroup, ts: Timestamp) -> Result<Watermark, TransportError> {
+        self.wait_decided(shard, group, ts).await?;
+        group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
+        let guard = self.state_changes(shard).guard();
+        let view = self.kv.snapshot();
+        guard.check()?;
+        let value = lock::lower_bound(&*view, shard).map_err(|error| failed(&error))?.min(ts).0;
+        // The position of the view, because the group may report its applied index a little later.
+        let position = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position)).map_err(|error| failed(&error))?;
+        let index = position.map_or(Ok(0), |position| position_index(&position)).map_err(|error| failed(&error))?;
+        Ok(Watermark { index, value })
+    }
+}

@@ -1,0 +1,144 @@
+//! Proposes the writes of all shards led here in rounds.
+//!
+//! ```text
+//!  writes that arrive during a round ─► registered as in flight ─► one range of timestamps ─► proposed back to back
+//! ```
+//!
+//! The entries of a round share one grant, one append per shard, and the messages and syncs of all shards. A write that
+//! finds no round under way starts one at once. A round that takes long does not hold up the next one.
+
+use super::in_flight::{InFlight, Latch, Ticket};
+use crate::limits::{ROUND_WAIT_MS_MAX, ROUND_WRITES_MAX};
+use crate::timestamps::Timestamps;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
+use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_types::Timestamp;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// What has to be held until a write is decided, even if its caller goes away.
+#[derive(Default)]
+pub(crate) struct Guards {
+    pub(crate) latches: Vec<Latch>,
+    pub(crate) ticket: Option<Ticket>,
+}
+
+pub(crate) struct QueuedWrite {
+    pub(crate) group: RaftGroup,
+    pub(crate) token: LeaderToken,
+    pub(crate) in_flight: Arc<InFlight>,
+    pub(crate) entry: Entry,
+    /// The start of the transaction that the entry commits. Its timestamp has to be larger.
+    pub(crate) start_ts: Option<Timestamp>,
+    pub(crate) guards: Guards,
+}
+
+pub(crate) enum WriteFailure {
+    /// The timestamp oracle gave no timestamp, for this reason.
+    Clock(String),
+    /// The transaction claims to have begun after this timestamp.
+    BeginsAfter(Timestamp),
+    Group(GroupError),
+}
+
+/// The reply of the shard, and the latches for another attempt.
+type Answer = Result<(Bytes, Vec<Latch>), WriteFailure>;
+
+type Waiting = (QueuedWrite, oneshot::Sender<Answer>);
+
+pub(crate) struct WriteQueue {
+    /// `None` while no task runs rounds. Its length is bounded by the memory that callers reserve.
+    waiting: Mutex<Option<VecDeque<Waiting>>>,
+    runtime: tokio::runtime::Handle,
+}
+
+impl WriteQueue {
+    /// Rounds run on `runtime`, which should be that of Raft.
+    pub(crate) fn new(runtime: tokio::runtime::Handle) -> Arc<Self> {
+        Arc::new(Self { waiting: Mutex::default(), runtime })
+    }
+
+    /// Proposes a write in the next round. Dropping the future does not take it back.
+    pub(crate) async fn submit(self: &Arc<Self>, write: QueuedWrite, timestamps: &Timestamps) -> Answer {
+        let (reply, answer) = oneshot::channel();
+        let is_idle = {
+            let mut waiting = self.waiting.lock();
+            let is_idle = waiting.is_none();
+            waiting.get_or_insert_default().push_back((write, reply));
+            is_idle
+        };
+        if is_idle {
+            self.runtime.spawn(self.clone().run_rounds(timestamps.clone()));
+        }
+        let stopped = || WriteFailure::Group(GroupError::Stopped { reason: "the process is stopping".to_owned() });
+        answer.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    async fn run_rounds(self: Arc<Self>, timestamps: Timestamps) {
+        while let Some(writes) = self.next_round() {
+            let round = tokio::spawn(run_round(writes, timestamps.clone()));
+            drop(tokio::time::timeout(Duration::from_millis(ROUND_WAIT_MS_MAX), round).await);
+        }
+    }
+
+    fn next_round(&self) -> Option<Vec<Waiting>> {
+        let mut waiting = self.waiting.lock();
+        waiting.take_if(|writes| writes.is_empty());
+        let writes = waiting.as_mut()?;
+        Some(writes.drain(..writes.len().min(ROUND_WRITES_MAX)).collect())
+    }
+}
+
+async fn run_round(mut writes: Vec<Waiting>, timestamps: Timestamps) {
+    let mut count = 0;
+    for (write, _) in writes.iter_mut().filter(|(write, _)| write.entry.needs_timestamp()) {
+        let ticket = write.in_flight.register();
+        write.start_ts.inspect(|start_ts| ticket.set_transaction(*start_ts));
+        write.guards.ticket = Some(ticket);
+        count += 1;
+    }
+    let mut next = if count == 0 { Ok(Timestamp::ZERO) } else { timestamps.next_range(count).await };
+    let mut proposals = FuturesUnordered::new();
+    for (write, reply) in writes {
+        let commit_ts = match &mut next {
+            _ if !write.entry.needs_timestamp() => Ok(Timestamp::ZERO),
+            Ok(next) => Ok(std::mem::replace(next, next.next())),
+            Err(reason) => Err(WriteFailure::Clock(reason.clone())),
+        };
+        proposals.push(async move {
+            let answer = async { propose(write, commit_ts?).await };
+            // Fails if the caller has gone.
+            drop(reply.send(answer.await));
+        });
+    }
+    // Unconstrained, or the runtime would interrupt a large round, and its entries would miss their append.
+    tokio::task::coop::unconstrained(async { while proposals.next().await.is_some() {} }).await;
+}
+
+async fn propose(write: QueuedWrite, commit_ts: Timestamp) -> Answer {
+    let QueuedWrite { group, token, entry, start_ts, guards, .. } = write;
+    if let Some(ticket) = guards.ticket.as_ref().filter(|_| entry.needs_timestamp()) {
+        if start_ts.is_some_and(|start_ts| commit_ts <= start_ts) {
+            return Err(WriteFailure::BeginsAfter(commit_ts));
+        }
+        ticket.set_timestamp(commit_ts);
+    }
+    match group.propose_as(token, entry.into_bytes(commit_ts).into()).await {
+        Ok(reply) => Ok((reply, guards.latches)),
+        Err(GroupError::Ambiguous) => {
+            // The write may still commit. Readers and the next writers wait until it has, or no longer can.
+            tokio::spawn(async move {
+                group.settled(token).await;
+                drop(guards);
+            });
+            Err(WriteFailure::Group(GroupError::Ambiguous))
+        }
+        Err(error) => Err(WriteFailure::Group(error)),
+    }
+}

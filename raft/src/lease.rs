@@ -1,0 +1,197 @@
+//! Leader leases: when a leader may serve strong reads without asking its voters. Pure: callers pass the time.
+//!
+//! ```text
+//!  leader   sends a heartbeat ├────────── lease: 80 ms ──────────┤
+//!  voter         receives it ├──────────── promise: 100 ms ────────────┤   neither votes nor campaigns
+//! ```
+//!
+//! Sending precedes receiving, so a lease ends before the promises that it rests on, as long as the rates of the clocks
+//! differ by less than 20%. Until then, no majority can elect another leader.
+//!
+//! Times come from a [`LeaseClock`], which keeps running while the process is paused.
+
+use crate::limits::{LEASE_MS, PROMISE_MS};
+use crate::quorum::is_majority;
+use parking_lot::Mutex;
+use phoenixmldb_types::planted::{self, Bug};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Returns the time since a fixed moment. It must count the time for which the process or the machine is suspended.
+pub type LeaseClock = Arc<dyn Fn() -> Duration + Send + Sync>;
+
+/// The promises that one replica has given as a voter, and has received as a leader.
+#[derive(Debug)]
+pub(crate) struct Lease(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    promised_until: Duration,
+    /// Votes that may be granted, but are not on the disk yet.
+    pending_votes: usize,
+    /// Leaders of earlier terms get no promise, because this replica has started an election against them.
+    promised_term_min: u64,
+    /// The term of `received`.
+    term: u64,
+    /// By member: when the last heartbeat was sent that it answered with a promise.
+    received: BTreeMap<u64, Duration>,
+    /// The last term for which the lease was given up.
+    surrendered_term: u64,
+}
+
+/// A vote that is being decided. While it exists, the replica gives no promise and holds no lease.
+pub(crate) struct Ballot<'a>(&'a Lease);
+
+impl Drop for Ballot<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().pending_votes -= 1;
+    }
+}
+
+impl Lease {
+    /// Promises are not stored, so a replica that has ever followed a leader assumes that it gave one just before `now`.
+    pub(crate) fn open(now: Duration, has_followed: bool) -> Self {
+        let is_bound = has_followed && !planted::on(Bug::VoteAfterRestart);
+        let promised_until = if is_bound { now + Duration::from_millis(PROMISE_MS) } else { Duration::ZERO };
+        Self(Mutex::new(State { promised_until, ..State::default() }))
+    }
+
+    /// Gives a promise to the leader of `term`, if possible. It counts only if the stored vote is not of a later term
+    /// afterwards.
+    pub(crate) fn promise(&self, now: Duration, term: u64) -> bool {
+        let mut state = self.0.lock();
+        let is_voting = state.pending_votes > 0 || term < state.promised_term_min;
+        if is_voting && !planted::on(Bug::PromiseWhileVoting) {
+            return false;
+        }
+        state.promised_until = state.promised_until.max(now + Duration::from_millis(PROMISE_MS));
+        true
+    }
+
+    pub(crate) fn is_promised(&self, now: Duration) -> bool {
+        now < self.0.lock().promised_until
+    }
+
+    /// Begins a vote, unless a promise forbids it. A transfer overrides promises: its leader has surrendered the lease.
+    pub(crate) fn begin_vote(&self, now: Duration, is_transfer: bool) -> Option<Ballot<'_>> {
+        let mut state = self.0.lock();
+        if now < state.promised_until && !is_transfer {
+            return None;
+        }
+        state.pending_votes += 1;
+        Some(Ballot(self))
+    }
+
+    /// Returns whether this replica may campaign against the leader of `term`, which then gets no further promise.
+    pub(crate) fn begin_election(&self, now: Duration, term: u64) -> bool {
+        let mut state = self.0.lock();
+        let is_free = now >= state.promised_until;
+        if is_free {
+            state.promised_term_min = state.promised_term_min.max(term + 1);
+        }
+        is_free
+    }
+
+    /// Records the promise with which a member has answered a heartbeat of `term` that was sent at `sent`.
+    pub(crate) fn receive(&self, term: u64, member: u64, sent: Duration) {
+        let mut state = self.0.lock();
+        if term > state.term {
+            state.term = term;
+            state.received.clear();
+        }
+        if term == state.term {
+            let last = state.received.entry(member).or_insert(sent);
+            *last = sent.max(*last);
+        }
+    }
+
+    /// Gives up the lease for the rest of `term`.
+    pub(crate) fn surrender(&self, term: u64) {
+        let mut state = self.0.lock();
+        state.surrendered_term = state.surrendered_term.max(term);
+    }
+
+    /// Whether a majority of every set of voters is still bound to this replica, `own`, as the leader of `term`. It
+    /// counts only if the stored vote is still of that term afterwards.
+    pub(crate) fn is_held(&self, now: Duration, term: u64, own: u64, sets: &[BTreeSet<u64>]) -> bool {
+        let state = self.0.lock();
+        let length = Duration::from_millis(if planted::on(Bug::LeaseWithoutMargin) { PROMISE_MS } else { LEASE_MS });
+        let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|sent| now < *sent + length);
+        let is_surrendered = term <= state.surrendered_term && !planted::on(Bug::ReadAfterTransfer);
+        let is_voting = state.pending_votes > 0 && !planted::on(Bug::PromiseWhileVoting);
+        state.term == term && !is_surrendered && !is_voting && is_majority(sets, is_bound)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    fn three() -> [BTreeSet<u64>; 1] {
+        [BTreeSet::from([1, 2, 3])]
+    }
+
+    #[test]
+    fn a_lease_needs_a_majority_and_ends_before_its_promises() {
+        let lease = Lease::open(at(0), false);
+        assert!(!lease.is_held(at(0), 5, 1, &three()));
+        lease.receive(5, 2, at(1_000));
+        assert!(lease.is_held(at(1_079), 5, 1, &three()));
+        assert!(!lease.is_held(at(1_080), 5, 1, &three()));
+        assert!(!lease.is_held(at(1_010), 6, 1, &three()), "promises belong to a term");
+    }
+
+    #[test]
+    fn during_a_membership_change_both_majorities_must_promise() {
+        let lease = Lease::open(at(0), false);
+        let joint = [BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 4, 5])];
+        lease.receive(5, 2, at(0));
+        assert!(!lease.is_held(at(10), 5, 1, &joint));
+        lease.receive(5, 4, at(0));
+        assert!(lease.is_held(at(10), 5, 1, &joint));
+    }
+
+    #[test]
+    fn a_promise_forbids_votes_and_elections_but_not_a_transfer() {
+        let lease = Lease::open(at(0), false);
+        assert!(lease.promise(at(1_000), 5));
+        assert!(lease.begin_vote(at(1_099), false).is_none());
+        assert!(!lease.begin_election(at(1_099), 5));
+        assert!(lease.begin_vote(at(1_099), true).is_some());
+        assert!(lease.begin_vote(at(1_100), false).is_some());
+    }
+
+    #[test]
+    fn a_restarted_voter_keeps_the_promise_that_it_may_have_given() {
+        assert!(Lease::open(at(500), true).begin_vote(at(599), false).is_none());
+        assert!(Lease::open(at(500), true).begin_vote(at(600), false).is_some());
+        assert!(Lease::open(at(500), false).begin_vote(at(500), false).is_some());
+    }
+
+    #[test]
+    fn a_replica_that_is_voting_gives_no_promise_and_holds_no_lease() {
+        let lease = Lease::open(at(0), false);
+        lease.receive(5, 2, at(0));
+        let ballot = lease.begin_vote(at(0), false);
+        assert!(!lease.promise(at(0), 5) && !lease.is_held(at(0), 5, 1, &three()));
+        drop(ballot);
+        assert!(lease.is_held(at(0), 5, 1, &three()));
+        assert!(lease.begin_election(at(0), 5));
+        assert!(!lease.promise(at(0), 5) && lease.promise(at(0), 6));
+    }
+
+    #[test]
+    fn a_surrendered_lease_is_not_renewed_in_its_term() {
+        let lease = Lease::open(at(0), false);
+        lease.surrender(5);
+        lease.receive(5, 2, at(0));
+        assert!(!lease.is_held(at(0), 5, 1, &three()));
+        lease.receive(6, 2, at(0));
+        assert!(lease.is_held(at(0), 6, 1, &three()));
+    }
+}

@@ -1,0 +1,93 @@
+//! A cluster of an earlier release is upgraded node by node, and its clients notice nothing.
+
+use phoenixmldb_client::v1::{Consistency, ContainerOptions};
+use phoenixmldb_client::{Client, ClientError};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, turn, until};
+use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_local::{LocalCluster, sibling};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// Rounds of transactions and queries that each mix of releases has to serve.
+const ROUNDS_PER_MIX: u64 = 30;
+
+/// Writes the same number to two shards, and reads it back in several ways.
+async fn round(client: &Client, names: &[String; 2], number: u64) -> Result<(), ClientError> {
+    let document = &format!("<pair n='{number}'/>");
+    let write_both = client.transaction(|txn| async move {
+        for name in names {
+            txn.put("pairs", name, document.clone()).await?;
+        }
+        Ok(())
+    });
+    write_both.await?;
+    for query in [
+        format!("count(collection('pairs')/pair[@n = {number}])"),
+        "for $p in collection('pairs')/pair group by $n := $p/@n return count($p)".to_owned(),
+        "count(for $a in collection('pairs')/pair, $b in collection('pairs')/pair where $a/@n = $b/@n return 1) idiv 2"
+            .to_owned(),
+    ] {
+        let texts: Vec<String> = client.query(&query).await?.items.into_iter().map(|item| item.text).collect();
+        assert_eq!(texts, ["2"], "{query}");
+    }
+    client.get_document("pairs", "old.xml", Consistency::Stale).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_under_load_fails_no_call() {
+    let Some(previous) = std::env::var_os("PHOENIXMLDB_PREVIOUS_SERVER") else {
+        return skipped("set PHOENIXMLDB_PREVIOUS_SERVER to the phoenixmldb-server of an earlier release");
+    };
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone().into()));
+    let client = formed(&mut cluster).await;
+    for container in ["drill", "pairs"] {
+        client.create_container(container, ContainerOptions::default(), false).await.unwrap();
+    }
+    client.put_document("pairs", "old.xml", "<old/>").await.unwrap();
+    let is_visible = || async { client.get_document("pairs", "old.xml", Consistency::Stale).await.is_ok() };
+    until("a stale read finds the document", is_visible).await;
+    let names = on_two_shards(&client, "pairs").await;
+
+    let load = Load::start(&client, "drill", Shape::full(16, 0));
+    let rounds = Arc::new(AtomicU64::new(0));
+    let is_done = Arc::new(AtomicBool::new(false));
+    let application = tokio::spawn({
+        let (client, rounds, is_done) = (client.clone(), rounds.clone(), is_done.clone());
+        async move {
+            let mut errors = Vec::new();
+            while !is_done.load(Ordering::Relaxed) {
+                let number = rounds.fetch_add(1, Ordering::Relaxed);
+                errors.extend(round(&client, &names, number).await.err().map(|error| error.to_string()));
+            }
+            errors
+        }
+    });
+    let serve_rounds = async || {
+        let wanted = rounds.load(Ordering::Relaxed) + ROUNDS_PER_MIX;
+        let has_served = || async { application.is_finished() || rounds.load(Ordering::Relaxed) >= wanted };
+        until("the application has made progress", has_served).await;
+    };
+    serve_rounds().await;
+    for node in &mut cluster.nodes {
+        tokio::task::block_in_place(|| node.stop().unwrap());
+        node.set_program(sibling("phoenixmldb-server").unwrap());
+        node.start().unwrap();
+        healthy(&client).await;
+        serve_rounds().await;
+    }
+    // Features behind the generation gate become available during these rounds.
+    serve_rounds().await;
+
+    is_done.store(true, Ordering::Relaxed);
+    assert_eq!(application.await.unwrap(), Vec::<String>::new());
+    let seen = load.stop().await;
+    assert_eq!(seen.errors.first, Vec::<String>::new());
+    assert_eq!(seen.stale.first, Vec::<String>::new());
+    assert_eq!(lost(&client, "drill", &seen.acknowledged).await, Ok(0));
+    let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
+    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
+    println!("{} rounds of transactions and queries", rounds.load(Ordering::Relaxed));
+}
