@@ -70,11 +70,15 @@ async fn exported_metrics_match_the_documentation() {
         assert_eq!(whole.sum("phoenixmldb_shard_leader"), 16.0);
         assert_eq!(whole.value("phoenixmldb_shards", &[("state", "ok")]), Some(16.0));
     }
-    // Every request is counted once, on the node that was asked. Reads go to all nodes in turn, writes to the leaders.
+    // Every request is counted once, on the node that was asked. Strong reads and writes go to the leaders.
     for (method, counts) in &answered {
         assert_eq!(counts.iter().sum::<f64>(), 60.0, "{method} {counts:?}");
     }
-    assert!(answered["get"].iter().all(|count| (18.0..=22.0).contains(count)), "{answered:?}");
+    // The first requests are sent before the client knows the leaders.
+    assert!(
+        answered["get"].iter().zip(&answered["put"]).all(|(gets, puts)| (gets - puts).abs() <= 3.0),
+        "{answered:?}"
+    );
 
     // Load and document counts arrive with the heartbeats.
     until("the documents are counted", || async {
