@@ -17,7 +17,8 @@ from tools import CHART, Object, Tools, wait_for
 
 ZONES = ("1", "2", "3")
 HOSTS_PER_ZONE = 2
-VOLUMES = 60
+# Volumes are not reclaimed, so there must be enough for all tests together.
+VOLUMES = 120
 # Without the node lifecycle controller, hosts that send no heartbeat stay schedulable.
 CONTROLLERS = "statefulset,job,disruption,garbagecollector,serviceaccount,persistentvolume-binder,pvc-protection"
 
