@@ -172,8 +172,9 @@ fn gaps(report: &Value) -> Result<String> {
 fn failover_with_many_shards(report: &Value) -> Result<Vec<String>> {
     let (shards, rounds, errors) = (number(report, "/shards")?, number(report, "/rounds")?, number(report, "/errors")?);
     let text = format!(
-        "The same measurement with {shards} shards, and therefore {shards} writers, in {rounds} rounds per signal. \
-         Requests that failed despite retries: {errors}."
+        "The same measurement with {shards} shards, of which up to {} have a writer, in {rounds} rounds per signal. \
+         Requests that failed despite retries: {errors}.",
+        phoenixmldb_drills::limits::SHARDS_MAX
     );
     Ok(vec![paragraph(&text), gaps(report)?])
 }
