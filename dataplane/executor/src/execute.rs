@@ -106,7 +106,7 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, candidates: &Candidates) -> St
         AccessPath::Projection => "cached projection".to_owned(),
         AccessPath::IndexLookup | AccessPath::CachedValues => candidates.found_by(),
         AccessPath::IndexOrder => {
-            run.fragment.ordering_index.iter().map(|index| format!("index {}", index.definition.name())).collect()
+            run.fragment.ordering_index.iter().map(|index| format!("the index {}", index.definition.name())).collect()
         }
         AccessPath::FullScan => "full scan".to_owned(),
     }

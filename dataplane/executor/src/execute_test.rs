@@ -127,7 +127,7 @@ fn an_estimate_names_the_access_path_and_reads_no_document() {
     let replica =
         Replica::with_indexes(&["@k"], true).with_documents(100, |number| format!("<a k='{}'/>", number % 10));
     for (fragment, found_by, expected) in [
-        ("$D/a[@k = '3']", "index @k", 10),
+        ("$D/a[@k = '3']", "the index @k", 10),
         ("$D/a[@j = '3']", "full scan", 100),
         ("sum($D/a/@k, ())", "cached projection", 100),
         ("count($D)", "document names only", 100),

@@ -24,13 +24,13 @@ fn an_index_names_the_few_documents_with_the_first_values() {
     // The index still has its old value, which was the largest.
     replica.write(321, Some("<o><v>5</v></o>"));
     for (fragment, found_by, documents) in [
-        ("max($D//v)".to_owned(), "index v", 2),
-        ("min($D/o/v)".to_owned(), "index v", 1),
-        ("max($D//@k/string())".to_owned(), "index @k", 1),
-        ("max($D//@d/xs:date(.))".to_owned(), "index @d", 100),
-        (distinct("//@k"), "index @k", 3),
-        (orders(10, "", &[("number($o/w[1])", "descending")]), "index w", 6),
-        (orders(2, "where $o/@k != 'k0'", &[("xs:double($o/v[1])", "empty greatest")]), "index v", 2),
+        ("max($D//v)".to_owned(), "the index v", 2),
+        ("min($D/o/v)".to_owned(), "the index v", 1),
+        ("max($D//@k/string())".to_owned(), "the index @k", 1),
+        ("max($D//@d/xs:date(.))".to_owned(), "the index @d", 100),
+        (distinct("//@k"), "the index @k", 3),
+        (orders(10, "", &[("number($o/w[1])", "descending")]), "the index w", 6),
+        (orders(2, "where $o/@k != 'k0'", &[("xs:double($o/v[1])", "empty greatest")]), "the index v", 2),
         // NaN is the result, and an index of numbers does not have it.
         ("max($D//w)".to_owned(), "full scan", 1_000),
         (orders(2, "", &[("number($o/v)", "descending")]), "full scan", 1_000),

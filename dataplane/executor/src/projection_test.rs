@@ -156,7 +156,9 @@ fn a_projection_that_does_not_fit_is_not_tried_again_at_once() {
     let mut replica = Replica::with_indexes(&["v"], true).with_documents(1_000, order);
     replica.executor = crate::Executor::new(1 << 20, true);
     let answers = [(); 8].map(|()| replica.ask("count($D//o[v >= 90])"));
-    assert!(answers.iter().all(|answer| answer.result.as_deref() == Ok("100") && answer.summary.found_by == "index v"));
+    assert!(
+        answers.iter().all(|answer| answer.result.as_deref() == Ok("100") && answer.summary.found_by == "the index v")
+    );
     assert_eq!(answers.iter().filter(|answer| answer.summary.documents > 100).count(), 1);
 }
 

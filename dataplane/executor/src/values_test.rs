@@ -96,7 +96,7 @@ fn thousands_of_values_and_several_conditions_are_looked_up() {
     cached.answer(&batch, 1_000);
     cached.ask("$D/o[@a = '' and @b = '']");
     let indexed = Replica::with_indexes(&["@id", "@a", "@b"], false).with_documents(1_000, text);
-    for (replica, source) in [(cached, "cached values of"), (indexed, "index")] {
+    for (replica, source) in [(cached, "cached values of"), (indexed, "the index")] {
         let summary = replica.answer(&batch, 1_000).summary;
         assert_eq!((summary.found_by, summary.documents, summary.items), (format!("{source} @id"), 28, 28));
         let summary = replica.ask("$D/o[@a = 'a1' and @b = 'b1']").summary;

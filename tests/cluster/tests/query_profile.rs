@@ -18,10 +18,10 @@ async fn each_shard_says_how_it_found_its_documents() {
     let (one, all) = (order(0).len() as u64, 40 * order(0).len() as u64);
     let by_id = "collection('orders')/o[@id = 'c07']";
     for (query, found_by, expected, looked_at, bytes) in [
-        ("collection('orders')/o[total = 107]", "index total", Some(1), 1, one),
+        ("collection('orders')/o[total = 107]", "the index total", Some(1), 1, one),
         (
             "<r>{collection('orders')/o[total = (107, 109)]}</r>",
-            "index total; matches sent to the coordinator",
+            "the index total; matches sent to the coordinator",
             Some(2),
             2,
             2 * one,
@@ -47,7 +47,7 @@ async fn each_shard_says_how_it_found_its_documents() {
     let profile = String::from_utf8_lossy(&profiled.stderr);
     assert_eq!(ok(&profiled), "c07\n");
     assert!(
-        ["1 document read by index total", "ACCESS PATH", " index total\n", "1 item in "]
+        ["1 document read by the index total", "ACCESS PATH", " index total\n", "1 item in "]
             .iter()
             .all(|part| profile.contains(part)),
         "{profile}"

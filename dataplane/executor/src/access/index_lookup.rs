@@ -38,7 +38,7 @@ pub(crate) fn narrow(
             let IndexCondition { index, postings } = condition;
             match documents(&*view.snapshot, &prefix, postings, most).map_err(failed)? {
                 Some(names) => {
-                    candidates.intersect(names, format!("index {}", index.definition.name()), Some(index.key))
+                    candidates.intersect(names, format!("the index {}", index.definition.name()), Some(index.key))
                 }
                 None => open.push(condition),
             }
