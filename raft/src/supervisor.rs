@@ -155,9 +155,12 @@ impl RaftGroup {
             if self.has_abandoned_change() && finishing.as_ref().is_none_or(JoinHandle::is_finished) {
                 finishing = Some(tokio::spawn(self.clone().finish_abandoned_change()));
             }
-            if snapshot != snapshot_seen {
-                snapshot_seen = snapshot;
+            let has_new_snapshot = std::mem::replace(&mut snapshot_seen, snapshot) != snapshot;
+            if has_new_snapshot {
                 requests = SnapshotRequests::default();
+            }
+            // Waiting for the next snapshot would let the log exceed its bound by half.
+            if has_new_snapshot || self.log().bytes() > bounds.bytes {
                 // An error means that the group has ended, which the next round notices.
                 drop(self.purge_log(bounds).await);
             }

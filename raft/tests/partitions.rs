@@ -264,6 +264,18 @@ async fn a_log_of_few_large_entries_is_purged_too() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_log_keeps_its_bound_between_snapshots() {
+    let sim = Sim::start(10, Shape { log_bytes_max: 1_000_000, ..Shape::default() }).await;
+    for _ in 0..300 {
+        let leader = sim.write(&"x".repeat(10_000)).await;
+        pass(100).await;
+        let status = sim.group(leader).status();
+        // The bound is 100 entries, and the size of a log is known to within 7 of them.
+        assert!(status.last_index - status.purged <= 115, "{status:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_removed_leader_that_comes_back_does_not_lead() {
     let mut sim = Sim::start(9, Shape::default()).await;
     let led = sim.leader().await;
