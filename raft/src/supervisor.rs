@@ -95,8 +95,9 @@ impl RaftGroup {
         let keep = LogRetention { entries: tuning.max_log_entries.saturating_sub(tuning.snapshot_threshold), bounds };
         let sending = self.outgoing_snapshots().oldest();
         let (last, applied, snapshot, purged) = (status.last_index, status.applied, status.snapshot, status.purged);
-        let [over_size, far_over_size] =
-            [bounds.bytes, PURGE_HELD_BYTES_FACTOR * bounds.bytes].map(|bytes| self.log().purgeable_upto(bytes));
+        // Returning the space rewrites the entries that stay, so a log that is too large loses half of them at once.
+        let over_size = if self.log().bytes() > bounds.bytes { self.log().purgeable_upto(bounds.bytes / 2) } else { 0 };
+        let far_over_size = self.log().purgeable_upto(PURGE_HELD_BYTES_FACTOR * bounds.bytes);
         match purge_upto(LogExtent { last, applied, snapshot, purged, over_size, far_over_size, sending }, keep) {
             Some(upto) => self.raft().trigger().purge_log(upto).await.map_err(|fatal| stopped(&fatal)),
             None => Ok(()),
