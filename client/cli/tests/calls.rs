@@ -28,7 +28,7 @@ type Calls = Arc<Mutex<BTreeSet<String>>>;
 
 /// Calls that the client makes by itself, for any command: it learns the nodes, and asks a silent one whether it is
 /// there.
-const OF_THE_CLIENT: [&str; 2] = ["GetTopology", "Check"];
+const OF_THE_CLIENT: [&str; 3] = ["Multiplex", "GetTopology", "Check"];
 
 /// Serves a node that records the names of its calls, and returns its address.
 async fn recording(calls: Calls) -> String {
