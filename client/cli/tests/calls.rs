@@ -26,8 +26,8 @@ use tower::util::MapRequestLayer;
 
 type Calls = Arc<Mutex<BTreeSet<String>>>;
 
-/// Calls that the client makes by itself, for any command: it learns the nodes, and asks a silent one whether it is
-/// there.
+/// Calls that the client makes by itself, for any command: it learns the nodes, asks a silent one whether it is there,
+/// and opens a stream after several calls.
 const OF_THE_CLIENT: [&str; 3] = ["Multiplex", "GetTopology", "Check"];
 
 /// Serves a node that records the names of its calls, and returns its address.
