@@ -472,7 +472,7 @@ mod tests {
         };
         let part =
             |at: i64| FragmentPart { tuples: (10 * at..10 * at + 10).map(group).collect(), ..Default::default() };
-        let memory = MemoryPool::new("queries", 100_000).reservation();
+        let memory = MemoryPool::new("queries", 20_000).reservation();
         let grouping = Grouping { columns: &COUNTED, current: utc(0), space };
         merge((0..500).map(part).collect()).partial_groups(grouping, &memory, &mut Summary::default()).await
     }
