@@ -19,7 +19,7 @@ use phoenixmldb_proto::internal::{NodeDescription, RecallResponse};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, Settings, ShardId, boxed};
+use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -216,9 +216,16 @@ impl Controller {
         name.is_ok_and(|name| self.heartbeats.lock().has_other_process(&name, node.boot_id, self.clock.monotonic()))
     }
 
-    /// From now on only the heartbeats of this process count for the node.
-    pub fn accept_process(&self, node: &NodeName, boot_id: u64) {
-        self.heartbeats.lock().accept_process(node, boot_id);
+    /// Records a node as a member. From then on, only the heartbeats of the process `boot_id` count for it.
+    pub async fn register(&self, node: MapNode, version: String, boot_id: u64) -> Result<(), PublicError> {
+        let name = node.name.clone();
+        // Before the proposal, so that the member is never taken for down, which would let `rebuild-node` discard its disk.
+        if !self.state.borrow().nodes.contains_key(&name) {
+            self.heartbeats.lock().expect_newcomer(name.clone(), self.clock.monotonic());
+        }
+        self.propose(&Command::Register { node, version, now_ms: self.now_ms() }).await?;
+        self.heartbeats.lock().accept_process(&name, boot_id);
+        Ok(())
     }
 
     /// The members to recall now. Empty unless this node leads the control group.
@@ -365,8 +372,8 @@ mod tests {
     use super::*;
     use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
     use phoenixmldb_raft::{Addresses, GroupsConfig, MemoryLog, Tuning, rpc};
+    use phoenixmldb_types::ClusterId;
     use phoenixmldb_types::clock::SystemClock;
-    use phoenixmldb_types::{ClusterId, MapNode};
 
     /// The only controller of a cluster that was formed with the default settings.
     async fn alone(folder: &Path, settings: Settings) -> Arc<Controller> {
@@ -418,7 +425,7 @@ mod tests {
             data: true,
             zone: String::new(),
         };
-        controller.propose(&Command::Register { node, version: String::new(), now_ms: 1 }).await.unwrap();
+        controller.register(node, String::new(), 0).await.unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -456,9 +463,29 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let settings = Settings { expect_data_nodes: expected, ..Settings::default() };
             let controller = alone(folder.path(), settings).await;
-            register(&controller, "node1", 8).await;
+            register(&controller, "c1", 1).await;
+            report_generation(&controller, "c1", 1);
             controller.perform_duties().await.unwrap();
             assert_eq!(controller.state.borrow().shards.is_formed(), is_placed, "{expected}");
         }
+    }
+
+    fn report_generation(controller: &Controller, name: &str, disk: u64) {
+        let heartbeat = Heartbeat { command_generation: phoenixmldb_state::GENERATION, ..Heartbeat::default() };
+        controller.heartbeat(NodeName::parse(name).unwrap(), RaftId(disk), heartbeat).unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_new_cluster_has_its_generation_before_it_has_shards() {
+        let folder = tempfile::tempdir().unwrap();
+        let controller = alone(folder.path(), Settings { expect_data_nodes: 1, ..Settings::default() }).await;
+        register(&controller, "c1", 1).await;
+        controller.perform_duties().await.unwrap();
+        assert!(!controller.state.borrow().shards.is_formed(), "the release of the node is still unknown");
+        report_generation(&controller, "c1", 1);
+        controller.perform_duties().await.unwrap();
+        let state = controller.state.borrow().clone();
+        assert!(state.shards.is_formed());
+        assert_eq!(state.cluster_generation(), phoenixmldb_state::GENERATION);
     }
 }

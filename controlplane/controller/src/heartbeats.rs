@@ -137,6 +137,8 @@ pub struct Heartbeats {
     nodes: BTreeMap<NodeName, Heartbeat>,
     /// When this leader began to collect them, on the monotonic clock.
     since: Duration,
+    /// When each new member began to register, until its first heartbeat.
+    newcomers: BTreeMap<NodeName, Duration>,
     pub(crate) requests: RequestRates,
     /// The version of the cluster map since which there are the newest authorities; 0: since before this leader.
     authorities_since: u64,
@@ -170,7 +172,16 @@ impl Heartbeats {
         for report in heartbeat.groups.values().filter(|report| report.role == "leader") {
             self.requests.record(GroupId(report.group), report.requests_per_s, heartbeat.at);
         }
+        self.newcomers.remove(&node);
         self.nodes.insert(node, heartbeat);
+    }
+
+    /// A new member registers under this name. Its silence counts from now, and the last heartbeat of an earlier member
+    /// of that name is void.
+    pub fn expect_newcomer(&mut self, node: NodeName, now: Duration) {
+        self.newcomers.retain(|_, since| now.saturating_sub(*since) < Duration::from_millis(DOWN_AFTER_MS));
+        self.nodes.remove(&node);
+        self.newcomers.insert(node, now);
     }
 
     /// From now on this process is the node, and heartbeats of an earlier one no longer count.
@@ -192,10 +203,11 @@ impl Heartbeats {
         self.nodes.get(node)
     }
 
-    /// Milliseconds since the last heartbeat of the node, or since this leader began to collect them.
+    /// Milliseconds since the last heartbeat of the node, or since this leader began to expect one.
     #[must_use]
     pub fn silent_ms(&self, node: &NodeName, now: Duration) -> u64 {
-        let last = self.nodes.get(node).map_or(self.since, |heartbeat| heartbeat.at);
+        let expected_since = self.newcomers.get(node).copied().unwrap_or(self.since);
+        let last = self.nodes.get(node).map_or(expected_since, |heartbeat| heartbeat.at);
         u64::try_from(now.saturating_sub(last).as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -280,6 +292,20 @@ mod tests {
         assert_eq!(heartbeats.health(&name(1), at(2_000 + SUSPECT_AFTER_MS - 1)), Health::Healthy);
         assert_eq!(heartbeats.health(&name(1), at(2_000 + SUSPECT_AFTER_MS)), Health::Suspect);
         assert_eq!(heartbeats.health(&name(1), at(2_000 + DOWN_AFTER_MS)), Health::Down);
+    }
+
+    #[test]
+    fn a_new_member_is_not_down_before_its_first_heartbeat_is_due() {
+        let mut heartbeats = Heartbeats::since(Duration::ZERO);
+        let at = |ms| Duration::from_millis(ms);
+        heartbeats.record(name(1), heartbeat(1_000, 1, "leader"));
+        for node in [name(1), name(2)] {
+            assert_eq!(heartbeats.health(&node, at(60_000)), Health::Down);
+            heartbeats.expect_newcomer(node.clone(), at(60_000));
+            assert_eq!(heartbeats.health(&node, at(60_000 + DOWN_AFTER_MS - 1)), Health::Joining);
+            assert_eq!(heartbeats.health(&node, at(60_000 + DOWN_AFTER_MS)), Health::Down);
+        }
+        assert!(heartbeats.leader(GroupId(16), at(60_000)).is_none(), "the previous disk leads nothing");
     }
 
     #[test]

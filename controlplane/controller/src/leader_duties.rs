@@ -4,7 +4,7 @@
 use crate::controller::Controller;
 use crate::heartbeats::{Health, Heartbeats, election_report};
 use crate::index_builds::outdated_data_node;
-use crate::limits::DUTY_INTERVAL_MS;
+use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS};
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
 use crate::trends::Trends;
 use phoenixmldb_placement::{PlacementNode, clock_voters, place};
@@ -66,19 +66,35 @@ impl Controller {
         let found = self.find_problems(&state, now_ms);
         let nodes: Vec<PlacementNode> = state.data_nodes().map(PlacementNode::from).collect();
         let expected = self.expected_data_nodes(&state) as usize;
-        if !state.shards.is_formed() && nodes.len() >= expected.max(1) {
+        let may_place = !state.shards.is_formed() && nodes.len() >= expected.max(1) && !self.awaits_releases(&state);
+        // Before the shards are placed, or a new cluster would reject its newest features during its first moments.
+        self.raise_generation(&state, now_ms).await?;
+        if may_place {
             let settings = &state.settings;
             let shards = place(settings.shard_count, settings.replication_factor, &nodes)
                 .map_err(|error| PublicError::new(Code::Forming, error.to_string()))?;
             let clock = clock_voters(settings.replication_factor, &nodes, &shards);
             self.propose(&Command::Place { shards, clock, now_ms }).await?;
         }
-        self.raise_generation(&state, now_ms).await?;
         self.complete_indexes(&state, now_ms).await?;
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
         self.record_problems(&found, &state, now_ms).await?;
         self.age_indexes(&state, now_ms).await
+    }
+
+    /// Whether a node is about to report which release it runs. The wait is bounded, because a minority may be absent.
+    fn awaits_releases(&self, state: &ClusterState) -> bool {
+        let all_registered = self.all_voters_registered(state);
+        let heartbeats = self.heartbeats.lock();
+        let now = self.clock.monotonic();
+        let is_new_leader = heartbeats.age(now) < Duration::from_millis(DOWN_AFTER_MS);
+        is_new_leader && !all_registered
+            || state.nodes.keys().any(|name| heartbeats.health(name, now) == Health::Joining)
+    }
+
+    fn all_voters_registered(&self, state: &ClusterState) -> bool {
+        self.group.status().voters.keys().all(|id| state.by_raft_id(RaftId(*id)).is_some())
     }
 
     /// Records that all nodes know the newest commands, as soon as that is so. Later, when one of them is lost, nobody could
@@ -87,8 +103,7 @@ impl Controller {
         if state.cluster_generation() >= GENERATION {
             return Ok(());
         }
-        let voters = self.group.status().voters;
-        let all_known = voters.keys().all(|id| state.by_raft_id(RaftId(*id)).is_some());
+        let all_known = self.all_voters_registered(state);
         let outdated = outdated_data_node(state, &self.heartbeats.lock(), GENERATION);
         if all_known && outdated.is_none() && self.outdated_controller(GENERATION).is_none() {
             // Changes nothing but the generations.

@@ -238,22 +238,16 @@ impl ControlService for ControlRpc {
         self.check_registration(&controller, &node).await?;
         // Operators and the control leader decide who votes. Only a new node says what it wants.
         let known = controller.state().borrow().by_raft_id(RaftId(node.raft_id)).map(|known| known.controller);
-        let boot_id = node.boot_id;
-        let command = Command::Register {
-            node: MapNode {
-                name: name.clone(),
-                raft_id: RaftId(node.raft_id),
-                client_address: node.client_address,
-                peer_address: node.peer_address,
-                controller: known.unwrap_or(node.controller),
-                data: node.data,
-                zone: node.zone,
-            },
-            version: node.version,
-            now_ms: controller.now_ms(),
+        let member = MapNode {
+            name,
+            raft_id: RaftId(node.raft_id),
+            client_address: node.client_address,
+            peer_address: node.peer_address,
+            controller: known.unwrap_or(node.controller),
+            data: node.data,
+            zone: node.zone,
         };
-        controller.propose(&command).await?;
-        controller.accept_process(&name, boot_id);
+        controller.register(member, node.version, node.boot_id).await?;
         let map = map_bytes(&controller.state().borrow().clone())?;
         Ok(Response::new(RegisterResponse { map }))
     }

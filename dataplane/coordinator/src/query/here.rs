@@ -203,6 +203,10 @@ impl QueryRun<'_> {
         // A transaction has to note what was read before its client learns of it.
         let sources = if self.transaction.is_some() { Sources::Unknown } else { compiled.planned.sources() };
         let reader = resolver.reader();
+        let may_stream = || {
+            let has_begun = sources == Sources::None || reader.has_fetched.load(Ordering::Relaxed);
+            sources != Sources::Unknown && has_begun && reader.failure().is_none()
+        };
         let (mut evaluation, mut waiting) = (std::pin::pin!(evaluation), Vec::new());
         let evaluated = loop {
             tokio::select! {
@@ -210,15 +214,19 @@ impl QueryRun<'_> {
                 evaluated = &mut evaluation => break evaluated?,
                 Some(batch) = batches.recv(), if sources != Sources::Unknown => waiting.push(batch),
             }
-            if (sources == Sources::None || reader.has_fetched.load(Ordering::Relaxed)) && reader.failure().is_none() {
+            if may_stream() {
                 send(output, waiting.drain(..)).await?;
             }
         };
         if let Some(error) = memory.refusal() {
             return Err(error);
         }
-        let mut evaluation = evaluated.map_err(|error| engine_error(&error, &request.text))?;
         waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()));
+        // What a client receives before a late error must not depend on how far the engine was ahead of this task.
+        if evaluated.is_err() && may_stream() {
+            send(output, waiting.drain(..)).await?;
+        }
+        let mut evaluation = evaluated.map_err(|error| engine_error(&error, &request.text))?;
         evaluation.batches.splice(..0, waiting);
         Ok(evaluation)
     }
