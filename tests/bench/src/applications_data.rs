@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 /// The containers, each with its share of the documents in percent.
 pub(crate) const CONTAINERS: [(&str, u32); 4] = [("invoices", 55), ("accounts", 20), ("articles", 10), ("manuals", 15)];
 
-const SYLLABLES: [&str; 12] = ["ba", "del", "fi", "gor", "ka", "lum", "mo", "nis", "pe", "ru", "sol", "ti"];
+pub(crate) const SYLLABLES: [&str; 12] = ["ba", "del", "fi", "gor", "ka", "lum", "mo", "nis", "pe", "ru", "sol", "ti"];
 const CURRENCIES: [&str; 5] = ["EUR", "USD", "GBP", "CHF", "JPY"];
 const SECTIONS: u32 = 4;
 
 /// A pseudorandom number below `bound` for one property of one document.
-fn draw(number: u32, property: u32, bound: u32) -> u32 {
+pub(crate) fn draw(number: u32, property: u32, bound: u32) -> u32 {
     let mut mixed = (u64::from(number) << 32 | u64::from(property)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed = (mixed ^ mixed >> 31).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     (mixed >> 32) as u32 % bound

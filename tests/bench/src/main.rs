@@ -14,6 +14,8 @@
 //! | [`report`] | medians and ratios, as a table and as JSON |
 //! | [`collection`] | `--collection`: queries over many documents, beside BaseX and [`postgresql`] |
 //! | [`applications`], [`applications_data`] | `--applications`: queries as applications write them, beside BaseX |
+//! | [`search`] | `--search`: full-text searches and folder queries, beside BaseX |
+//! | [`parameterized`] | times the queries of `--applications` and `--search` |
 //! | [`large_document`] | `--large`: one large document is put, got and updated |
 //! | [`busy_machine`] | `--busy`: performance on a busy machine |
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
@@ -45,12 +47,14 @@ mod machine;
 mod markdown;
 mod measured;
 mod page;
+mod parameterized;
 mod phoenixmldb;
 mod postgresql;
 mod protocols;
 mod quota;
 mod report;
 mod scaling;
+mod search;
 mod transactions;
 
 use anyhow::{Context, Result, ensure};
@@ -79,6 +83,7 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --grow 1000 --nodes 3,5
   phoenixmldb-bench --collection 60000
   phoenixmldb-bench --applications 20000
+  phoenixmldb-bench --search 50000
   phoenixmldb-bench --large 1000
   phoenixmldb-bench --indexes 60000";
 
@@ -141,6 +146,9 @@ struct Args {
     /// Import, export, back up and restore so many small documents on one node
     #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
     bulk: Option<u32>,
+    /// Store so many articles on one node, and search them with a full-text index, beside BaseX
+    #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
+    search: Option<u32>,
     /// Compare three nodes with six, each limited to this share of a core; needs root
     #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
     quota: Option<u64>,
@@ -223,6 +231,10 @@ async fn main() -> Result<()> {
     }
     if let Some(documents) = args.bulk {
         let report = Box::pin(bulk::measure(folder.path(), documents, args.rounds)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(documents) = args.search {
+        let report = Box::pin(search::measure(folder.path(), documents, &args.systems, say)).await?;
         return print(&args, &report, &report.table());
     }
     if let Some(core_percent) = args.quota {

@@ -8,6 +8,7 @@ use crate::markdown::{comparison, figure, list, paragraph, table, whole};
 use crate::measured::{RUNS, WARM};
 use crate::phoenixmldb::SHARDS;
 use crate::postgresql;
+use crate::search::{BODY_WORDS, FOLDER_DOCUMENTS, SAMPLE_DOCUMENTS, VOCABULARY};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
@@ -18,7 +19,7 @@ const ROUNDS_PER_S: f64 = 1_000.0;
 type Section = fn(&Value) -> Result<Vec<String>>;
 
 /// The name of each part, its heading and its renderer.
-const SECTIONS: [(&str, &str, Section); 11] = [
+const SECTIONS: [(&str, &str, Section); 12] = [
     ("throughput", "Write and read throughput", throughput),
     ("failover", "Failover time", failover),
     ("failover256", "Failover time with 256 shards", failover_with_many_shards),
@@ -27,6 +28,7 @@ const SECTIONS: [(&str, &str, Section); 11] = [
     ("idle", "Idle cost", idle),
     ("bulk", "Bulk transfers", bulk),
     ("applications", "Application queries", applications),
+    ("search", "Full-text search and folders", search),
     ("collection", "Collection query latency", collection),
     ("xmark", "XMark", xmark),
     ("indexes", "Index overhead", indexes),
@@ -318,6 +320,30 @@ fn applications(report: &Value) -> Result<Vec<String>> {
     ])
 }
 
+fn search(report: &Value) -> Result<Vec<String>> {
+    let mut rows = Vec::new();
+    for (place, name) in items(report, "/queries")?.iter().filter_map(Value::as_str).enumerate() {
+        let own_ms = number(report, &format!("/phoenixmldb/query_ms/{place}"))?;
+        let first_ms = number(report, &format!("/phoenixmldb/first_ms/{place}"))?;
+        let basex_ms = number(report, &format!("/basex/query_ms/{place}"))?;
+        rows.push(vec![name.to_owned(), figure(first_ms), figure(own_ms), figure(basex_ms), figure(basex_ms / own_ms)]);
+    }
+    Ok(vec![
+        paragraph(&format!(
+            "One node stores {} generated articles of {BODY_WORDS} words, drawn from a vocabulary of {} with a Zipf \
+             distribution. Both systems have a full-text index and run the same queries, with another search in each run. \
+             PhoenixmlDb is queried over gRPC, whereas BaseX is embedded in the client process. Both must find the same \
+             articles; their rankings differ. A folder holds {FOLDER_DOCUMENTS} articles, and the small container {}. \
+             Latencies are medians of {RUNS} runs after a warm-up, and the speedup is BaseX's latency divided by \
+             PhoenixmlDb's.",
+            whole(number(report, "/documents")?),
+            whole(f64::from(VOCABULARY)),
+            whole(f64::from(SAMPLE_DOCUMENTS))
+        )),
+        table(&["Query", "PhoenixmlDb, first run (ms)", "PhoenixmlDb (ms)", "BaseX (ms)", "Speedup"], 1, &rows),
+    ])
+}
+
 fn collection(report: &Value) -> Result<Vec<String>> {
     let names: Vec<&str> = items(report, "/queries")?.iter().filter_map(Value::as_str).collect();
     let time = |system: &str, run: &str, place: usize| number(report, &format!("/{system}/{run}/{place}"));
@@ -489,6 +515,7 @@ mod tests {
             "| Q02 | 4.00 | 3.00 | over 20,000 | 1.50 |",
             "BaseX leads by up to a factor of 2.00 (Q02).",
             "latency divided by BaseX's is 0.50. Peak memory is 200 MB in PhoenixmlDb and 300 MB in BaseX.",
+            "| phrase | 8.00 | 2.00 | 5.00 | 2.50 |",
             "| `total` | 60.0 | 1.50 | 2.00 |",
         ] {
             assert!(page.contains(expected), "{expected}\n{page}");
