@@ -79,6 +79,22 @@ impl RaftGroup {
         let is_free = !self.has_leader() && !self.lease().is_promised(self.lease_policy().now());
         VoteResponse::new(vote, last, request.last_log_id >= last && is_free && grants())
     }
+
+    /// Votes for this replica and asks the others for their votes, unless a promise forbids it.
+    pub(crate) async fn start_election(&self) {
+        let next_term = self.log().vote().leader_id.term + 1;
+        let Some(ballot) = self.lease().begin_vote(self.lease_policy().now(), next_term, false) else {
+            return self.campaign().end();
+        };
+        self.contact().unfollow_before(u64::MAX);
+        // An error means that the group has ended, and `supervisor.rs` notices that.
+        drop(self.raft().trigger().elect(false).await);
+        // The election waits in openraft's queue, perhaps behind an append of a newer leader, which it then deposes. So
+        // its term is known only once openraft has reached it.
+        if let Ok(term) = self.raft().with_raft_state(|state| state.vote_ref().leader_id.term).await {
+            ballot.decided(term);
+        }
+    }
 }
 
 impl Groups {
@@ -142,11 +158,6 @@ async fn campaign(groups: Weak<Groups>, id: GroupId, voters: Voters) {
     let is_free = !group.has_leader() && !group.lease().is_promised(group.lease_policy().now());
     let may_campaign = !agree.is_empty() && group.may_campaign() && is_free;
     if group.campaign().end_pre_vote(group.contact().now(), agree, may_campaign, group.timing()) {
-        if !group.lease().begin_election(group.lease_policy().now(), group.log().vote().leader_id.term) {
-            return group.campaign().end();
-        }
-        group.contact().unfollow_before(u64::MAX);
-        // An error means that the group has ended, and `supervisor.rs` notices that.
-        drop(group.raft().trigger().elect(false).await);
+        group.start_election().await;
     }
 }

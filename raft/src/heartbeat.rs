@@ -213,6 +213,12 @@ impl RaftGroup {
     fn may_confirm(&self, term: u64) -> bool {
         self.log().vote().leader_id.term <= term
     }
+
+    /// Gives a promise to the leader of `term`, and returns whether the leader may count it. That requires a stored vote
+    /// of its term: a later one may have elected a successor, and without one a restart could forget the promise.
+    fn promise(&self, now: Duration, term: u64) -> bool {
+        self.lease().promise(now, term) && self.log().vote().leader_id.term == term
+    }
 }
 
 impl Groups {
@@ -262,8 +268,7 @@ impl Groups {
                 };
                 match open.get(&GroupId(id)).filter(follows) {
                     None => drop(not_following.insert(id)),
-                    // A vote may have been completed between the first look at it and the promise.
-                    Some(group) if !promises || group.lease().promise(lease_time, term) && group.may_confirm(term) => {}
+                    Some(group) if !promises || group.promise(lease_time, term) => {}
                     Some(_) => drop(not_promised.insert(id)),
                 }
             }

@@ -130,13 +130,14 @@ impl RaftGroup {
                 if !request.leadership_transfer && self.has_leader() {
                     return Err(HAS_LEADER.to_owned());
                 }
-                let ballot = self.lease().begin_vote(self.lease_policy().now(), request.leadership_transfer);
-                let _ballot = ballot.ok_or(HAS_LEADER)?;
+                let term = request.vote.leader_id.term;
+                let ballot = self.lease().begin_vote(self.lease_policy().now(), term, request.leadership_transfer);
+                let ballot = ballot.ok_or(HAS_LEADER)?;
                 // Without this openraft would refuse because of its lease, which never ends here.
                 request.leadership_transfer = true;
-                let term = request.vote.leader_id.term;
                 let voting = self.campaign().begin_vote();
                 let reply = raft.vote(request).await.map_err(|error| text(&error))?;
+                ballot.decided(reply.vote.leader_id.term);
                 if reply.vote_granted {
                     self.contact().unfollow_before(term);
                     voting.granted(self.contact().now());

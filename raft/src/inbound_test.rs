@@ -7,7 +7,7 @@ use crate::group::RaftGroup;
 use crate::groups::{Groups, GroupsConfig};
 use crate::heartbeat::Heartbeat;
 use crate::last_contact::Leadership;
-use crate::limits::SNAPSHOTS_ARRIVING_MAX;
+use crate::limits::{PROMISE_MS, SNAPSHOTS_ARRIVING_MAX};
 use crate::log_engine::{Done, LogEngine, LogHead, LogOp};
 use crate::machine::{CommittedEntry, ReplicatedState};
 use crate::memory_log::MemoryLog;
@@ -22,9 +22,12 @@ use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 const GROUP: GroupId = GroupId(16);
 
@@ -127,6 +130,108 @@ async fn a_replica_that_voted_later_confirms_no_older_leader() {
     assert_eq!(not_followed(), [GROUP.0]);
 }
 
+/// A log whose syncs take 100 ms.
+fn slow_log() -> Arc<dyn LogEngine> {
+    Arc::new(SimLog::new(0, (100, 100)))
+}
+
+/// An append of the leader of `term`, with the entry that makes the nodes 1 to 3 voters.
+fn append_voters(term: u64) -> Bytes {
+    let peer = |raft_id: u64| (raft_id, Peer { raft_id, name: format!("node{raft_id}"), address: String::new() });
+    let nodes: BTreeMap<u64, Peer> = (1..=3).map(peer).collect();
+    let voters = openraft::Membership::new(vec![BTreeSet::from([1, 2, 3])], nodes).unwrap();
+    encode(&AppendEntriesRequest::<C> {
+        vote: Vote::new_committed(term, term + 1),
+        prev_log_id: None,
+        leader_commit: None,
+        entries: vec![Entry { log_id: log_id(1, 0), payload: EntryPayload::Membership(voters) }],
+    })
+}
+
+/// Whether a heartbeat of the leader of `term` is answered with a promise.
+fn gives_promise(groups: &Groups, term: u64) -> bool {
+    type Answer = (BTreeSet<u32>, (bool, bool), Option<BTreeSet<u32>>);
+    let heartbeat = encode(&Heartbeat { leader: term + 1, led: vec![(GROUP.0, term)] });
+    let answer = groups.receive_heartbeat(Kind::LeaseHeartbeat, &heartbeat).unwrap();
+    let (not_following, _, not_promised) = decode::<Answer>("answer", &answer).unwrap();
+    not_following.is_empty() && not_promised.unwrap().is_empty()
+}
+
+async fn wait_stored_term(group: &RaftGroup, term: u64) {
+    let stored = async {
+        while group.log().vote().leader_id.term != term {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(5), stored).await.unwrap();
+}
+
+/// A replica without a stored vote is not bound after a restart.
+#[tokio::test(start_paused = true)]
+async fn a_new_replica_gives_no_promise_until_its_vote_is_stored() {
+    let (groups, group, ..) = follower(slow_log()).await;
+    let first = append_voters(1);
+    let heartbeat = async {
+        sleep(Duration::from_millis(10)).await;
+        gives_promise(&groups, 1)
+    };
+    let (appended, has_promised) = tokio::join!(group.receive(Kind::Append, &first), heartbeat);
+    assert!(is_success(&appended) && !has_promised);
+    assert!(gives_promise(&groups, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_candidate_gives_no_promise_to_a_leader_that_it_is_about_to_depose() {
+    let (groups, group, ..) = follower(slow_log()).await;
+    assert!(is_success(&group.receive(Kind::Append, &append_voters(1)).await));
+    // The election is meant for term 2, but is queued behind the first append of that term's leader.
+    let next = append_voters(2);
+    let heartbeat = async {
+        wait_stored_term(&group, 2).await;
+        // The leader repeats its append, while the replica's vote for itself waits for the disk.
+        drop(timeout(Duration::from_millis(10), group.receive(Kind::Append, &next)).await);
+        gives_promise(&groups, 2)
+    };
+    let (_, (), has_promised) =
+        tokio::join!(biased; group.receive(Kind::Append, &next), group.start_election(), heartbeat);
+    wait_stored_term(&group, 3).await;
+    assert!(!has_promised);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_has_given_a_promise_does_not_campaign() {
+    let (groups, group, ..) = follower(Arc::new(MemoryLog::default())).await;
+    assert!(is_success(&group.receive(Kind::Append, &append_voters(1)).await));
+    assert!(gives_promise(&groups, 1));
+    group.start_election().await;
+    sleep(Duration::from_millis(PROMISE_MS)).await;
+    assert_eq!(group.log().vote().leader_id.term, 1);
+    group.start_election().await;
+    wait_stored_term(&group, 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vote_whose_request_was_cancelled_still_prevents_promises() {
+    let (groups, group, ..) = follower(slow_log()).await;
+    assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=10, 5)).await));
+    sleep(Duration::from_secs(1)).await;
+    let request = encode(&VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 10))));
+    assert!(timeout(Duration::from_millis(10), group.receive(Kind::Vote, &request)).await.is_err());
+    assert!(!gives_promise(&groups, 1));
+    wait_stored_term(&group, 5).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_vote_does_not_prevent_promises() {
+    let (groups, group, ..) = follower(Arc::new(MemoryLog::default())).await;
+    assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=10, 5)).await));
+    sleep(Duration::from_secs(1)).await;
+    let lagging = encode(&VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 9))));
+    let answer = group.receive(Kind::Vote, &lagging).await.unwrap();
+    assert!(!decode::<VoteResponse<C>>("answer", &answer).unwrap().vote_granted);
+    assert!(gives_promise(&groups, 1));
+}
+
 #[tokio::test]
 async fn a_snapshot_waits_for_the_appends_before_it() {
     let (_groups, group, counter, fatal) = follower(Arc::new(MemoryLog::default())).await;
@@ -139,7 +244,7 @@ async fn a_snapshot_waits_for_the_appends_before_it() {
         group.receive_snapshot(&vote, &meta, chunks),
     );
     assert!(is_success(&first) && is_success(&second) && installed.is_ok(), "{first:?} {second:?} {installed:?}");
-    group.wait_applied(200, std::time::Duration::from_secs(5)).await.unwrap();
+    group.wait_applied(200, Duration::from_secs(5)).await.unwrap();
     assert_eq!(*counter.0.lock(), 201);
     assert_eq!(group.fault(), None);
     assert!(fatal.lock().is_empty(), "{:?}", fatal.lock());
@@ -186,7 +291,7 @@ async fn hammer(seed: u64) -> Option<String> {
     for task in tasks {
         task.await.unwrap();
     }
-    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    sleep(Duration::from_millis(100)).await;
     let heard = fatal.lock().first().cloned();
     heard.or(group.fault())
 }
@@ -230,7 +335,7 @@ async fn a_core_that_panics_is_noticed_and_the_process_is_told_once() {
         if !fatal.lock().is_empty() {
             break;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        sleep(Duration::from_millis(1)).await;
     }
     assert_eq!(fatal.lock().len(), 1, "told once: {:?}", fatal.lock());
     assert!(group.propose(Bytes::from("late")).await.is_err());
@@ -255,7 +360,7 @@ async fn a_lagging_replica_knows_the_commit_index_of_its_leader() {
     assert_eq!(group.leader_commit(), None);
     for (term, expected) in [(1, Some(900)), (2, None)] {
         assert!(is_success(&group.receive(Kind::Append, &append(term, 0..=10, 900)).await));
-        let wait = group.raft().wait(Some(std::time::Duration::from_secs(60)));
+        let wait = group.raft().wait(Some(Duration::from_secs(60)));
         wait.metrics(|metrics| metrics.current_term == term && metrics.cluster_committed.is_some(), "heard")
             .await
             .unwrap();

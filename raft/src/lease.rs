@@ -30,7 +30,7 @@ struct State {
     promised_until: Duration,
     /// Votes that may be granted, but are not on the disk yet.
     pending_votes: usize,
-    /// Leaders of earlier terms get no promise, because this replica has started an election against them.
+    /// Leaders of earlier terms get no promise, because this replica may have voted against them.
     promised_term_min: u64,
     /// The term of `received`.
     term: u64,
@@ -40,12 +40,32 @@ struct State {
     surrendered_term: u64,
 }
 
-/// A vote that is being decided. While it exists, the replica gives no promise and holds no lease.
-pub(crate) struct Ballot<'a>(&'a Lease);
+impl State {
+    /// Whether this replica may be helping to elect a successor to the leader of `term`.
+    fn is_voting_against(&self, term: u64) -> bool {
+        (self.pending_votes > 0 || term < self.promised_term_min) && !planted::on(Bug::PromiseWhileVoting)
+    }
+}
+
+/// A vote that is being decided, for another replica or for this one. While it exists, the replica gives no promise and
+/// holds no lease. Afterwards that remains so for all terms before that of the vote, which may not be stored yet.
+pub(crate) struct Ballot<'a> {
+    lease: &'a Lease,
+    term: u64,
+}
+
+impl Ballot<'_> {
+    /// Notes the term that the replica has after the decision. A ballot that is dropped instead counts as cast.
+    pub(crate) fn decided(mut self, term: u64) {
+        self.term = term;
+    }
+}
 
 impl Drop for Ballot<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().pending_votes -= 1;
+        let mut state = self.lease.0.lock();
+        state.pending_votes -= 1;
+        state.promised_term_min = state.promised_term_min.max(self.term);
     }
 }
 
@@ -57,12 +77,11 @@ impl Lease {
         Self(Mutex::new(State { promised_until, ..State::default() }))
     }
 
-    /// Gives a promise to the leader of `term`, if possible. It counts only if the stored vote is not of a later term
+    /// Gives a promise to the leader of `term`, if possible. It counts only if the stored vote is of that term
     /// afterwards.
     pub(crate) fn promise(&self, now: Duration, term: u64) -> bool {
         let mut state = self.0.lock();
-        let is_voting = state.pending_votes > 0 || term < state.promised_term_min;
-        if is_voting && !planted::on(Bug::PromiseWhileVoting) {
+        if state.is_voting_against(term) {
             return false;
         }
         state.promised_until = state.promised_until.max(now + Duration::from_millis(PROMISE_MS));
@@ -73,24 +92,15 @@ impl Lease {
         now < self.0.lock().promised_until
     }
 
-    /// Begins a vote, unless a promise forbids it. A transfer overrides promises: its leader has surrendered the lease.
-    pub(crate) fn begin_vote(&self, now: Duration, is_transfer: bool) -> Option<Ballot<'_>> {
+    /// Begins a vote in `term`, unless a promise forbids it. A transfer overrides promises: its leader has surrendered the
+    /// lease.
+    pub(crate) fn begin_vote(&self, now: Duration, term: u64, is_transfer: bool) -> Option<Ballot<'_>> {
         let mut state = self.0.lock();
         if now < state.promised_until && !is_transfer {
             return None;
         }
         state.pending_votes += 1;
-        Some(Ballot(self))
-    }
-
-    /// Returns whether this replica may campaign against the leader of `term`, which then gets no further promise.
-    pub(crate) fn begin_election(&self, now: Duration, term: u64) -> bool {
-        let mut state = self.0.lock();
-        let is_free = now >= state.promised_until;
-        if is_free {
-            state.promised_term_min = state.promised_term_min.max(term + 1);
-        }
-        is_free
+        Some(Ballot { lease: self, term })
     }
 
     /// Records the promise with which a member has answered a heartbeat of `term` that was sent at `sent`.
@@ -119,8 +129,7 @@ impl Lease {
         let length = Duration::from_millis(if planted::on(Bug::LeaseWithoutMargin) { PROMISE_MS } else { LEASE_MS });
         let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|sent| now < *sent + length);
         let is_surrendered = term <= state.surrendered_term && !planted::on(Bug::ReadAfterTransfer);
-        let is_voting = state.pending_votes > 0 && !planted::on(Bug::PromiseWhileVoting);
-        state.term == term && !is_surrendered && !is_voting && is_majority(sets, is_bound)
+        state.term == term && !is_surrendered && !state.is_voting_against(term) && is_majority(sets, is_bound)
     }
 }
 
@@ -157,31 +166,31 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_forbids_votes_and_elections_but_not_a_transfer() {
+    fn a_promise_forbids_votes_but_not_a_transfer() {
         let lease = Lease::open(at(0), false);
         assert!(lease.promise(at(1_000), 5));
-        assert!(lease.begin_vote(at(1_099), false).is_none());
-        assert!(!lease.begin_election(at(1_099), 5));
-        assert!(lease.begin_vote(at(1_099), true).is_some());
-        assert!(lease.begin_vote(at(1_100), false).is_some());
+        assert!(lease.begin_vote(at(1_099), 6, false).is_none());
+        assert!(lease.begin_vote(at(1_099), 6, true).is_some());
+        assert!(lease.begin_vote(at(1_100), 6, false).is_some());
     }
 
     #[test]
     fn a_restarted_voter_keeps_the_promise_that_it_may_have_given() {
-        assert!(Lease::open(at(500), true).begin_vote(at(599), false).is_none());
-        assert!(Lease::open(at(500), true).begin_vote(at(600), false).is_some());
-        assert!(Lease::open(at(500), false).begin_vote(at(500), false).is_some());
+        assert!(Lease::open(at(500), true).begin_vote(at(599), 6, false).is_none());
+        assert!(Lease::open(at(500), true).begin_vote(at(600), 6, false).is_some());
+        assert!(Lease::open(at(500), false).begin_vote(at(500), 6, false).is_some());
     }
 
     #[test]
     fn a_replica_that_is_voting_gives_no_promise_and_holds_no_lease() {
         let lease = Lease::open(at(0), false);
         lease.receive(5, 2, at(0));
-        let ballot = lease.begin_vote(at(0), false);
+        let ballot = lease.begin_vote(at(0), 6, false);
         assert!(!lease.promise(at(0), 5) && !lease.is_held(at(0), 5, 1, &three()));
-        drop(ballot);
-        assert!(lease.is_held(at(0), 5, 1, &three()));
-        assert!(lease.begin_election(at(0), 5));
+        ballot.unwrap().decided(5);
+        assert!(lease.is_held(at(0), 5, 1, &three()), "the vote was refused");
+        drop(lease.begin_vote(at(0), 6, false));
+        assert!(!lease.is_held(at(0), 5, 1, &three()), "the vote may still be cast");
         assert!(!lease.promise(at(0), 5) && lease.promise(at(0), 6));
     }
 
