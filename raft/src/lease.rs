@@ -58,6 +58,7 @@ impl Ballot<'_> {
     /// Notes the term that the replica has after the decision. A ballot that is dropped instead counts as cast.
     pub(crate) fn decided(mut self, term: u64) {
         self.term = term;
+        drop(self);
     }
 }
 

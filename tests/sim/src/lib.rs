@@ -9,6 +9,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`run`](mod@run) | runs one seed from start to end |
+//! | [`scenarios`] | scripted histories that expose planted bugs |
 //! | [`world`] | the simulated cluster |
 //! | [`clients`] | what clients do, and how their answers are checked |
 //! | [`nemesis`] | the faults |
@@ -38,6 +39,7 @@ pub mod panics;
 pub mod parallel;
 mod rebuild;
 pub mod run;
+pub mod scenarios;
 pub mod world;
 
 pub use parallel::{cores, run_and_print, run_in_order};

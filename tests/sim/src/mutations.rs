@@ -1,10 +1,11 @@
-//! Puts known bugs back, one by one, and runs seeds until a rule is broken. Fails if no seed finds one of the bugs.
+//! Puts known bugs back, one by one, and runs the bug's scenario and then seeds until a rule is broken. Fails if a
+//! bug goes undetected.
 //!
 //! This is a separate program in builds with the feature `planted`, so that nobody can mistake a simulation with bugs
 //! for the normal one. Prints one line of JSON for each bug.
 
 use clap::Parser;
-use phoenixmldb_sim::{ClusterConfig, RunConfig, run, run_and_print};
+use phoenixmldb_sim::{ClusterConfig, RunConfig, run, run_and_print, scenarios};
 use phoenixmldb_types::planted::{Bug, plant};
 use serde::Serialize;
 use std::process::ExitCode;
@@ -39,7 +40,7 @@ struct Hunt {
     seeds_run: u64,
     /// The rule that was broken first. `None`: the simulation did not find the bug.
     caught_by: Option<String>,
-    /// The seed that broke the rule.
+    /// The seed that broke the rule. `None` if the bug's scenario did.
     seed: Option<u64>,
     violation: Option<String>,
 }
@@ -50,26 +51,40 @@ fn cluster(bug: Bug) -> ClusterConfig {
     if matches!(bug, Bug::KeepIdentity | Bug::VoteGoesFirst) { whole } else { ClusterConfig::default() }
 }
 
-/// Runs seeds with a bug until one breaks a rule. Then runs the same seed without the bug, which has to break none.
+impl Hunt {
+    /// Runs a history with the bug, and returns whether it broke a rule. If so, it has to break none without the bug.
+    fn attempt(&mut self, bug: Bug, history: impl Fn() -> Vec<String>) -> bool {
+        plant(Some(bug));
+        let violations = history();
+        plant(None);
+        let Some((rule, how)) = violations.first().and_then(|first| first.split_once(": ")) else { return false };
+        let without = history();
+        let how = if without.is_empty() { how.to_owned() } else { format!("also without the bug: {without:?}") };
+        self.caught_by = without.is_empty().then(|| rule.to_owned());
+        self.violation = Some(how);
+        true
+    }
+}
+
+/// Runs the bug's scenario, if it has one, and then seeds, until a rule is broken.
 fn hunt(bug: Bug, seeds: u64, faults: u64) -> Hunt {
     let config = RunConfig { faults, cluster: cluster(bug), ..RunConfig::default() };
-    plant(Some(bug));
     let mut hunt = Hunt { planted: bug.name(), seeds_run: 0, caught_by: None, seed: None, violation: None };
+    if hunt.attempt(bug, || scenarios::run(bug).unwrap_or_default()) {
+        return hunt;
+    }
     for seed in 1..=seeds {
         hunt.seeds_run += 1;
         // A bug can also break assumptions of the simulation itself.
-        let violations = std::panic::catch_unwind(|| run(seed, config).violations)
-            .unwrap_or_else(|_| vec!["panic: the run ended with a panic".to_owned()]);
-        if let Some((rule, how)) = violations.first().and_then(|first| first.split_once(": ")) {
-            plant(None);
-            let without = run(seed, config).violations;
-            let how = if without.is_empty() { how.to_owned() } else { format!("also without the bug: {without:?}") };
-            hunt.caught_by = without.is_empty().then(|| rule.to_owned());
-            (hunt.seed, hunt.violation) = (Some(seed), Some(how));
+        let history = || {
+            std::panic::catch_unwind(|| run(seed, config).violations)
+                .unwrap_or_else(|_| vec!["panic: the run ended with a panic".to_owned()])
+        };
+        if hunt.attempt(bug, history) {
+            hunt.seed = Some(seed);
             break;
         }
     }
-    plant(None);
     hunt
 }
 

@@ -1,0 +1,91 @@
+//! Scripted histories that expose the planted bugs which random seeds reach seldom or never. Each passes on correct code.
+//!
+//! A script begins when node n + 1 leads shard n. Node 1 has no replica other than that of shard 0, and the timestamp
+//! oracle is on the nodes 2 to 4.
+
+#![allow(clippy::unwrap_used)] // a step that fails is a failed scenario
+
+mod leases;
+pub mod steps;
+mod storage;
+mod transactions;
+
+use crate::history::History;
+use crate::monitor::monitor;
+use crate::panics;
+use crate::run::in_simulated_time;
+use crate::world::{ClusterConfig, World};
+use phoenixmldb_types::planted::Bug;
+use phoenixmldb_types::{GroupId, ShardId};
+use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A seed with fast disks, in which every node gives promises.
+const PLAIN_SEED: u64 = 1;
+
+/// A seed in which logs keep only five entries behind a snapshot.
+const SHORT_LOGS_SEED: u64 = 2;
+
+/// A seed in which node 2 gives no promises.
+const NO_PROMISES_SEED: u64 = 5;
+
+/// Longest script, in simulated time.
+const SCRIPT_LIMIT: Duration = Duration::from_secs(120);
+
+/// Runs the scenario of a bug, whether or not the bug is planted, and returns the violations. `None` if it has no scenario.
+#[must_use]
+pub fn run(bug: Bug) -> Option<Vec<String>> {
+    Some(match bug {
+        Bug::ReadWithoutBarrier => play(PLAIN_SEED, leases::a_deposed_leader_serves_no_read),
+        Bug::PromiseWhileVoting => play(PLAIN_SEED, leases::a_voter_that_is_voting_renews_no_lease),
+        Bug::LeaseFromOldAnswer => play(NO_PROMISES_SEED, leases::an_answer_without_a_promise_renews_no_lease),
+        Bug::ReadPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_a_write_in_flight),
+        Bug::StatusPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_an_anchor_commit_in_flight),
+        Bug::ReadPastLocks => play(PLAIN_SEED, transactions::a_read_sees_a_commit_that_is_still_locked),
+        Bug::IgnorePush => play(PLAIN_SEED, transactions::a_pushed_transaction_does_not_change_the_snapshot),
+        Bug::CommitAfterAbort => play(PLAIN_SEED, transactions::a_late_decision_does_not_undo_an_abort),
+        Bug::AbsentIsAborted => play(PLAIN_SEED, transactions::a_transaction_reported_as_aborted_cannot_commit),
+        Bug::ForgetAtOnce => play(PLAIN_SEED, transactions::a_commit_is_remembered),
+        Bug::TakeLiveLock => play(PLAIN_SEED, transactions::a_put_does_not_take_a_live_lock),
+        Bug::ForgetLocks => play(PLAIN_SEED, transactions::an_abandoned_commit_is_finished_within_two_seconds),
+        Bug::PrepareOverNewer => play(PLAIN_SEED, transactions::the_first_committer_wins),
+        Bug::CommitWithoutRefresh => play(PLAIN_SEED, transactions::a_serializable_commit_validates_its_reads),
+        Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
+        Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
+        Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),
+        _ => return None,
+    })
+}
+
+/// Runs a script under the monitor. A failed assertion becomes a violation of the rule `scenario`.
+fn play<Fut: Future<Output = ()>>(seed: u64, script: impl FnOnce(Arc<World>) -> Fut) -> Vec<String> {
+    let failures = || panics::take().into_iter().map(|panic| format!("scenario: {panic}"));
+    let work = async {
+        let history = Arc::new(History::new(false));
+        let cluster = ClusterConfig { nodes: 5, ..ClusterConfig::default() };
+        let world = World::start(seed, cluster, history.clone()).await;
+        tokio::spawn(monitor(world.clone(), Arc::default()));
+        wait_for_preferred_leaders(&world).await;
+        tokio::time::timeout(SCRIPT_LIMIT, script(world.clone())).await.expect("the script ends in time");
+        for fault in world.faults.lock().iter() {
+            history.violation("fault", fault);
+        }
+        let (_, _, mut violations) = history.summary();
+        violations.extend(failures());
+        violations
+    };
+    catch_unwind(AssertUnwindSafe(|| in_simulated_time(seed, work))).unwrap_or_else(|_| failures().collect())
+}
+
+/// Waits until no failback can disturb a script, and the leader of shard 0 holds its lease.
+async fn wait_for_preferred_leaders(world: &World) {
+    let leads = |shard: u32| {
+        let leader = world.leader_of(GroupId::shard(ShardId(shard))).and_then(|group| group.leader());
+        leader.is_some_and(|leader| leader.raft_id == u64::from(shard) + 1)
+    };
+    let is_settled = || (0..world.config.shards).all(leads) && steps::replica(world, 1, ShardId(0)).is_confirmed();
+    steps::eventually(|| std::future::ready(is_settled().then_some(()))).await;
+    steps::timestamp(world).await;
+}
