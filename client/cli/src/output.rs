@@ -32,6 +32,8 @@ pub enum Output {
     Xhtml,
     /// Any item, in XQuery syntax; query only
     Adaptive,
+    /// CSV, with one row per item; query only
+    Csv,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -57,8 +59,8 @@ impl Out {
     /// queries have.
     pub fn new(kind: Option<Output>, quiet: bool, color: Color) -> Result<Self, CliError> {
         let kind = kind.unwrap_or_default();
-        if matches!(kind, Output::Xml | Output::Html | Output::Xhtml | Output::Adaptive) {
-            return Err(CliError::usage("only the query command supports xml, html, xhtml and adaptive output")
+        if matches!(kind, Output::Xml | Output::Html | Output::Xhtml | Output::Adaptive | Output::Csv) {
+            return Err(CliError::usage("only the query command supports xml, html, xhtml, adaptive and csv output")
                 .next("use -o text or -o json"));
         }
         let is_terminal = std::io::stdout().is_terminal();

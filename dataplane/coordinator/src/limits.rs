@@ -1,5 +1,11 @@
 //! Bounds of the coordinator, each with its unit and reason.
 
+/// Rows of a CSV result that determine its header, in rows: all rows of a result within the default limit.
+pub const CSV_HEADER_ROWS_MAX: usize = 10_000;
+
+/// Memory for those rows, in bytes. They are held back until the header is known.
+pub const CSV_HEADER_BYTES_MAX: usize = 8 << 20;
+
 /// Input from which on parsing and encoding counts as blocking work, in bytes: it takes a millisecond, which is more
 /// than it costs to move the thread's other tasks away.
 pub const BLOCKING_BYTES_MIN: usize = 256 << 10;

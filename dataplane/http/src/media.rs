@@ -9,6 +9,7 @@ pub(crate) const NDJSON: &str = "application/x-ndjson";
 pub(crate) const XML: &str = "application/xml";
 pub(crate) const XQUERY: &str = "application/xquery";
 pub(crate) const TEXT: &str = "text/plain";
+pub(crate) const CSV: &str = "text/csv";
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 
 pub(crate) fn unsupported(message: String) -> Problem {

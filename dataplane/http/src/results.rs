@@ -1,10 +1,10 @@
-//! Writes the result of a query as JSON, NDJSON, XML or text.
+//! Writes the result of a query as JSON, NDJSON, XML, text or CSV.
 //!
 //! The beginning is held back, so that most failures get a proper status. After that, the structured formats end with
 //! the error, and text is aborted before its last chunk, which clients report as an incomplete response.
 
 use crate::limits::HELD_BACK_BYTES;
-use crate::media::{self, JSON, NDJSON, TEXT, XML};
+use crate::media::{self, CSV, JSON, NDJSON, TEXT, XML};
 use crate::views;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -42,17 +42,24 @@ pub(crate) enum Format {
     Ndjson,
     Xml,
     Text,
+    Csv,
 }
 
 impl Format {
     pub(crate) fn negotiate(headers: &HeaderMap, is_json_request: bool) -> Result<Self, Problem> {
-        let available = if is_json_request { [JSON, TEXT, NDJSON, XML] } else { [TEXT, JSON, NDJSON, XML] };
+        let available = if is_json_request { [JSON, TEXT, NDJSON, XML, CSV] } else { [TEXT, JSON, NDJSON, XML, CSV] };
         Ok(match media::negotiate(headers, &available)? {
             JSON => Self::Json,
             NDJSON => Self::Ndjson,
             XML => Self::Xml,
+            CSV => Self::Csv,
             _ => Self::Text,
         })
+    }
+
+    /// Whether the format has only the items, and no place for a summary or an error.
+    fn is_plain(self) -> bool {
+        matches!(self, Self::Text | Self::Csv)
     }
 }
 
@@ -120,6 +127,8 @@ pub(crate) struct ResultWriter {
     /// The separator and the encoding that the query declares for the text format.
     form: Option<Box<Parameters>>,
     written: u64,
+    /// An item or a CSV header has been written in the declared form.
+    has_text: bool,
     buffer: Vec<u8>,
 }
 
@@ -128,16 +137,17 @@ impl ResultWriter {
         let opening = match format {
             Format::Json => "{\"items\":[",
             Format::Xml => "<results>\n",
-            Format::Ndjson | Format::Text => "",
+            Format::Ndjson | Format::Text | Format::Csv => "",
         };
         Self {
             format,
-            text_media_type: TEXT.to_owned(),
+            text_media_type: if format == Format::Csv { CSV } else { TEXT }.to_owned(),
             offset: 0,
             embeds_nodes: false,
             commit_timestamp: None,
             form: None,
             written: 0,
+            has_text: false,
             buffer: opening.into(),
         }
     }
@@ -147,10 +157,13 @@ impl ResultWriter {
     }
 
     fn follow(&mut self, form: Option<OutputForm>) {
-        if let Some(OutputForm { item_separator, encoding, byte_order_mark }) = form {
+        if let Some(OutputForm { item_separator, encoding, byte_order_mark, header }) = form {
             let item_separator = item_separator.as_deref().map(Into::into);
             self.form =
                 Some(Box::new(Parameters { item_separator, encoding, byte_order_mark, ..Parameters::default() }));
+            if let Some(header) = header.filter(|_| self.format.is_plain()) {
+                self.write_text(&header);
+            }
         }
     }
 
@@ -159,7 +172,7 @@ impl ResultWriter {
             self.push(text);
             return self.push("\n");
         };
-        let is_first = self.written == 0;
+        let is_first = !std::mem::replace(&mut self.has_text, true);
         let text = match &form.item_separator {
             None => format!("{text}\n"),
             Some(_) if is_first => text.to_owned(),
@@ -197,7 +210,7 @@ impl ResultWriter {
                 self.push(if self.format == Format::Ndjson { "\n" } else { "" });
             }
             Format::Xml => self.write_xml(item),
-            Format::Text => self.write_text(item.text),
+            Format::Text | Format::Csv => self.write_text(item.text),
         }
         self.written += 1;
     }
@@ -222,7 +235,7 @@ impl ResultWriter {
             Format::Json => format!("],\"{name}\":{value}}}\n"),
             Format::Ndjson => format!("{{\"{name}\":{value}}}\n"),
             Format::Xml => format!("{}\n</results>\n", xml_element(name, value)),
-            Format::Text => return,
+            Format::Text | Format::Csv => return,
         };
         self.push(&ending);
     }
@@ -242,9 +255,9 @@ impl ResultWriter {
         // The audit log records a query as cancelled unless its stream is read to the end.
         messages.next().await.transpose()?;
         let summary = QuerySummary { items: self.written, ..summary };
-        if self.format != Format::Text {
+        if !self.format.is_plain() {
             self.close("summary", &views::summary(&summary, self.commit_timestamp));
-        } else if let Some(form) = self.form.as_ref().filter(|form| form.item_separator.is_some() && self.written > 0) {
+        } else if let Some(form) = self.form.as_ref().filter(|form| form.item_separator.is_some() && self.has_text) {
             self.buffer.extend(form.encode("\n".to_owned(), false));
         }
         Ok(Some(summary))
@@ -255,7 +268,7 @@ impl ResultWriter {
             Format::Json => HeaderValue::from_static(JSON),
             Format::Ndjson => HeaderValue::from_static(NDJSON),
             Format::Xml => HeaderValue::from_static(XML),
-            Format::Text => {
+            Format::Text | Format::Csv => {
                 let charset = self.form.as_ref().map_or("utf-8", |form| &form.encoding).to_ascii_lowercase();
                 let value = HeaderValue::try_from(format!("{}; charset={charset}", self.text_media_type));
                 value.unwrap_or(HeaderValue::from_static(TEXT))
@@ -269,7 +282,7 @@ impl ResultWriter {
             let Some((mut writer, mut messages)) = state else { return Ok(None) };
             let has_ended = match writer.advance(&mut messages).await {
                 Ok(summary) => summary.is_some(),
-                Err(problem) if writer.format == Format::Text => return Err(problem.error),
+                Err(problem) if writer.format.is_plain() => return Err(problem.error),
                 Err(problem) => {
                     writer.close("error", &problem.to_json());
                     true

@@ -209,7 +209,7 @@ fn escaped(text: &str) -> Option<String> {
 }
 
 /// Undoes [`escaped`]; `None` when the text is not one that [`escaped`] makes.
-fn unescaped(text: &str) -> Option<String> {
+pub(crate) fn unescaped(text: &str) -> Option<String> {
     let mut plain = String::with_capacity(text.len());
     let mut parts = text.split('\\');
     plain.push_str(parts.next()?);
@@ -248,7 +248,7 @@ fn element_name(key: &str) -> Cow<'_, str> {
 }
 
 /// The key of the member that an element with this name stands for.
-fn key_of(name: &str) -> Cow<'_, str> {
+pub(crate) fn key_of(name: &str) -> Cow<'_, str> {
     if !name.contains("_x") {
         return Cow::Borrowed(name);
     }

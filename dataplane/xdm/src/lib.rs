@@ -19,6 +19,7 @@ pub mod builder;
 mod character_entities;
 mod charset;
 pub mod copy;
+pub mod csv;
 mod cursor;
 mod declared_ids;
 mod doctype;

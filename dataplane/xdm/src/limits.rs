@@ -1,5 +1,11 @@
 //! Bounds of the data model, each with its unit and reason.
 
+/// Most columns of CSV that is read or written, in columns: as many as spreadsheets allow.
+pub const CSV_COLUMNS_MAX: usize = 16_384;
+
+/// Longest row of CSV that is read or written, in bytes. Without it, an unclosed quote would load the rest of a file.
+pub const CSV_ROW_BYTES_MAX: usize = 16 << 20;
+
 /// Deepest nesting of elements, in levels. Real documents stay under 100; levels are stored in 16 bits.
 pub const XML_DEPTH_MAX: usize = 10_000;
 

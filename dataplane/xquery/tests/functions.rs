@@ -41,6 +41,9 @@ const MAP: &str = "contains 2, entry 2, find 2, for-each 2, get 2, keys 1, merge
 const ARRAY: &str = "append 2, filter 2, flatten 1, fold-left 3, fold-right 3, for-each 2, for-each-pair 3, get 2, head 1, \
     insert-before 3, join 1, put 3, remove 2, reverse 1, size 1, sort 1 2 3, subarray 2 3, tail 1";
 
+/// From the F&O 4.0 draft.
+const CSV: &str = "csv-doc 1 2, csv-to-arrays 1 2, csv-to-xml 1 2, parse-csv 1 2";
+
 /// Functions that ask the database.
 const DATABASE: &str = "metadata 1 2";
 /// The error code that sets the status of an HTTP response.
@@ -57,6 +60,7 @@ fn the_function_table_is_complete() {
     let mut expected: BTreeMap<(&str, &str), Vec<usize>> = BTreeMap::new();
     for (namespace, list) in [
         (phoenixmldb_xquery::context::FN_NAMESPACE, FN),
+        (phoenixmldb_xquery::context::FN_NAMESPACE, CSV),
         (phoenixmldb_xquery::context::FN_NAMESPACE, UNPREFIXED),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, DATABASE),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, ENDPOINTS),
@@ -282,7 +286,7 @@ fn the_table_says_what_results_depend_on() {
     let reached: Vec<&str> = readers.into_iter().collect();
     assert_eq!(
         reached.join(" "),
-        "collection doc doc-available json-doc load-xquery-module put unparsed-text unparsed-text-available \
+        "collection csv-doc doc doc-available json-doc load-xquery-module put unparsed-text unparsed-text-available \
          unparsed-text-lines uri-collection"
     );
 }

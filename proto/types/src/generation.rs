@@ -28,6 +28,8 @@ pub enum Feature {
     IdempotentCommits,
     /// The serialization method `auto` in query fragments.
     AutoSerialization,
+    /// The serialization method `csv` in query fragments, whose items are encoded rows.
+    CsvSerialization,
     /// Heartbeats with lease promises and resolved timestamps, and requests for timestamps as Raft frames.
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
@@ -40,6 +42,7 @@ impl Feature {
     pub const fn generation(self) -> u32 {
         match self {
             Self::ExtendedNames | Self::BlockStorage => 10,
+            Self::CsvSerialization => 11,
             Self::AutomaticIndexes | Self::NodeFragments => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
@@ -57,6 +60,7 @@ impl Feature {
             Self::WriteFingerprints => "detection of reused write ids",
             Self::IdempotentCommits => "a transaction with a write id or idempotency key",
             Self::AutoSerialization => "the serialization method auto",
+            Self::CsvSerialization => "the serialization method csv",
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
         }

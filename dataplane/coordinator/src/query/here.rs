@@ -30,9 +30,9 @@ use crate::time::utc;
 use crate::transactions::active::{TransactionGuard, TransactionState};
 use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::error::fail;
-use phoenixmldb_xdm::serialize::Parameters;
+use phoenixmldb_xdm::serialize::{Method, Parameters};
 use phoenixmldb_xdm::{Item, NodeKind, size};
-use phoenixmldb_xquery::{Produced, Sources};
+use phoenixmldb_xquery::{NoResolver, Produced, Sources};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
@@ -115,6 +115,9 @@ impl QueryRun<'_> {
         if request.style.is_auto() && !coordinator.router().map()?.supports(Feature::AutoSerialization) {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
+        if !coordinator.router().map()?.supports(Feature::CsvSerialization) && self.may_be_csv() {
+            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
+        }
         let ended = self.produce(&resolver, &mut guard, output).await;
         let reader = resolver.reader();
         reader.statistics.lock().report(&mut output.summary);
@@ -122,6 +125,12 @@ impl QueryRun<'_> {
             output.summary.plan = profile(compiled, request, reader).await?;
         }
         ended
+    }
+
+    /// A parameter document, which cannot be read yet, may also select the method.
+    fn may_be_csv(&self) -> bool {
+        let parameters = self.request.style.parameters(self.compiled.planned.query(), &NoResolver);
+        !parameters.is_ok_and(|parameters| parameters.method != Method::Csv)
     }
 
     async fn produce(

@@ -25,6 +25,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod compiled;
+mod csv;
 mod document_parts;
 pub(crate) mod evaluate;
 mod explain;

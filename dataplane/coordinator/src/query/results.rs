@@ -17,6 +17,7 @@ use crate::limits::{
 };
 use crate::memory_pool::MemoryReservation;
 use crate::query::batch::ItemBatch;
+use crate::query::csv::{CsvRows, has_rows};
 use crate::query::evaluate::run_engine;
 use crate::query::group_spill::SpilledGroups;
 pub(crate) use crate::query::partial_groups::PartialColumn;
@@ -48,6 +49,8 @@ pub(crate) struct ResultSender {
     pub(crate) truncate: bool,
     /// What the first piece says about the whole result.
     pub(crate) form: Option<Box<OutputForm>>,
+    /// The rows of a CSV result that have been counted but not sent.
+    pub(crate) csv: Option<Box<CsvRows>>,
     pub(crate) summary: Summary,
     /// What operators see of the result.
     pub(crate) sent: Arc<Sent>,
@@ -77,12 +80,41 @@ impl ResultSender {
         if let Some(message) = batch.lengths.iter().copied().find_map(item_size::refusal) {
             return Err(CoordinatorError::Query { code: item_size::ERROR_CODE.to_owned(), message, place: None });
         }
-        batch.form = self.form.take_if(|_| count > 0);
         self.summary.items += count;
         self.summary.truncated |= full;
-        let gone = count > 0 && self.sender.send(Ok(ResultPart::Items(batch))).await.is_err();
+        let gone = if has_rows(&batch) {
+            self.csv.get_or_insert_default().add(&batch)?;
+            self.send_lines().await?.is_err()
+        } else {
+            batch.form = self.form.take_if(|_| count > 0);
+            count > 0 && self.sender.send(Ok(ResultPart::Items(batch))).await.is_err()
+        };
         self.sent.add(count, bytes);
         Ok(if gone || full { Err(ReaderDone) } else { Ok(()) })
+    }
+
+    /// Sends the lines of a CSV result as soon as its header is known.
+    async fn send_lines(&mut self) -> Result<Result<(), ReaderDone>, CoordinatorError> {
+        while let Some(rows) = &mut self.csv
+            && let Some(mut lines) = rows.lines()?
+        {
+            lines.form = self.form.take();
+            if let Some(header) = rows.take_header() {
+                lines.form.get_or_insert_default().header = Some(header);
+            }
+            if self.sender.send(Ok(ResultPart::Items(lines))).await.is_err() {
+                return Ok(Err(ReaderDone));
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Sends what has been held back. Must be called after the last piece.
+    pub(crate) async fn end(&mut self) -> Result<(), CoordinatorError> {
+        if let Some(rows) = &mut self.csv {
+            rows.end();
+        }
+        self.send_lines().await.map(drop)
     }
 
     /// Sends a result that is whole in memory, in several pieces.
@@ -448,7 +480,7 @@ mod tests {
         let (sender, mut receiver) = mpsc::channel(100);
         let summary = Summary::default();
         let mut output =
-            ResultSender { sender, items_max: 99, truncate: false, form: None, summary, sent: Arc::default() };
+            ResultSender { sender, items_max: 99, truncate: false, form: None, csv: None, summary, sent: Arc::default() };
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
         let memory = MemoryPool::new("queries", 10 << 20).reservation();
         let parts = || merge((0..15).map(part).collect());

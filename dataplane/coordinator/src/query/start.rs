@@ -184,7 +184,7 @@ impl Coordinator {
         let items_max = if request.max_results == 0 { MAX_RESULTS_DEFAULT } else { request.max_results };
         let (truncate, form) = (request.truncate, parameters.as_ref().and_then(OutputForm::of));
         let sent = running.sent().clone();
-        let mut output = ResultSender { sender: sender.clone(), items_max, truncate, form, summary, sent };
+        let mut output = ResultSender { sender: sender.clone(), items_max, truncate, form, csv: None, summary, sent };
         let this = self.for_reads(request.consistency);
         tokio::spawn(async move {
             let _slot = slot;
@@ -198,7 +198,10 @@ impl Coordinator {
             };
             // After a panic the reader has to get an error as the last piece, or an incomplete result would look
             // complete.
-            let work = async { catch_panic_async(RUNNING, run.run(&mut output)).await.flatten() };
+            let work = async {
+ catch_panic_async(RUNNING, run.run(&mut output)).await.flatten()?;
+ output.end().await
+ };
             let ended = tokio::select! {
                 biased;
                 ended = tokio::time::timeout_at(deadline, work) => ended,

@@ -3,8 +3,8 @@
 
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::{Method, Parameters, auto, sequence};
-use phoenixmldb_xdm::{Function, Item, NodeKind, Sequence};
+use phoenixmldb_xdm::serialize::{csv, Method, Parameters, auto, sequence};
+use phoenixmldb_xdm::{QueryBudget, Function, Item, NodeKind, Sequence};
 use phoenixmldb_xquery::functions::parsing::item_parameters;
 use phoenixmldb_xquery::{Query, Resolver};
 
@@ -17,6 +17,9 @@ pub struct ResultItem {
     pub document: String,
 }
 
+/// The kind of all items with the method `csv`. They are encoded rows until the coordinator sends them as lines.
+pub(crate) const CSV_ROW: &str = "csv-row";
+
 /// What sort of item something is. Its text is [`ResultItem::kind`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ItemKind {
@@ -25,12 +28,14 @@ pub(crate) enum ItemKind {
     Function,
     Map,
     Array,
+    CsvRow,
 }
 
 impl ItemKind {
     /// Only the method `auto` distinguishes maps and arrays: released clients expect `function` for them.
     pub(crate) fn of(item: &Item, parameters: &Parameters) -> Self {
         match item {
+            _ if parameters.method == Method::Csv => Self::CsvRow,
             Item::Function(Function::Map(_)) if parameters.is_auto => Self::Map,
             Item::Function(Function::Array(_)) if parameters.is_auto => Self::Array,
             Item::Node(node) => Self::Node(node.kind()),
@@ -51,6 +56,7 @@ impl ItemKind {
             Self::Function => "function",
             Self::Map => "map",
             Self::Array => "array",
+            Self::CsvRow => CSV_ROW,
         }
         .to_owned()
     }
@@ -63,6 +69,14 @@ pub struct OutputForm {
     pub item_separator: Option<String>,
     pub encoding: String,
     pub byte_order_mark: bool,
+    /// The line that precedes the rows of a CSV result.
+    pub header: Option<String>,
+}
+
+impl Default for OutputForm {
+    fn default() -> Self {
+        Self { item_separator: None, encoding: "UTF-8".to_owned(), byte_order_mark: false, header: None }
+    }
 }
 
 impl OutputForm {
@@ -72,14 +86,14 @@ impl OutputForm {
         let (encoding, byte_order_mark) = (parameters.encoding.clone(), parameters.byte_order_mark);
         let item_separator = parameters.item_separator.as_ref().map(ToString::to_string);
         let is_usual = item_separator.is_none() && !byte_order_mark && encoding.eq_ignore_ascii_case("UTF-8");
-        (!is_usual).then(|| Box::new(Self { item_separator, encoding, byte_order_mark }))
+        (!is_usual).then(|| Box::new(Self { item_separator, encoding, byte_order_mark, header: None }))
     }
 }
 
 /// How a client wants the items of a result to be serialized. What it leaves open, the query can declare.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Style {
-    /// `html`, `xhtml`, `text`, `json`, `adaptive`, `xml`, `auto`, or empty for what the query declares.
+    /// `html`, `xhtml`, `text`, `json`, `adaptive`, `xml`, `csv`, `auto`, or empty for what the query declares.
     pub method: String,
     /// Line breaks and indentation for people.
     pub indent: bool,
@@ -113,6 +127,8 @@ pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
     let is_attribute = item.as_node().is_some_and(|node| node.kind() == NodeKind::Attribute);
     let text = if parameters.is_auto {
         auto::item(item, parameters.indent)?
+    } else if parameters.method == Method::Csv {
+        csv::row(item, parameters, &QueryBudget::default())?
     } else if is_attribute && parameters.method != Method::Json {
         sequence(&whole, &Parameters { method: Method::Adaptive, ..parameters.clone() })?
     } else if parameters.item_separator.is_some() {

@@ -2,7 +2,7 @@
 
 use super::template::Template;
 use crate::limits::ENDPOINT_NAME_BYTES_MAX;
-use crate::media::{ContentType, JSON, TEXT, XML};
+use crate::media::{CSV, ContentType, JSON, TEXT, XML};
 use crate::parameters::{quoted, suggest};
 use crate::variables::{UNTYPED, typed};
 use axum::http::HeaderValue;
@@ -70,6 +70,7 @@ impl Definition {
         };
         let by_method = match compiled.output.get("method").map(String::as_str) {
             Some("json") => JSON,
+            Some("csv") => CSV,
             Some("html") => "text/html",
             Some("xhtml") => "application/xhtml+xml",
             Some("text" | "adaptive") => TEXT,

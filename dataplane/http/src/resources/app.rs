@@ -7,14 +7,14 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::endpoints::catalog::Match;
 use crate::endpoints::definition::Definition;
-use crate::media::{ContentType, FORM};
+use crate::media::{CSV, ContentType, FORM, preferences};
 use crate::parameters::{Parameters, decode, quoted};
 use crate::results::{Format, ResultWriter};
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, TransactionExecuteRequest, Variable};
+use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable};
 use phoenixmldb_types::Code;
 
 /// The caller did not write the query, so its errors are the server's, unless it chose a status with `dbxml:http`.
@@ -55,15 +55,28 @@ async fn bind(
     definition.bind(&parameters, None)
 }
 
+/// Whether the caller prefers CSV to the endpoint's own media type. An endpoint ignores `Accept` otherwise.
+fn prefers_csv(context: &Context, definition: &Definition) -> bool {
+    let ranges = preferences(&context.headers, header::ACCEPT);
+    let weight = |wanted: &str| ranges.iter().find(|(range, _)| range == wanted).map_or(0.0, |(_, weight)| *weight);
+    // An endpoint that declares text/csv may build the text itself, so it is never overridden.
+    weight(CSV) > weight(&definition.media_type.to_ascii_lowercase())
+}
+
 async fn run(context: &Context, definition: &Definition, variables: Vec<Variable>) -> Result<Response, Problem> {
     let query = definition.source.clone();
     let mut writer = ResultWriter::new(Format::Text);
     writer.text_media_type.clone_from(&definition.media_type);
+    let mut options = None;
+    if prefers_csv(context, definition) {
+        writer = ResultWriter::new(Format::Csv);
+        options = Some(QueryOptions { method: "csv".to_owned(), ..QueryOptions::default() });
+    }
     if !definition.is_updating {
-        let request = ExecuteRequest { query, variables, options: None, accepts_packed: true, profile: false };
+        let request = ExecuteRequest { query, variables, options, accepts_packed: true, profile: false };
         return writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await;
     }
-    let statement = Statement::Execute(TransactionExecuteRequest { query, variables, ..Default::default() });
+    let statement = Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
     let committed = AutoCommit::single(statement, Isolation::Snapshot).run(context).await?;
     match &committed.output {
         Output::Messages(messages) if messages.iter().any(|message| !message.items.is_empty()) => {

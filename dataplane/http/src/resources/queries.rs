@@ -22,7 +22,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-const METHODS: [&str; 7] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml"];
+const METHODS: [&str; 8] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml", "csv"];
 
 /// The default of `maxResults`, which the skipped items must not use up.
 const RESULTS_AFTER_OFFSET: u64 = 10_000;
@@ -113,7 +113,16 @@ impl Query {
 
     /// Chooses the format of the response, and the serialization method that suits it.
     fn negotiate(&mut self, context: &Context) -> Result<ResultWriter, Problem> {
-        let format = Format::negotiate(&context.headers, self.is_json_request)?;
+        let format = match self.options.method.as_str() {
+            "csv" => Format::Csv,
+            _ => Format::negotiate(&context.headers, self.is_json_request)?,
+        };
+        if format == Format::Csv {
+            if !["", "csv"].contains(&self.options.method.as_str()) {
+                return Err(wrong_value("method", &self.options.method, "csv, because the request accepts text/csv"));
+            }
+            self.options.method = "csv".to_owned();
+        }
         if self.options.method.is_empty() && format != Format::Text {
             self.options.method = "auto".to_owned();
         }

@@ -202,6 +202,7 @@ pub(super) fn result_to_wire(part: ResultPart, is_packed: bool, now_ms: u64) -> 
         item_separator: form.item_separator,
         encoding: form.encoding,
         byte_order_mark: form.byte_order_mark,
+        header: form.header,
     });
     if !is_packed {
         let items = batch.items().map(|(text, run)| ResultItem {

@@ -96,7 +96,7 @@ impl Writer<'_> {
         match self.parameters.method {
             Method::Html => name.uri.is_empty() || is_five && name.uri == XHTML_NAMESPACE,
             Method::Xhtml => name.uri == XHTML_NAMESPACE || is_five && name.uri.is_empty(),
-            Method::Xml | Method::Text | Method::Json | Method::Adaptive => false,
+            Method::Xml | Method::Text | Method::Json | Method::Adaptive | Method::Csv => false,
         }
     }
 
@@ -377,7 +377,7 @@ impl Writer<'_> {
                 Method::Html if is_html_name => self.out.push_str(&format!("></{}>", open.name)),
                 Method::Xhtml if is_void => self.out.push_str(" />"),
                 Method::Xhtml => self.out.push_str(&format!("></{}>", open.name)),
-                Method::Html | Method::Xml | Method::Text | Method::Json | Method::Adaptive => self.out.push_str("/>"),
+                Method::Html | Method::Xml | Method::Text | Method::Json | Method::Adaptive | Method::Csv => self.out.push_str("/>"),
             }
             return;
         }

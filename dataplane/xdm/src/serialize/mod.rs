@@ -4,6 +4,7 @@
 //!  Sequence + Parameters ─► sequence ─┬─► markup.rs    xml, xhtml, html (html.rs has the tables)
 //!                                     ├─► text         the string values
 //!                                     ├─► json.rs
+//!                                     ├─► csv
 //!                                     └─► adaptive.rs
 //! ```
 //!
@@ -12,6 +13,7 @@
 
 mod adaptive;
 pub mod auto;
+pub mod csv;
 mod encoding;
 mod html;
 mod json;
@@ -49,6 +51,7 @@ fn written(sequence: &Sequence, parameters: &Parameters, budget: &QueryBudget) -
     match parameters.method {
         Method::Json => json::write(sequence, parameters, budget),
         Method::Adaptive => adaptive::write(sequence, parameters, budget),
+        Method::Csv => csv::write(sequence, parameters, budget),
         Method::Text => {
             let mut out = String::new();
             let mut growth = Growth::new(budget);

@@ -17,6 +17,7 @@ pub enum Method {
     Text,
     Json,
     Adaptive,
+    Csv,
 }
 
 impl Method {
@@ -30,6 +31,7 @@ impl Method {
             Self::Text => "text",
             Self::Json => "json",
             Self::Adaptive => "adaptive",
+            Self::Csv => "csv",
         }
     }
 }
@@ -100,6 +102,7 @@ fn method(value: &str) -> Result<Method> {
         "text" => Method::Text,
         "json" => Method::Json,
         "adaptive" => Method::Adaptive,
+        "csv" => Method::Csv,
         other => return Err(fail("SEPM0016", format!("{} is not a valid output method", quoted(other)))),
     })
 }

@@ -8,6 +8,7 @@ mod args;
 mod arrays;
 mod boolean;
 pub(crate) mod collation;
+mod csv;
 mod database;
 mod dates;
 pub mod deep_equal;

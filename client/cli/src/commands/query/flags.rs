@@ -52,7 +52,7 @@ pub(crate) struct Query {
     #[arg(long, conflicts_with_all = ["explain", "timing", "input", "local"])]
     pub(super) profile: bool,
     /// Output method; same as -o
-    #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive"])]
+    #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive", "csv"])]
     method: Option<String>,
     #[command(flatten)]
     pub(super) cluster: ClusterFlags,
@@ -164,6 +164,7 @@ impl Query {
             Output::Html => "html",
             Output::Xhtml => "xhtml",
             Output::Adaptive => "adaptive",
+            Output::Csv => "csv",
         });
         self.method.as_deref().or(named)
     }

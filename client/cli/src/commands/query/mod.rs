@@ -33,7 +33,7 @@ impl Command for Query {
         let (out, output) = (global.out_of_query()?, global.output());
         if matches!(output, Some(Output::Table | Output::Wide)) {
             let error = CliError::usage("query results cannot be printed as a table; choose an output method");
-            return Err(error.next("-o xml, json, text or adaptive"));
+            return Err(error.next("-o xml, json, csv, text or adaptive"));
         }
         if self.is_local() {
             return local::run(self, output, global.timeout);
@@ -108,6 +108,9 @@ impl Query {
         loop {
             match stream.next().await {
                 Ok(Some(item)) if self.cluster.records => {
+                    if let Some(header) = item.form.as_ref().and_then(|form| form.header.as_ref()) {
+                        out.line(&json!({ "text": header, "kind": "csv-header", "document": "" }).to_string())?;
+                    }
                     out.line(&json!({ "text": item.text, "kind": item.kind, "document": item.document }).to_string())?;
                 }
                 Ok(Some(item)) => {

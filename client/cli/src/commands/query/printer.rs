@@ -13,6 +13,8 @@ pub(super) struct Printer {
     parameters: Parameters,
     /// What stands between two items; `None`: each item is a line.
     separator: Option<String>,
+    /// The column names of a CSV result, until they have been written before the first item.
+    pub(super) header: Option<String>,
     is_terminal: bool,
     is_first: bool,
 }
@@ -22,22 +24,25 @@ impl Printer {
     pub(super) fn new(parameters: &Parameters) -> Self {
         let separator = parameters.item_separator.as_ref().map(ToString::to_string);
         let is_terminal = std::io::stdout().is_terminal();
-        Self { parameters: parameters.clone(), separator, is_terminal, is_first: true }
+        Self { parameters: parameters.clone(), separator, header: None, is_terminal, is_first: true }
     }
 
     /// A printer for a result of a cluster, whose first item says how it is written.
     pub(super) fn of_cluster(form: Option<&OutputForm>) -> Self {
         let mut parameters = Parameters::default();
-        if let Some(OutputForm { item_separator, encoding, byte_order_mark }) = form {
+        if let Some(OutputForm { item_separator, encoding, byte_order_mark, .. }) = form {
             parameters.encoding.clone_from(encoding);
             parameters.byte_order_mark = *byte_order_mark;
             parameters.item_separator = item_separator.as_deref().map(Into::into);
         }
-        Self::new(&parameters)
+        Self { header: form.and_then(|form| form.header.clone()), ..Self::new(&parameters) }
     }
 
     /// The bytes for the next item.
     pub(super) fn item(&mut self, text: &str) -> Vec<u8> {
+        if let Some(header) = self.header.take() {
+            return [self.item(&header), self.item(text)].concat();
+        }
         let is_first = std::mem::replace(&mut self.is_first, false);
         // Each item may be a JSON text of its own; the separator is escaped below.
         let text = if self.is_terminal { shown_result(text) } else { Cow::from(text) };
@@ -86,7 +91,10 @@ mod tests {
             item_separator: separator.map(str::to_owned),
             encoding: encoding.to_owned(),
             byte_order_mark,
+            header: None,
         };
+        let table = OutputForm { header: Some("h".to_owned()), ..form(None, "UTF-8", true) };
+        assert_eq!(printed(Some(&table), &["a", "b"]), b"\xEF\xBB\xBFh\na\nb\n");
         assert_eq!(printed(Some(&form(Some(", "), "UTF-8", false)), &["a", "b"]), b"a, b\n");
         assert_eq!(printed(Some(&form(Some(""), "UTF-8", true)), &["a", "b"]), b"\xEF\xBB\xBFab\n");
         assert_eq!(printed(Some(&form(None, "ISO-8859-1", false)), &["é"]), b"\xE9\n");

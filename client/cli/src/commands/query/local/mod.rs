@@ -23,7 +23,7 @@ use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::Error;
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::parse_document;
-use phoenixmldb_xdm::serialize::{Method, Parameters, sequence_within};
+use phoenixmldb_xdm::serialize::{Method, Parameters, csv, sequence_within};
 use phoenixmldb_xdm::{Item, Limit, Node, NodeKind, ParseOptions, QueryBudget, Sequence, Str, limits};
 use phoenixmldb_xquery::functions::parsing::item_parameters;
 use phoenixmldb_xquery::syntax::parse_module;
@@ -216,13 +216,28 @@ impl Job {
         Ok(parameters)
     }
 
+    /// The columns of the items that will be printed; `None` unless the output method is `csv`.
+    fn table(&self, result: &Sequence, parameters: &Parameters) -> phoenixmldb_xdm::error::Result<Option<csv::Table>> {
+        if parameters.method != Method::Csv {
+            return Ok(None);
+        }
+        let mut table = csv::Table::default();
+        for (item, _) in result.into_iter().zip(0..self.flags.max_results.unwrap_or(u64::MAX)) {
+            self.budget.charge(1)?;
+            table.add_columns(&csv::row(&item, parameters, &self.budget)?)?;
+        }
+        Ok(Some(table))
+    }
+
     /// Writes the items. Returns their number, and whether the result was truncated.
     fn print(&self, result: &Sequence, parameters: &Parameters) -> Result<(u64, bool), Failure> {
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         let (max, bytes_max) = (self.flags.max_results.unwrap_or(u64::MAX), self.flags.local.limit_output);
         let (mut items, mut written) = (0_u64, 0_u64);
         let as_item = Parameters { item_separator: None, ..parameters.clone() };
+        let table = self.table(result, parameters).map_err(|error| self.problem(&self.of_the_whole(error)))?;
         let mut printer = Printer::new(parameters);
+        printer.header = table.as_ref().and_then(csv::Table::header);
         for item in result {
             if items == max {
                 if self.flags.truncate {
@@ -235,8 +250,11 @@ impl Job {
                 return Err(self.problem_with(&self.of_the_whole(error), "raise --max-results, or add --truncate"));
             }
             self.budget.charge(1).map_err(|error| self.problem(&error))?;
-            let text =
-                text_of(item, &as_item, &self.budget).map_err(|error| self.problem(&self.of_the_whole(error)))?;
+            let text = match &table {
+                Some(table) => csv::row(&item, parameters, &self.budget).and_then(|row| table.line(&row)),
+                None => text_of(item, &as_item, &self.budget),
+            };
+            let text = text.map_err(|error| self.problem(&self.of_the_whole(error)))?;
             let bytes = printer.item(&text);
             written += bytes.len() as u64;
             if let Some(bytes_max) = bytes_max.filter(|max| written > *max) {
