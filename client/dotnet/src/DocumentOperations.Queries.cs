@@ -60,12 +60,22 @@ public abstract partial class DocumentOperations
         }
     }
 
+    /// <summary>Runs a read-only query and returns its result as CSV, with one row per item.</summary>
+    /// <exception cref="XQueryException">The query is invalid or failed.</exception>
+    public Task<string> QueryCsvAsync(
+        string query, QueryOptions? options = null, CancellationToken cancellationToken = default) =>
+        SendAsync(
+            WithQuery(new Request(HttpMethod.Post, "/v1/query"), query, options, "text/csv"),
+            (response, token) => response.Content.ReadAsStringAsync(token),
+            cancellationToken);
+
     /// <summary>Runs a query that may update documents.</summary>
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
     public abstract Task<QueryResult> ExecuteAsync(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default);
 
-    private protected static Request WithQuery(Request request, string query, QueryOptions? options)
+    private protected static Request WithQuery(
+        Request request, string query, QueryOptions? options, string accept = "application/x-ndjson")
     {
         ArgumentNullException.ThrowIfNull(query);
         var body = new JsonObject
@@ -77,7 +87,7 @@ public abstract partial class DocumentOperations
             ["limit"] = options?.Limit,
             ["offset"] = options?.Offset,
         };
-        return request.With(options).WithHeader("Accept", "application/x-ndjson") with
+        return request.With(options).WithHeader("Accept", accept) with
         {
             Body = Body.Of(body.WithoutNulls()),
             Timeout = options?.Timeout is { } timeout ? Limits.CheckTimeout(timeout, nameof(options.Timeout)) : null,

@@ -12,6 +12,14 @@ LARGE_ORDERS = 'for $o in collection("orders")/order[total > 1000] return <large
 ENDLESS = "count(for $i in 1 to 1000000, $j in 1 to 1000000 where $i * $j mod 7 = 9 return 1)"
 
 
+def test_a_result_can_be_downloaded_as_csv(page: Page, cluster: Cluster) -> None:
+    visit(page, cluster.url(), "query")
+    run(page, LARGE_ORDERS)
+    with page.expect_download() as download:
+        button(page, "CSV").click()
+    assert download.value.path().read_text(encoding="utf-8") == "\ufeffid,total\no2,1480.00\no5,1196.00\n"
+
+
 def test_a_result_appears_as_text_tree_table_plan_and_profile(page: Page, cluster: Cluster) -> None:
     visit(page, cluster.url(), "query")
     run(page, LARGE_ORDERS)

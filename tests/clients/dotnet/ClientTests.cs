@@ -156,6 +156,13 @@ internal static class ClientTests
         Contains("ExecuteAsync", update.Message);
     }
 
+    public static async Task AResultCanBeReadAsCsv()
+    {
+        string csv = await Client.QueryCsvAsync("map { 'name': 'Café, noir', 'price': -2 }, map { 'name': '=1+1' }");
+        Equal("name,price\n\"Café, noir\",-2\n'=1+1,\n", csv);
+        await ThrowsAsync<XQueryException>(() => Client.QueryCsvAsync("true#0"));
+    }
+
     public static async Task ResultsArePagedLimitedAndStreamed()
     {
         QueryResult page = await Client.QueryAsync("1 to 9", new QueryOptions { Offset = 2, Limit = 3 });

@@ -213,6 +213,13 @@ def test_an_update_is_not_run_as_a_query(db: Client, container: Container) -> No
         db.query(f"delete node collection('{container.name}')")
 
 
+def test_a_result_can_be_read_as_csv(db: Client) -> None:
+    rows = "map { 'name': 'Café, noir', 'price': -2 }, map { 'name': '=1+1' }"
+    assert db.query_csv(rows) == 'name,price\n"Café, noir",-2\n\'=1+1,\n'
+    with pytest.raises(phoenixmldb.QueryError, match="function item"):
+        db.query_csv("true#0")
+
+
 def test_results_can_be_paged_and_streamed(db: Client) -> None:
     page = db.query("1 to 10", offset=2, limit=3)
     assert (list(page), page.summary.truncated) == ([3, 4, 5], True)

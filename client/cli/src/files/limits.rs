@@ -7,6 +7,15 @@ pub const HEAD_BYTES: usize = 1024;
 /// nearly every log.
 pub const FIRST_VALUE_BYTES_MAX: usize = 1024 * 1024;
 
+/// First rows of a CSV file that determine the types of its columns, in rows. They are read before anything is stored.
+pub const CSV_SAMPLE_ROWS_MAX: usize = 10_000;
+
+/// Most text in those rows, in bytes: each cell takes some 24 bytes more in memory.
+pub const CSV_SAMPLE_BYTES_MAX: usize = 4 << 20;
+
+/// First rows of a CSV file among which the header is looked for, in rows: more than the title of any report.
+pub const CSV_TOP_ROWS_MAX: usize = 50;
+
 /// Memory for unpacking xz, in KiB: four times what its strongest preset needs. A file can ask for gigabytes.
 pub const XZ_KIB_MAX: u32 = 256 * 1024;
 

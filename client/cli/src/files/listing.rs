@@ -43,6 +43,8 @@ pub enum Kind {
     Values,
     /// Each element at the path of `--split` is a document.
     Split,
+    /// Each row of CSV is a document.
+    Rows,
 }
 
 /// A file with documents.
@@ -103,6 +105,8 @@ pub struct Listing {
 #[derive(Clone, Copy)]
 pub struct Looking<'a> {
     pub naming: &'a Naming,
+    /// Whether the files are read as CSV.
+    pub is_csv: bool,
     /// Whether the files are split.
     pub splits: bool,
     pub counter: &'a Counter,
@@ -119,6 +123,15 @@ pub fn has_lines(path: &Path) -> bool {
     ends_in(&path.to_string_lossy(), &VALUES)
 }
 
+/// Whether a file is CSV, by its ending.
+#[must_use]
+pub fn has_rows(name: &str) -> bool {
+    ends_in(name, &["csv", "tsv", "tab"])
+}
+
+/// Files that show a zip archive to be an Excel or OpenDocument workbook.
+const WORKBOOK_PARTS: [&str; 3] = ["xl/workbook.xml", "xl/workbook.bin", "content.xml"];
+
 /// What the names of compressed files end with. The rest is the name of what they hold.
 const COMPRESSED: [&str; 4] = [".gz", ".zst", ".bz2", ".xz"];
 
@@ -131,7 +144,8 @@ fn kind_to_split(name: &str, head: &[u8], has_values: bool) -> Kind {
 }
 
 /// How documents lie in a file of a folder or an archive. Error: why the file is none.
-fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
+fn kind_of(place: &Place, path: &str, looking: Looking<'_>) -> Result<Kind, String> {
+    let splits = looking.splits;
     // What cannot be read is reported when its turn comes.
     let Ok(head) = place.head() else { return Ok(Kind::Whole) };
     let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head);
@@ -146,6 +160,8 @@ fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
         | Content::Xz
         | Content::Packed(..) => Err(ARCHIVE.to_owned()),
         Content::AppleDouble => Err("macOS metadata file".to_owned()),
+        _ if looking.is_csv && has_rows(path) => Ok(Kind::Rows),
+        _ if looking.is_csv => Err("not named .csv, .tsv or .tab".to_owned()),
         Content::Json if splits => Ok(kind_to_split(path, &head, has_several())),
         _ if ends_in(path, &VALUES) => Ok(Kind::Values),
         Content::Markup if splits => Ok(Kind::Split),
@@ -212,8 +228,12 @@ impl Listing {
                 }
                 Err(error) => self.refuse(shown, error.to_string()),
             },
+            _ if looking.is_csv => {
+                let path = shown.to_owned();
+                self.add(Found { path, place, beside: None, name, kind: Kind::Rows, bytes }, looking.naming);
+            }
             Content::Markup | Content::Json | Content::Other | Content::AppleDouble => {
-                let kind = kind_of(&place, &name, looking.splits).unwrap_or(Kind::Whole);
+                let kind = kind_of(&place, &name, looking).unwrap_or(Kind::Whole);
                 if content == Content::Json && kind != Kind::Split && head.is_ok_and(|head| begins_with_array(&head)) {
                     // Whatever its ending promises, the file may hold a single array, and not one on each line.
                     let read = place.read(&Counter::default(), has_values).flatten();
@@ -295,6 +315,7 @@ impl Listing {
                     }
                 };
             }
+            _ if looking.is_csv => Kind::Rows,
             Content::Markup if looking.splits => Kind::Split,
             Content::Json if looking.splits => split_json,
             _ if has_values || ends_in(name, &VALUES) => Kind::Values,
@@ -323,6 +344,10 @@ impl Listing {
                 return Ok(());
             }
         };
+        if looking.is_csv && entries.iter().any(|entry| WORKBOOK_PARTS.contains(&entry.path.as_str())) {
+            self.refuse(shown, "it is a spreadsheet workbook; save the sheet as CSV".to_owned());
+            return Ok(());
+        }
         let archive = Arc::new(Mutex::new(archive));
         let place = |number: usize| Place::Archive(archive.clone(), number);
         let mut files: Vec<(Vec<String>, &Entry)> = Vec::new();
@@ -352,7 +377,7 @@ impl Listing {
         for (parts, entry) in files.iter().filter(|(parts, _)| parts.last().is_some_and(|file| !names::is_beside(file)))
         {
             let (path, name) = (format!("{shown}/{}", entry.path), parts.join("/"));
-            match kind_of(&place(entry.number), &name, looking.splits) {
+            match kind_of(&place(entry.number), &name, looking) {
                 Ok(kind) => {
                     let beside = besides.get(&format!("{name}{METADATA}")).map(|number| place(*number));
                     let (place, bytes) = (place(entry.number), entry.bytes);
@@ -427,7 +452,7 @@ impl Listing {
                 let parts: Vec<_> = relative.iter().map(|part| part.to_string_lossy()).collect();
                 let name = parts.join("/");
                 let place = Place::Disk(path.clone());
-                match kind_of(&place, &name, looking.splits) {
+                match kind_of(&place, &name, looking) {
                     Ok(kind) => {
                         let beside = Some(Place::Disk(extended(&path, METADATA)));
                         let bytes = entry.metadata().map_or(0, |found| found.len());

@@ -21,7 +21,8 @@ fn write(home: &Path, files: &[(&str, &[u8])]) {
 }
 
 fn listed(paths: &[PathBuf], naming: &Naming, split: Option<&SplitPath>) -> Listing {
-    Listing::of(paths, Looking { naming, splits: split.is_some(), counter: &Counter::default() }).unwrap()
+    Listing::of(paths, Looking { naming, is_csv: false, splits: split.is_some(), counter: &Counter::default() })
+        .unwrap()
 }
 
 fn list(path: &Path) -> Listing {

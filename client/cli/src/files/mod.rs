@@ -12,6 +12,7 @@
 //! | [`place`], [`archive`] | files on disk, on standard input, and in zip and tar archives |
 //! | [`members`] | decompresses gzip, bzip2 and zstd |
 //! | [`lines`], [`split`], [`utf8`] | files with many documents |
+//! | [`csv`] | files with a document in each row |
 //! | [`naming`], [`template`] | which names documents get |
 //!
 //! ```text
@@ -24,6 +25,7 @@
 pub mod archive;
 pub mod clashes;
 pub mod content;
+pub mod csv;
 pub mod documents;
 pub mod folder;
 pub mod limits;

@@ -1,6 +1,6 @@
 //! Texts in UTF-16 as UTF-8, while they are read: what splits a text looks for single bytes.
 
-use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_16BE, UTF_16LE};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result};
 
 /// Bytes that are decoded at a time.
@@ -33,7 +33,8 @@ impl Read for Decoded<'_> {
                 DecoderResult::InputEmpty => self.has_ended = is_last,
                 DecoderResult::OutputFull => {}
                 DecoderResult::Malformed(..) => {
-                    return Err(Error::new(ErrorKind::InvalidData, "the text is not valid UTF-16"));
+                    let name = self.decoder.encoding().name().trim_end_matches("LE").trim_end_matches("BE");
+                    return Err(Error::new(ErrorKind::InvalidData, format!("the text is not valid {name}")));
                 }
             }
         }
@@ -42,6 +43,11 @@ impl Read for Decoded<'_> {
         self.given += count;
         Ok(count)
     }
+}
+
+/// A text in any encoding as UTF-8. A byte order mark is removed, and takes precedence over `encoding`.
+pub fn decoded<'a>(from: &'a mut dyn BufRead, encoding: &'static Encoding) -> impl BufRead + 'a {
+    BufReader::new(Decoded { from, decoder: encoding.new_decoder(), text: Vec::new(), given: 0, has_ended: false })
 }
 
 /// Passes on a text in UTF-8 without its byte order mark. `is_decoded` tells whether it was in UTF-16. Texts in other

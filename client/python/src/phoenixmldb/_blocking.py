@@ -194,6 +194,7 @@ class Client(_Wrapper[AsyncClient]):
     containers = _blocking(AsyncClient.containers)
     delete_container = _blocking(AsyncClient.delete_container)
     query = _blocking(AsyncClient.query)
+    query_csv = _blocking(AsyncClient.query_csv)
     explain = _blocking(AsyncClient.explain)
     update = _blocking(AsyncClient.update)
 

@@ -19,6 +19,7 @@ from ._queries import (
     Variables,
     query_request,
     receive_result,
+    receive_text,
 )
 from ._result import Result
 from ._retry import Effect, TransactionRetries
@@ -104,6 +105,11 @@ class AsyncClient:
     async def query(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> Result:
         """Runs a read-only query and returns its complete result. ``variables`` binds its external variables."""
         return await self._connection.call(query_request("query", query, variables, options), receive_result)
+
+    async def query_csv(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> str:
+        """Runs a read-only query and returns its result as CSV, with one row per item."""
+        request = query_request("query", query, variables, options, accept="text/csv")
+        return await self._connection.call(request, receive_text)
 
     def stream(
         self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]

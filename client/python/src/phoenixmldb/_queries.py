@@ -77,6 +77,11 @@ async def receive_result(response: Response) -> Result:
     return Result([parse_item(item) for item in members["items"]], parse_summary(members["summary"]))
 
 
+async def receive_text(response: Response) -> str:
+    """An incomplete body is a connection failure, so a partial result is never returned."""
+    return (await response.read()).decode()
+
+
 class ResultLines:
     """The lines of an NDJSON result."""
 

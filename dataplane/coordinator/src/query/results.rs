@@ -479,8 +479,15 @@ mod tests {
         });
         let (sender, mut receiver) = mpsc::channel(100);
         let summary = Summary::default();
-        let mut output =
-            ResultSender { sender, items_max: 99, truncate: false, form: None, csv: None, summary, sent: Arc::default() };
+        let mut output = ResultSender {
+            sender,
+            items_max: 99,
+            truncate: false,
+            form: None,
+            csv: None,
+            summary,
+            sent: Arc::default(),
+        };
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
         let memory = MemoryPool::new("queries", 10 << 20).reservation();
         let parts = || merge((0..15).map(part).collect());

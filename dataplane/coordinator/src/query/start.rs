@@ -199,9 +199,9 @@ impl Coordinator {
             // After a panic the reader has to get an error as the last piece, or an incomplete result would look
             // complete.
             let work = async {
- catch_panic_async(RUNNING, run.run(&mut output)).await.flatten()?;
- output.end().await
- };
+                catch_panic_async(RUNNING, run.run(&mut output)).await.flatten()?;
+                output.end().await
+            };
             let ended = tokio::select! {
                 biased;
                 ended = tokio::time::timeout_at(deadline, work) => ended,

@@ -3,8 +3,8 @@
 
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::{csv, Method, Parameters, auto, sequence};
-use phoenixmldb_xdm::{QueryBudget, Function, Item, NodeKind, Sequence};
+use phoenixmldb_xdm::serialize::{Method, Parameters, auto, csv, sequence};
+use phoenixmldb_xdm::{Function, Item, NodeKind, QueryBudget, Sequence};
 use phoenixmldb_xquery::functions::parsing::item_parameters;
 use phoenixmldb_xquery::{Query, Resolver};
 

@@ -55,6 +55,14 @@ export class Execution {
     this.#controller.abort();
   }
 
+  /** Runs the query again, because only the server knows the values behind the serialized items. */
+  async csv() {
+    const response = await request("POST", "/v1/query", { json: this.query, headers: { Accept: "text/csv" } });
+    if (!response.headers.get("Content-Type")?.endsWith("utf-8")) return response.blob();
+    // Without a byte order mark, Excel does not recognize UTF-8.
+    return new Blob(["\uFEFF", await response.text()]);
+  }
+
   plan() {
     return this.#plan ??= requestJson("POST", "/v1/explain", { json: this.query });
   }

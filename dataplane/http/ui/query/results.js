@@ -116,6 +116,11 @@ export class Results {
   #views = new TabList("Result view", [...Object.keys(ITEM_VIEWS), "Plan", "Profile"], () => this.#render());
   #status = h("div", { class: "result-status", role: "status" });
   #body = h("div", { class: "pane-body", role: "tabpanel", tabindex: 0, "aria-label": "Result" });
+  #csv = button("CSV", async () => this.#execution && download("result.csv", await this.#execution.csv()), {
+    icon: "download",
+    kind: "quiet",
+    title: "Run the query again and download its result as CSV",
+  });
   #exports = h(
     "div",
     "row tight",
@@ -127,6 +132,7 @@ export class Results {
       icon: "download",
       kind: "quiet icon-only",
     }),
+    this.#csv,
   );
   element = h(
     "section",
@@ -146,6 +152,7 @@ export class Results {
     this.#execution = execution;
     fill(this.#status, execution && statusLine(execution));
     this.#exports.hidden = !execution?.items.length;
+    this.#csv.hidden = !execution?.summary || Boolean(execution.summary.commitTimestamp);
     // The server sends the first page in one piece, so only the counter changes until the query ends.
     if (continues && execution?.isActive) return;
     const { scrollTop } = this.#body;

@@ -377,7 +377,9 @@ impl Writer<'_> {
                 Method::Html if is_html_name => self.out.push_str(&format!("></{}>", open.name)),
                 Method::Xhtml if is_void => self.out.push_str(" />"),
                 Method::Xhtml => self.out.push_str(&format!("></{}>", open.name)),
-                Method::Html | Method::Xml | Method::Text | Method::Json | Method::Adaptive | Method::Csv => self.out.push_str("/>"),
+                Method::Html | Method::Xml | Method::Text | Method::Json | Method::Adaptive | Method::Csv => {
+                    self.out.push_str("/>")
+                }
             }
             return;
         }

@@ -35,6 +35,8 @@ async fn parameters_are_bound_by_their_declared_types(api: &Api) {
     let called = api.send("GET /app/numbers/2?tag=a%22&tag=b").await;
     assert_eq!(called.headers["content-type"], "application/json; charset=utf-8");
     assert_eq!(json(200, called), json!([4, 6, ["a\"", "b"]]));
+    let csv = api.request("GET /app/numbers/2").header("Accept", "text/csv").send().await;
+    assert_eq!((csv.headers["content-type"].as_str(), csv.body.as_str()), ("text/csv; charset=utf-8", "4,6,[]\n"));
     let form = api.request("POST /app/twice").body("application/x-www-form-urlencoded", "n=3").send().await;
     assert_eq!(json(200, form), json!([6, 3, []]));
     for (status, cause, target) in [

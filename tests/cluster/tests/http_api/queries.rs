@@ -8,6 +8,7 @@ use tokio::io::AsyncWriteExt;
 pub(super) async fn check(api: &Api) {
     variables_keep_their_types(api).await;
     accept_selects_the_format(api).await;
+    csv_has_one_header_for_all_shards(api).await;
     pages_of_a_result_read_one_snapshot(api).await;
     a_late_failure_is_never_mistaken_for_the_end(api).await;
     a_disconnect_cancels_the_query(api).await;
@@ -59,6 +60,21 @@ async fn accept_selects_the_format(api: &Api) {
         problem(400, "/v1/update", api.xquery("/v1/query", "delete node doc('c/d')/a").await)["metadata"]["needs"],
         "update"
     );
+}
+
+async fn csv_has_one_header_for_all_shards(api: &Api) {
+    let documents = api.container("table").await;
+    for number in 1..=8 {
+        let more = if number == 8 { r#", "late note": "=A1""# } else { "" };
+        expect(201, api.put(&format!("{documents}/{number}.json"), format!(r#"{{"n": -{number}{more}}}"#)).await);
+    }
+    let all = "n,late note\n-1,\n-2,\n-3,\n-4,\n-5,\n-6,\n-7,\n-8,'=A1\n";
+    let query = "collection('table')";
+    let page = api.request("POST /v1/query").header("Accept", "text/csv").body(XQUERY, query).send().await;
+    assert_eq!((page.headers["content-type"].as_str(), page.body.as_str()), ("text/csv; charset=utf-8", all));
+    let sorted = "for $row in collection('table')/map order by number($row/n) return $row";
+    assert_eq!(api.xquery("/v1/query?method=csv&offset=1&limit=1", sorted).await.body, "n,late note\n-7,\n");
+    problem(400, "function item", api.xquery("/v1/query?method=csv", "true#0").await);
 }
 
 async fn pages_of_a_result_read_one_snapshot(api: &Api) {

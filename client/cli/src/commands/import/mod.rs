@@ -8,7 +8,9 @@ mod tell;
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::listing::{Listing, Looking};
+use crate::files::csv::CsvImport;
+use crate::files::csv::options::CsvOptions;
+use crate::files::listing::{Listing, Looking, has_rows};
 use crate::files::naming::Naming;
 use crate::files::place::Counter;
 use crate::files::settings::Settings;
@@ -35,6 +37,7 @@ pub(crate) const CALLS_MAX: usize = 32;
 Examples:
   phoenixmldb-cluster import orders ./orders
   phoenixmldb-cluster import users users.ndjson more/*.json --prefix 2026/
+  phoenixmldb-cluster import products products.csv --csv --name '{/map/sku}.json'
   phoenixmldb-cluster import news feed.xml --split /feed/entry
   phoenixmldb-cluster import orders orders.zip --name '{/order/@id}.xml'")]
 pub(crate) struct Import {
@@ -59,6 +62,8 @@ pub(crate) struct Import {
     /// Skip documents that already exist, to resume an interrupted import
     #[arg(long)]
     resume: bool,
+    #[command(flatten)]
+    csv: CsvOptions,
 }
 
 impl Command for Import {
@@ -88,10 +93,16 @@ impl Command for Import {
         };
         let bytes = found.iter().map(|found| found.bytes).sum();
         let progress = Progress::new(&out, counter.clone(), Some(bytes).filter(|_| !listing.is_endless));
-        let sources = read(found, self.split.clone(), naming, counter);
+        let csv = CsvImport::new(self.csv.clone());
+        let sources = read(found, self.split.clone(), csv.clone(), naming, counter);
         let store = Store::new(&client, &self.container, self.resume, numbering.as_ref());
         let mut done = store.all(sources, std::mem::take(&mut listing.refused), &progress).await;
         progress.end();
+        csv.take_notes().iter().for_each(|note| out.note(note));
+        let names_csv = self.paths.iter().any(|path| has_rows(&path.to_string_lossy()));
+        if names_csv && !self.csv.csv && !done.refused.is_empty() {
+            out.note("csv: add --csv to store each row of a CSV file as a document");
+        }
         // Nothing was stored: the error is all there is to tell.
         if let Some(error) = done.ended.take_if(|_| done.documents == 0) {
             return Err(error);
@@ -114,12 +125,13 @@ impl Command for Import {
 impl Import {
     /// Finds the documents. Errors: there are none, or two files would become the same document.
     fn listing(&self, naming: &Naming, counter: &Counter) -> Result<Listing, CliError> {
-        let looking = Looking { naming, splits: self.split.is_some(), counter };
+        let looking = Looking { naming, is_csv: self.csv.csv, splits: self.split.is_some(), counter };
         let mut listing = Listing::of(&self.paths, looking).map_err(|why| CliError::new(Exit::Failed, why))?;
         // An empty file, or a container without documents, is no error.
         let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
         if is_none && !listing.has_empty() {
-            let error = CliError::usage("no XML or JSON files were found");
+            let error =
+                CliError::usage(format!("no {} files were found", if self.csv.csv { "CSV" } else { "XML or JSON" }));
             return Err(error.next("to import other files, list them explicitly"));
         }
         let clashes = if self.name.is_some() { Vec::new() } else { listing.clashes(self.split.as_ref()) };
@@ -162,6 +174,7 @@ impl Import {
         for (flag, value) in [("--prefix", prefix), ("--name", self.name.clone()), ("--split", split)] {
             words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
+        words.extend(self.csv.arguments());
         words.extend(self.rename.then(|| "--rename".to_owned()));
         words.push("--resume".to_owned());
         words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")

@@ -4,8 +4,9 @@ use crate::commands::import::CALLS_MAX;
 use crate::commands::import::numbering::Numbering;
 use crate::commands::import::progress::Progress;
 use crate::error::CliError;
+use crate::files::csv::CsvImport;
 use crate::files::documents::{Source, documents};
-use crate::files::listing::{Found, Refusal};
+use crate::files::listing::{Found, Kind, Refusal};
 use crate::files::naming::Naming;
 use crate::files::place::Counter;
 use crate::files::split::path::SplitPath;
@@ -57,6 +58,7 @@ fn batches(all: Vec<Pending>) -> Vec<Vec<Pending>> {
 pub(super) fn read(
     found: Vec<Found>,
     split: Option<SplitPath>,
+    csv: CsvImport,
     mut naming: Naming,
     counter: Counter,
 ) -> impl Stream<Item = Next> {
@@ -65,7 +67,7 @@ pub(super) fn read(
     let runtime = tokio::runtime::Handle::current();
     tokio::task::spawn_blocking(move || {
         for found in found {
-            let ended = documents(&found, split.as_ref(), &mut naming, &counter, &mut |source| {
+            let mut take = |source: Result<Source, Refusal>| {
                 let next = source.map(|source| {
                     let kib = u32::try_from(source.content.len() / 1024).unwrap_or(u32::MAX) + 1;
                     let share = memory.clone().acquire_many_owned(kib.min(MEMORY_KIB_MAX));
@@ -73,7 +75,12 @@ pub(super) fn read(
                 });
                 // Nobody receives: the import has ended.
                 if sender.blocking_send(next).is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            });
+            };
+            let ended = if found.kind == Kind::Rows {
+                csv.documents(&found, &mut naming, &counter, &mut take)
+            } else {
+                documents(&found, split.as_ref(), &mut naming, &counter, &mut take)
+            };
             if ended.is_break() {
                 return;
             }

@@ -55,7 +55,9 @@ impl RowWriter<'_> {
         let text = escaped(&self.parameters.normalized(text));
         self.encoded.push_str(&format!("{}:{text}", text.len()));
         if self.encoded.len() > CSV_ROW_BYTES_MAX {
-            return Err(not_a_table(format!("a CSV row exceeds {CSV_ROW_BYTES_MAX} bytes; return one item for each row")));
+            return Err(not_a_table(format!(
+                "a CSV row exceeds {CSV_ROW_BYTES_MAX} bytes; return one item for each row"
+            )));
         }
         Ok(())
     }
@@ -201,7 +203,8 @@ mod tests {
     fn stored_json_keeps_its_keys_digits_and_characters() {
         let first = document(r#"{"unit price": -1.50, "id": 123456789012345678, "note": "a\u0001\\b", "seen": null}"#);
         let second = document(r#"{"tags": ["a", 1], "id": 2, "more": {}}"#);
-        let expected = "unit price,id,note,seen,tags,more\n-1.50,123456789012345678,a\u{1}\\b,,,\n,2,,,\"[\"\"a\"\",1]\",{}";
+        let expected =
+            "unit price,id,note,seen,tags,more\n-1.50,123456789012345678,a\u{1}\\b,,,\n,2,,,\"[\"\"a\"\",1]\",{}";
         assert_eq!(csv(vec![first, second]), expected);
         assert_eq!(csv(vec![document(r#"["=1", true]"#)]), "'=1,true");
     }
