@@ -51,6 +51,9 @@ fn appearance(cell: &str) -> Option<&'static str> {
     if is_date {
         return Some("a date that is not in the form 2026-01-31");
     }
+    if !is_number(cell) && number(cell, Decimal::Comma).is_some() {
+        return Some("a number only with --decimal comma");
+    }
     let bare = cell.trim_matches(|c: char| c.is_whitespace() || "$€£¥%()".contains(c)).trim_end_matches('-');
     let has_unit = cell.split_once(' ').is_some_and(|(first, unit)| unit.len() <= 3 && is_number(first));
     (has_unit || (bare != cell && is_number(bare))).then_some("a number with a unit or in accounting format")
@@ -58,9 +61,11 @@ fn appearance(cell: &str) -> Option<&'static str> {
 
 /// `names` is the header, and `keys` has a key for every column.
 pub(super) fn infer(names: &[String], keys: Vec<String>, sample: &[Row], options: &CsvOptions) -> Vec<Column> {
+    let is_numeric =
+        |cell: &str| is_number(cell) || options.decimal.and_then(|decimal| number(cell, decimal)).is_some();
     let column = |(at, key): (usize, String)| {
         let count = values(sample, at).count();
-        let numbers = values(sample, at).filter(|cell| is_number(cell)).count();
+        let numbers = values(sample, at).filter(|cell| is_numeric(cell)).count();
         let kind = if options.text_column.iter().any(|name| name == "*" || *name == key) {
             Type::Verbatim
         } else if count == 0 {

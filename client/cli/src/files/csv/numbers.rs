@@ -8,9 +8,9 @@ const GROUPING: [char; 5] = ['\u{A0}', '\u{202F}', '\u{2009}', '\'', '’'];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Decimal {
-    /// As in 1,234.5
+    /// Decimal point, as in 1,234.5
     Point,
-    /// As in 1.234,5
+    /// Decimal comma, as in 1.234,5
     Comma,
 }
 
