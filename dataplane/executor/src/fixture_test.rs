@@ -134,7 +134,7 @@ impl Replica {
     pub(crate) fn write(&mut self, number: usize, text: Option<&str>) {
         self.now += 1;
         let encode = |text: &str| {
-            let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
+            let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
             let mut values = ValueCollector::new(&self.container, None);
             document.replay(&mut values).unwrap();
             Change::Put(EncodedDocument { postings: values.finish(), ..document })

@@ -343,7 +343,8 @@ pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), Deco
     while !reader.is_empty() {
         let tag = reader.u8()?;
         match Tag::from_byte(tag).ok_or_else(|| KvError::damaged("block", format!("unknown event {tag}")))? {
-            Tag::StartDocument | Tag::StartJson => sink.start_document()?,
+            Tag::StartDocument => sink.start_document()?,
+            Tag::StartJson => sink.start_json()?,
             Tag::EndDocument => sink.end_document()?,
             Tag::StartElement => sink.start_element(&name(reader.varint()?)?.0)?,
             Tag::Namespace => sink.namespace(reader.text()?, reader.text()?)?,

@@ -2,6 +2,7 @@
 
 use crate::events::{EventSink, SinkError};
 use crate::facts::Facts;
+use crate::json_escapes::Unescaper;
 use crate::names::{NameId, NameTable, QName};
 use crate::tree::{Columns, NodeKind, Tree};
 use crate::{Doctype, Str, limits};
@@ -17,6 +18,9 @@ pub struct TreeBuilder {
     base_uri: Option<Str>,
     facts: Option<Arc<Facts>>,
     is_json: bool,
+    /// The first row of the JSON document whose events are being received.
+    json_from: Option<u32>,
+    unescaper: Unescaper,
     /// The serial number of the tree that subtrees were last copied from, and the ids that its names have here.
     copied: Option<(u64, Vec<NameId>)>,
     /// Recently interned names by the address of their text, because parsers send the same text again and again.
@@ -49,6 +53,29 @@ impl TreeBuilder {
     #[must_use]
     pub fn with_json(self, is_json: bool) -> Self {
         Self { is_json, ..self }
+    }
+
+    /// Says that the next events are those of a stored JSON document, whose escapes are to be resolved.
+    pub fn begin_json(&mut self) {
+        self.json_from = Some(self.rows());
+        self.unescaper = Unescaper::for_json();
+    }
+
+    /// Ends the document that [`Self::begin_json`] has announced, if any, in a tree with parts of several documents.
+    pub fn end_json(&mut self) {
+        self.unescaper = Unescaper::default();
+        if let Some(from) = self.json_from.take() {
+            self.mark_json(from..self.rows());
+        }
+    }
+
+    /// Records that these rows stand for JSON. They follow all rows that were marked before.
+    pub fn mark_json(&mut self, rows: std::ops::Range<u32>) {
+        match self.columns.json_rows.last_mut() {
+            _ if rows.is_empty() => {}
+            Some(last) if last.end == rows.start => last.end = rows.end,
+            Some(_) | None => self.columns.json_rows.push(rows),
+        }
     }
 
     /// Returns the tree. To be called after `end_document`, or after the end of an element without a parent.
@@ -234,6 +261,12 @@ impl EventSink for TreeBuilder {
         Ok(())
     }
 
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.is_json = true;
+        self.begin_json();
+        self.start_document()
+    }
+
     fn doctype(&mut self, doctype: &Doctype) -> Result<(), SinkError> {
         self.columns.doctype = Some(doctype.clone());
         Ok(())
@@ -262,6 +295,9 @@ impl EventSink for TreeBuilder {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, is_id: bool) -> Result<(), SinkError> {
+        if self.unescaper.takes(name, value) {
+            return Ok(());
+        }
         let name = self.intern(name);
         let pre = self.push(NodeKind::Attribute, name)?;
         self.columns.other.push_str(value);
@@ -278,11 +314,13 @@ impl EventSink for TreeBuilder {
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
+        self.unescaper.end_element();
         self.close();
         Ok(())
     }
 
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
+        let text = self.unescaper.text(text);
         if text.is_empty() {
             return Ok(());
         }
@@ -293,7 +331,7 @@ impl EventSink for TreeBuilder {
         if !continues {
             self.push(NodeKind::Text, NameId::NONE)?;
         }
-        self.columns.text.push_str(text);
+        self.columns.text.push_str(&text);
         Ok(())
     }
 

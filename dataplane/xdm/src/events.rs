@@ -30,6 +30,11 @@ pub trait EventSink {
     fn start_document(&mut self) -> Result<(), SinkError> {
         Ok(())
     }
+    /// Replaces [`Self::start_document`] for JSON as it is parsed and stored: some strings have
+    /// [escapes](crate::json_escapes).
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.start_document()
+    }
     /// The document type declaration. Comes before the root element, or before the document, and says where it stands.
     fn doctype(&mut self, doctype: &Doctype) -> Result<(), SinkError> {
         let _ = doctype;

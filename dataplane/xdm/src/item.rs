@@ -5,6 +5,7 @@ use crate::atomic::Atomic;
 use crate::error::{Result, fail};
 use crate::flattened::Flattened;
 use crate::function::Function;
+use crate::json_values::JsonValue;
 use crate::node::Node;
 use crate::sequence::Sequence;
 use crate::tree::NodeKind;
@@ -45,7 +46,7 @@ impl Item {
     /// Error: FOTY0013 for other functions.
     pub fn atomize(&self, into: &mut Vec<Atomic>) -> Result<()> {
         match self {
-            Self::Node(node) => into.push(atomize_node(node)),
+            Self::Node(node) => into.extend(atomize_node(node)),
             Self::Atomic(atomic) => into.push(atomic.clone()),
             Self::Function(Function::Array(_)) => {
                 // `Flattened` opens nested arrays, so that this recursion is one level deep.
@@ -78,15 +79,20 @@ impl Item {
     }
 }
 
-/// The typed value of a node, which is always one atomic value.
+/// The typed value of a node, which is one atomic value; `None` for a JSON `null`.
 #[must_use]
-pub fn atomize_node(node: &Node) -> Atomic {
+pub fn atomize_node(node: &Node) -> Option<Atomic> {
     let text = Str::from(node.string_value());
-    match node.kind() {
+    match node.tree.json_value(node.pre) {
+        Some(JsonValue::Null) => return None,
+        Some(JsonValue::Number) => return Some(Atomic::JsonNumber(text)),
+        None => {}
+    }
+    Some(match node.kind() {
         NodeKind::Comment | NodeKind::ProcessingInstruction => Atomic::string(text),
         NodeKind::Attribute if node.is_namespace() => Atomic::string(text),
         NodeKind::Document | NodeKind::Element | NodeKind::Attribute | NodeKind::Text => Atomic::Untyped(text),
-    }
+    })
 }
 
 impl From<Node> for Item {

@@ -12,7 +12,7 @@
 //!
 //! Keys that are not XML names are escaped: `_x0020_` is a space, `_x_` an empty key, `_x005F_` an underscore that
 //! would look like an escape or an item. Text with characters that XML does not allow keeps its JSON escapes, in an
-//! element with `escaped="true"`.
+//! element with `escaped="true"`, except [in trees](crate::json_escapes).
 //!
 //! `json-event-parser` reads and writes the JSON itself, because it works with events instead of recursion and keeps
 //! numbers as they are written.
@@ -22,9 +22,11 @@ pub use crate::input::is_json;
 use crate::cursor::{Cursor, ParseError};
 use crate::error::{bounded, quoted};
 use crate::events::{EventSink, SinkError};
-use crate::names::{QName, is_name_char, is_name_start, is_ncname, is_xml_char};
+use crate::json_escapes::{escaped, unescaped};
+use crate::names::{QName, is_name_char, is_name_start, is_ncname};
+use crate::node::Node;
 use crate::parse::{ParseOptions, parse_xml};
-use crate::tree::Tree;
+use crate::tree::{NodeKind, Tree};
 use crate::window::Window;
 use crate::{Str, TreeBuilder, limits};
 use hashbrown::HashMap;
@@ -100,7 +102,7 @@ fn refused(error: SinkError) -> ParseError {
 
 impl<'a> Reader<'a> {
     fn begin(sink: &'a mut dyn EventSink) -> Result<Self, ParseError> {
-        sink.start_document().map_err(refused)?;
+        sink.start_json().map_err(refused)?;
         Ok(Self { sink, names: HashMap::new(), member: None, depth: 0, begun: None })
     }
 
@@ -192,40 +194,6 @@ fn at(text: &str, offset: u64, message: &str) -> ParseError {
     cursor.error(known.map_or(message, |(_, instead)| *instead))
 }
 
-/// Escapes a text that has characters which XML does not allow; `None` when it has none.
-fn escaped(text: &str) -> Option<String> {
-    if text.chars().all(is_xml_char) {
-        return None;
-    }
-    let mut escaped = String::with_capacity(text.len() + 8);
-    for c in text.chars() {
-        match c {
-            '\\' => escaped.push_str("\\\\"),
-            c if is_xml_char(c) => escaped.push(c),
-            c => escaped.push_str(&format!("\\u{:04X}", u32::from(c))),
-        }
-    }
-    Some(escaped)
-}
-
-/// Undoes [`escaped`]; `None` when the text is not one that [`escaped`] makes.
-fn unescaped(text: &str) -> Option<String> {
-    let mut plain = String::with_capacity(text.len());
-    let mut parts = text.split('\\');
-    plain.push_str(parts.next()?);
-    while let Some(part) = parts.next() {
-        if part.is_empty() {
-            plain.push('\\');
-            plain.push_str(parts.next()?);
-            continue;
-        }
-        let digits = part.strip_prefix('u')?.get(..4)?;
-        plain.push(char::from_u32(u32::from_str_radix(digits, 16).ok()?)?);
-        plain.push_str(&part[5..]);
-    }
-    Some(plain)
-}
-
 /// The name of the element for the member with this key.
 fn element_name(key: &str) -> Cow<'_, str> {
     if is_ncname(key) && key != ITEM && !key.contains("_x") {
@@ -248,7 +216,7 @@ fn element_name(key: &str) -> Cow<'_, str> {
 }
 
 /// The key of the member that an element with this name stands for.
-fn key_of(name: &str) -> Cow<'_, str> {
+pub(crate) fn key_of(name: &str) -> Cow<'_, str> {
     if !name.contains("_x") {
         return Cow::Borrowed(name);
     }
@@ -305,11 +273,30 @@ pub struct JsonWriter {
     serializer: LowLevelJsonSerializer,
     out: Vec<u8>,
     open: Vec<Element>,
+    /// The outermost element is a member or an item, and not the root of a document.
+    is_part: bool,
+}
+
+/// The JSON value that a document, element or text node of a JSON tree stands for. `None` for other nodes, and for
+/// copies that were modified into something that is not JSON.
+pub(crate) fn to_json(node: &Node) -> Option<String> {
+    let node = if node.kind() == NodeKind::Text { node.parent()? } else { node.clone() };
+    if !node.tree.is_json_row(node.pre) || !matches!(node.kind(), NodeKind::Document | NodeKind::Element) {
+        return None;
+    }
+    let is_root = match (node.parent(), node.name()) {
+        (Some(parent), _) => parent.kind() == NodeKind::Document,
+        // Of a copied root element without content, only the name shows the type.
+        (None, Some(name)) => node.tree.len() == 1 && matches!(name.local.as_str(), "map" | "array"),
+        (None, None) => true,
+    };
+    let mut writer = JsonWriter { is_part: !is_root, ..JsonWriter::default() };
+    node.send(&mut writer).and_then(|()| writer.into_text()).ok()
 }
 
 impl Default for JsonWriter {
     fn default() -> Self {
-        Self { serializer: LowLevelJsonSerializer::new(), out: Vec::new(), open: Vec::new() }
+        Self { serializer: LowLevelJsonSerializer::new(), out: Vec::new(), open: Vec::new(), is_part: false }
     }
 }
 
@@ -377,7 +364,7 @@ impl EventSink for JsonWriter {
     }
 
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
-        let is_root = self.open.is_empty();
+        let is_root = self.open.is_empty() && !self.is_part;
         self.child(&name.local)?;
         let (shape, text) = (Shape::Open, String::new());
         self.open.push(Element { name: name.local.clone(), shape, escaped: false, text });
@@ -465,7 +452,6 @@ impl EventSink for JsonWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Node;
     use crate::serialize::xml::{XmlWriter, to_xml};
     use proptest::prelude::*;
 

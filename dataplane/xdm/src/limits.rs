@@ -96,3 +96,7 @@ pub const MESSAGE_BYTES_MAX: usize = 1_024;
 /// Deepest level that indentation grows to, in levels. Without a bound, the white space of deeply nested values would
 /// be many times their size.
 pub const INDENTED_LEVELS_MAX: usize = 64;
+
+/// Longest bound of a range of texts for which an index is used, in bytes. Each character of a bound may add a lookup
+/// for escaped JSON strings. With a longer bound the query reads the documents instead.
+pub const ESCAPED_BOUND_BYTES_MAX: usize = 1_024;

@@ -154,6 +154,15 @@ pub fn is_ncname(text: &str) -> bool {
     chars.next().is_some_and(is_name_start) && chars.all(is_name_char)
 }
 
+/// The first character of a text that XML 1.0 forbids.
+#[must_use]
+pub fn find_non_xml_char(text: &str) -> Option<char> {
+    // Without branches, so that it is vectorized. U+FFFE and U+FFFF begin with the byte 0xEF.
+    let is_suspect = |byte: u8| ((byte < b' ') & (byte != b'\t') & (byte != b'\n') & (byte != b'\r')) | (byte == 0xEF);
+    let has_suspect = text.bytes().fold(false, |found, byte| found | is_suspect(byte));
+    if has_suspect { text.chars().find(|c| !is_xml_char(*c)) } else { None }
+}
+
 /// Whether `c` is an XML 1.0 character (production 2).
 #[must_use]
 pub fn is_xml_char(c: char) -> bool {

@@ -135,7 +135,7 @@ impl Sequence {
             (Self::Empty, Self::Empty) => true,
             (Self::One(Item::Node(a)), Self::One(Item::Node(b))) => a == b,
             (Self::One(Item::Atomic(a)), Self::One(Item::Atomic(b))) => match (a, b) {
-                (Atomic::Untyped(a), Atomic::Untyped(b)) => a == b,
+                (Atomic::Untyped(a), Atomic::Untyped(b)) | (Atomic::JsonNumber(a), Atomic::JsonNumber(b)) => a == b,
                 (Atomic::String(a, t), Atomic::String(b, u)) => t == u && a == b,
                 (Atomic::Integer(a, t), Atomic::Integer(b, u)) => t == u && a == b,
                 (Atomic::Boolean(a), Atomic::Boolean(b)) => a == b,
@@ -255,7 +255,7 @@ impl Sequence {
         let mut values = Vec::with_capacity(self.len());
         match self {
             Self::Nodes(tree, rows) => {
-                values.extend(rows.iter().map(|&pre| atomize_node(&Node { tree: tree.clone(), pre })));
+                values.extend(rows.iter().filter_map(|&pre| atomize_node(&Node { tree: tree.clone(), pre })));
             }
             Self::One(item) => item.atomize(&mut values)?,
             Self::Many(items) => {

@@ -56,6 +56,8 @@ pub(crate) struct Columns {
     /// Rows of attributes that a document type declares to hold IDs of elements, ascending.
     pub(crate) idrefs: Vec<u32>,
     pub(crate) doctype: Option<Doctype>,
+    /// In a tree with parts of several documents: the rows that come from JSON, ascending.
+    pub(crate) json_rows: Vec<std::ops::Range<u32>>,
 }
 
 /// Bytes of one row of the columns.
@@ -273,6 +275,20 @@ impl Tree {
     #[must_use]
     pub fn is_json(&self) -> bool {
         self.is_json
+    }
+
+    /// Whether a row stands for JSON. Unlike [`Self::is_json`], this also covers trees with parts of several documents.
+    #[inline]
+    #[must_use]
+    pub fn is_json_row(&self, pre: u32) -> bool {
+        let ranges = &self.columns.json_rows;
+        self.is_json || ranges.get(ranges.partition_point(|rows| rows.end <= pre)).is_some_and(|rows| rows.start <= pre)
+    }
+
+    /// Whether any row stands for JSON.
+    #[must_use]
+    pub fn has_json(&self) -> bool {
+        self.is_json || !self.columns.json_rows.is_empty()
     }
 
     /// The kind of the node in row `pre`.

@@ -19,6 +19,7 @@ use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer, Metadata};
+use phoenixmldb_xdm::json_escapes::{Unescaper, escaped_ranges};
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
@@ -58,7 +59,12 @@ pub fn indexed_conditions(
     let with_index = |condition: &Condition| {
         indexes.iter().find_map(|index| {
             let ranges = condition.values.iter().map(|range| searched(index, condition, range));
-            Some((index.clone(), ranges.collect::<Option<_>>()?))
+            let mut ranges: Vec<ValueRange> = ranges.collect::<Option<_>>()?;
+            if condition.is_untyped_node() {
+                let escaped = ranges.iter().map(escaped_ranges).collect::<Option<Vec<_>>>()?;
+                ranges.extend(escaped.into_iter().flatten());
+            }
+            Some((index.clone(), ranges))
         })
     };
     conditions.iter().filter_map(with_index).collect()
@@ -184,6 +190,7 @@ pub struct ValueCollector {
     open: Vec<Option<IndexedElement>>,
     /// Names of the open elements, the outermost first.
     names: Vec<QName>,
+    unescaper: Unescaper,
 }
 
 impl ValueCollector {
@@ -191,7 +198,14 @@ impl ValueCollector {
     pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
         let found = container.all_indexes().into_iter().map(|index| (index, BTreeSet::new())).collect();
         let index_version = container.index_changes.version;
-        let mut collector = Self { index_version, found, text: String::new(), open: Vec::new(), names: Vec::new() };
+        let mut collector = Self {
+            index_version,
+            found,
+            text: String::new(),
+            open: Vec::new(),
+            names: Vec::new(),
+            unescaper: Unescaper::default(),
+        };
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
             let indexes =
                 collector.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
@@ -287,6 +301,11 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
 }
 
 impl EventSink for ValueCollector {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.unescaper = Unescaper::for_json();
+        Ok(())
+    }
+
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         self.end_text_child();
         let targets = self.indexes_of(name, false);
@@ -297,11 +316,14 @@ impl EventSink for ValueCollector {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
-        self.add(&self.indexes_of(name, true), value);
+        if !self.unescaper.takes(name, value) {
+            self.add(&self.indexes_of(name, true), value);
+        }
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
+        self.unescaper.end_element();
         self.names.pop();
         // Otherwise the last text child is the whole value.
         if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
@@ -334,7 +356,7 @@ impl EventSink for ValueCollector {
 
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         if self.open.iter().any(Option::is_some) {
-            self.text.push_str(text);
+            self.text.push_str(&self.unescaper.text(text));
         }
         // Only a stream has so much. The document then matches every condition of these indexes.
         if self.text.len() > DOCUMENT_BYTES_MAX {

@@ -72,6 +72,8 @@ fn spelling(partial: &Partial, columns: &[PartialColumn]) -> Option<Vec<Option<(
     let keys = partial.columns.iter().zip(columns).filter(|(_, column)| column.is_key());
     let spelled = |values: &[Atomic]| match values {
         [] => Some(None),
+        // It is not the same key as an untyped value with its text. No other value has this abstract type.
+        [Atomic::JsonNumber(text)] => Some(Some((AtomicType::Numeric, text.clone()))),
         [value] if value.type_of().local_name() != "QName" => Some(Some((value.type_of(), value.to_str()))),
         _ => None,
     };

@@ -56,6 +56,11 @@ impl<'a> Projecting<'a> {
 }
 
 impl EventSink for Projecting<'_> {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.out.begin_json();
+        Ok(())
+    }
+
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         if self.inside > 0 || self.parts.contents.contains(name) {
             self.open()?;

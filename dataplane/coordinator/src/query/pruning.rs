@@ -5,6 +5,7 @@ use crate::error::CoordinatorError;
 use crate::query::request::QueryRequest;
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{DocumentName, KeyName, MapContainer, ShardId};
+use phoenixmldb_xdm::json_escapes::escaped;
 use phoenixmldb_xdm::{QName, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::fragment::KeyPath;
@@ -39,7 +40,12 @@ pub(crate) fn required_keys(path: &KeyPath, conditions: &[Condition]) -> Option<
             && names.eq(path.elements.iter().chain(&path.attribute))
     };
     let key = |range: &ValueRange| match range {
-        ValueRange::Texts(Some(first), Some(last)) if first == last => Some(first.clone()),
+        ValueRange::Texts(Some(first), Some(last)) if first == last => match escaped(first) {
+            None => Some(first.clone()),
+            // Documents are placed by the stored form of a JSON string. If the key consists of several strings, it is
+            // not known which of them have their backslashes escaped.
+            stored => stored.filter(|_| !first.contains('\\')),
+        },
         _ => None,
     };
     conditions

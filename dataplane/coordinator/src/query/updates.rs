@@ -12,11 +12,13 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::ContainerName;
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Result, fail, quoted};
+use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::{PendingUpdates, Update};
 use phoenixmldb_xdm::{Item, Node, NodeKind, ParseOptions, Sequence, Tree, id_declarations};
+use std::sync::Arc;
 
 impl ClusterReader {
     /// The writes that carry out the updates of a query. Updates of trees that the query has constructed change no
@@ -32,6 +34,9 @@ impl ClusterReader {
             let Some(Origin { key, container, content, .. }) = Origin::of(before) else { continue };
             let is_json = before.facts().is_some_and(|facts| facts.is_json);
             let name = format!("{container}/{}", key.name);
+            if is_json {
+                check_keys(Some(before), after, &name)?;
+            }
             let document = encode_node(&Node::root_of(after), Some(before), &name, is_json)?;
             let change = self.put(container, key, document, content.as_ref())?;
             changes.push((key.clone(), Write { container: container.clone(), change }));
@@ -46,6 +51,10 @@ impl ClusterReader {
             let (key, container) = self.put_target(&stored.uri)?;
             // A part of a JSON document is XML.
             let is_json = stored.node.kind() == NodeKind::Document && stored.node.tree.is_json();
+            // An unchanged stored document is copied as it is.
+            if is_json && stored.node.tree.facts().is_none() {
+                check_keys(None, &stored.node.tree, &stored.uri)?;
+            }
             let change = self.put(&container, &key, encode_node(&stored.node, None, &stored.uri, is_json)?, None)?;
             changes.retain(|(changed, _)| *changed != key);
             changes.push((key, Write { container, change }));
@@ -99,6 +108,18 @@ impl ClusterReader {
             found => Ok((found.map_err(|error| invalid(&error))?, container)),
         }
     }
+}
+
+/// Checks that an update adds no duplicate key to a JSON document. Error: FODC0006.
+fn check_keys(before: Option<&Arc<Tree>>, after: &Arc<Tree>, uri: &str) -> Result<()> {
+    let Some(DuplicateKey { path, key }) = added_duplicate(before, after) else { return Ok(()) };
+    let message = format!(
+        "the update would leave {uri} with the duplicate key {} in {}: replace the existing member, or delete it in \
+         the same update",
+        quoted(&key),
+        quoted(&path)
+    );
+    Err(fail("FODC0006", message))
 }
 
 /// Encodes a node as a document of its own, as a put of its text would. A JSON document must still be JSON after the

@@ -1,7 +1,7 @@
 //! Items of a result as text and kind, and atomic values as type and lexical form, which is how they travel between
 //! nodes.
 
-use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
+use phoenixmldb_xdm::atomic::{Atomic, AtomicType, json_number};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize::{Method, Parameters, auto, sequence};
 use phoenixmldb_xdm::{Function, Item, NodeKind, Sequence};
@@ -123,14 +123,21 @@ pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
     Ok(ResultItem { text, kind: ItemKind::of(item, parameters).name(), document: String::new() })
 }
 
+/// Stands for the type of a JSON number, which no query can name.
+pub const JSON_NUMBER: &str = "JSON number";
+
 /// Type and lexical form of an atomic value.
 #[must_use]
 pub fn value_to_wire(value: &Atomic) -> (String, String) {
-    (value.type_of().local_name().to_owned(), value.to_str().to_string())
+    let type_name = if value.as_json_number().is_some() { JSON_NUMBER } else { value.type_of().local_name() };
+    (type_name.to_owned(), value.to_str().to_string())
 }
 
 /// An atomic value from its type and lexical form. Error: the type is unknown, or has no such lexical form.
 pub fn value_from_wire(type_name: &str, lexical: &str) -> Result<Atomic> {
+    if type_name == JSON_NUMBER && json_number::is_valid(lexical) {
+        return Ok(Atomic::JsonNumber(lexical.into()));
+    }
     let name = if type_name.is_empty() { "string" } else { type_name.strip_prefix("xs:").unwrap_or(type_name) };
     let target = AtomicType::from_local_name(name)
         .ok_or_else(|| fail("XPST0051", format!("unknown atomic type {type_name}")))?;
@@ -149,6 +156,7 @@ mod tests {
             ("integer", "-1234567890123456789012345678901234567890123456789012345678901234567890"),
             ("decimal", "1234567890123456789012345678901234567890.1234567890123456789012345678901234567891"),
             ("double", "1.0E3"),
+            (JSON_NUMBER, "1.50"),
             ("string", "a b"),
             ("boolean", "true"),
             ("date", "2020-02-29"),

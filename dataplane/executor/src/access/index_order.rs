@@ -10,6 +10,7 @@
 //! The order comes from a declared index, or from a projection. Neither decides a result: only what the fragment itself finds in a document
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen.
 
+use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers};
 use crate::cache::projection::Projection;
 use crate::cache::sorted_column::rank;
 use crate::error::{Result, failed};
@@ -121,7 +122,7 @@ impl Chosen<'_> {
                 let Some(keys) = self.add(&name).map(|()| look(&name)).transpose()?.flatten() else { return Ok(false) };
                 seen.insert(name.clone(), keys.into_iter().map(|(rank, _)| rank).collect());
             }
-            if value.is_exact() && seen[&name].contains(&value) {
+            if is_one_value(&value) && seen[&name].contains(&value) {
                 texts.start = posting::behind_value(&key).map_err(failed)?;
                 postings = view.scan(Cf::Index, texts.clone());
             }
@@ -130,7 +131,7 @@ impl Chosen<'_> {
     }
 }
 
-fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
+pub(super) fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
     let (rank, name) = posting::read_key(key).map_err(failed)?;
     Ok((rank.ok_or_else(|| failed("a posting in the value range has no value"))?, name))
 }
@@ -141,7 +142,8 @@ fn nan_texts() -> [ValueRange; 2] {
 }
 
 /// The keys that a query finds in a tree. One that fails finds none here, and fails again when it runs over the chosen documents.
-fn keys(run: &ShardRun<'_>, order: &ValueOrder, runner: &mut Runner, tree: &Arc<Tree>) -> Result<Keys> {
+/// `None`: the rank of a key does not tell what it contributes to the result.
+fn keys(run: &ShardRun<'_>, order: &ValueOrder, runner: &mut Runner, tree: &Arc<Tree>) -> Result<Option<Keys>> {
     let found = run_over(runner, tree).unwrap_or_default();
     run.task.checkpoint()?;
     let mut keys = Vec::new();
@@ -154,9 +156,12 @@ fn keys(run: &ShardRun<'_>, order: &ValueOrder, runner: &mut Runner, tree: &Arc<
                 (values.into_iter().next().and_then(|values| values.into_iter().next()), items)
             }
         };
+        if value.as_ref().is_some_and(|value| !is_ranked(order, value)) {
+            return Ok(None);
+        }
         keys.extend(value.and_then(|value| rank(order.key_type, &value.to_str())).map(|rank| (rank, items)));
     }
-    Ok(keys)
+    Ok(Some(keys))
 }
 
 /// The documents that the fragment's ordering index leaves, in name order. `None` if it does not help.
@@ -175,6 +180,14 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
     let Some(values) = exceptions.pop() else { return Ok(None) };
     exceptions.extend(nan_texts().iter().filter(|_| order.nan_is_first).flat_map(ranges));
+    if order.key_type == KeyType::Text && !order.is_converted && order.wanted != WantedValues::Distinct {
+        if order.descending {
+            // A JSON `null` is indexed as the empty string, but comes first with `empty greatest`.
+            exceptions.extend(ranges(&ValueRange::Texts(Some(String::new()), Some(String::new()))));
+        } else if may_have_numbers(snapshot, &ranges)? {
+            return Ok(None);
+        }
+    }
     let items = if let WantedValues::First(items) = order.wanted { items as usize } else { 0 };
     let left = ORDERED_DOCUMENTS_MAX.saturating_add(items.saturating_mul(2));
     let mut chosen = Chosen { names: BTreeSet::new(), cost: &|_| 1, left };
@@ -192,7 +205,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         }
         let document = view.document(&version);
         let tree = document.tree(&run.request().container_name, document.open()?)?;
-        keys(run, order, &mut runner, &tree).map(Some)
+        keys(run, order, &mut runner, &tree)
     };
     let is_enough = if order.wanted == WantedValues::Distinct {
         chosen.add_distinct(snapshot, values, look)?
@@ -202,7 +215,15 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         } else {
             snapshot.scan(Cf::Index, values)
         };
-        chosen.add_first(order, postings.map(|pair| ranked(&pair.map_err(failed)?.0)), look)?
+        let mut last = None;
+        let postings = postings.map(|pair| ranked(&pair.map_err(failed)?.0));
+        let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
+        if !chosen.add_first(order, postings, look)? {
+            return Ok(None);
+        }
+        let Some(escaped) = escaped_before(order, last) else { return Ok(None) };
+        let escaped = escaped.iter().flat_map(ranges).flat_map(|range| snapshot.scan(Cf::Index, range));
+        chosen.add_all(escaped.map(|pair| posting::document_of(&pair?.0)).map(|name| name.map_err(failed)))?
     };
     Ok(is_enough.then(|| chosen.names.into_iter().collect()))
 }
@@ -242,7 +263,7 @@ pub(crate) fn by_projection_order(
     });
     let look = |name: &DocumentName| {
         let alone = projection.only(parts, [name])?;
-        alone.segments.first().map(|segment| keys(run, order, runner, &segment.tree)).transpose()
+        alone.segments.first().map_or(Ok(None), |segment| keys(run, order, runner, &segment.tree))
     };
     chosen.add_first(order, ranked, look)?.then(|| projection.only(parts, &chosen.names)).transpose()
 }

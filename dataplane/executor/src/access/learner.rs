@@ -94,6 +94,10 @@ struct Broadcast<'a>(Vec<&'a mut dyn EventSink>);
 type Sent = std::result::Result<(), SinkError>;
 
 impl EventSink for Broadcast<'_> {
+    fn start_json(&mut self) -> Sent {
+        self.0.iter_mut().try_for_each(|sink| sink.start_json())
+    }
+
     fn start_element(&mut self, name: &QName) -> Sent {
         self.0.iter_mut().try_for_each(|sink| sink.start_element(name))
     }

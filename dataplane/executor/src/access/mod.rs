@@ -13,6 +13,7 @@ pub(crate) mod cached_values;
 pub(crate) mod candidates;
 pub(crate) mod index_lookup;
 pub(crate) mod index_order;
+mod json_order;
 pub(crate) mod learner;
 pub(crate) mod path_summary;
 pub(crate) mod projection;

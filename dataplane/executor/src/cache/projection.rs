@@ -225,6 +225,7 @@ impl<'p> ProjectionBuilder<'p> {
     ) -> Result<(), TransportError> {
         let before = self.tree.rows();
         send(&mut Projecting::new(self.parts, &mut self.tree))?;
+        self.tree.end_json();
         self.end_document(name.as_str(), before);
         Ok(())
     }
@@ -247,6 +248,10 @@ impl<'p> ProjectionBuilder<'p> {
         self.tree.copy_rows(&segment.tree, first, segment.documents.ends[places.end - 1].1)?;
         for place in places {
             let last_row = segment.documents.ends[place].1 - first + before;
+            let first_row = segment.documents.first_row(place);
+            if segment.tree.is_json_row(first_row) {
+                self.tree.mark_json(first_row - first + before..last_row + 1);
+            }
             self.documents.push(segment.documents.name(place), last_row);
         }
         if self.tree.held_bytes() >= PROJECTION_SEGMENT_BYTES {

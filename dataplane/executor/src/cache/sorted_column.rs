@@ -23,6 +23,7 @@ struct ColumnKey {
     is_attribute: bool,
     owner: Option<QName>,
     key_type: KeyType,
+    is_converted: bool,
 }
 
 /// Rows of the segment's tree.
@@ -54,7 +55,9 @@ impl SortedColumn {
                 };
                 counts[owner] = counts[owner].saturating_add(1);
             }
-            match rank(key.key_type, tree.string_value(row)) {
+            // JSON numbers and `null` are not ordered by their text.
+            let is_unordered = key.key_type == KeyType::Text && !key.is_converted && tree.json_value(row).is_some();
+            match rank(key.key_type, tree.string_value(row)).filter(|_| !is_unordered) {
                 Some(rank) => ranked.push((rank, row)),
                 None => column.unranked.push(row),
             }
@@ -86,7 +89,7 @@ impl SortedColumns {
     /// `tree` is that of the segment.
     pub(crate) fn get(&self, tree: &Tree, order: &ValueOrder) -> Arc<SortedColumn> {
         let (name, is_attribute, owner) = (order.nodes.name.clone(), order.nodes.is_attribute, order.owner.clone());
-        let key = ColumnKey { name, is_attribute, owner, key_type: order.key_type };
+        let key = ColumnKey { name, is_attribute, owner, key_type: order.key_type, is_converted: order.is_converted };
         let mut kept = self.0.lock();
         if let Some((_, column)) = kept.iter().find(|(known, _)| *known == key) {
             return column.clone();

@@ -17,6 +17,7 @@ use crate::tuples::{last_member, run_over, tuple};
 use phoenixmldb_coordinator::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Atomic, Node, Sequence};
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
 use phoenixmldb_xquery::distribute::{Kinds, Reduction, Runner, SortKeys};
@@ -111,13 +112,14 @@ fn partial_groups<'p>(segments: impl Segments<'p>, sort_keys: usize) -> Result<V
 }
 
 fn distinct<'p>(segments: impl Segments<'p>) -> Result<Vec<Row<'p>>> {
-    let mut seen: HashSet<&'p str> = HashSet::new();
+    let mut seen: HashSet<(&'p str, Option<JsonValue>)> = HashSet::new();
     let mut rows = Vec::new();
     for segment in segments {
         let (segment, nodes) = segment?;
         let add = |row: u32| {
-            if seen.insert(segment.tree.string_value(row)) {
-                let value = atomize_node(&Node { tree: segment.tree.clone(), pre: row });
+            if seen.insert((segment.tree.string_value(row), segment.tree.json_value(row)))
+                && let Some(value) = atomize_node(&Node { tree: segment.tree.clone(), pre: row })
+            {
                 rows.push(Row { document: segment.document_of(row), keys: vec![vec![value]], items: 1 });
             }
         };

@@ -2,7 +2,7 @@
 
 use super::wire::{read_from_wire, read_to_wire, stored_from_wire, stored_to_wire};
 use crate::error::failed;
-use phoenixmldb_coordinator::items::{ResultItem, Style, value_from_wire, value_to_wire};
+use phoenixmldb_coordinator::items::{JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
 use phoenixmldb_coordinator::transport::{
     DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, SelectedDocument, TransportError, Tuple,
 };
@@ -18,13 +18,18 @@ use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 fn values_to_wire(values: &[Atomic]) -> Vec<AtomicValue> {
     let value = |value: &Atomic| {
         let (r#type, lexical) = value_to_wire(value);
-        AtomicValue { r#type, lexical }
+        // Earlier releases ignore the flag, and read the value as they read every JSON number.
+        let is_json_number = r#type == JSON_NUMBER;
+        let r#type = if is_json_number { AtomicType::Untyped.local_name().to_owned() } else { r#type };
+        AtomicValue { r#type, lexical, is_json_number }
     };
     values.iter().map(value).collect()
 }
 
 fn values_from_wire(values: &[AtomicValue]) -> Result<Vec<Atomic>, TransportError> {
-    let value = |value: &AtomicValue| value_from_wire(&value.r#type, &value.lexical);
+    let value = |value: &AtomicValue| {
+        value_from_wire(if value.is_json_number { JSON_NUMBER } else { value.r#type.as_str() }, &value.lexical)
+    };
     values.iter().map(value).collect::<phoenixmldb_xdm::error::Result<_>>().map_err(|error| failed(&error.message))
 }
 

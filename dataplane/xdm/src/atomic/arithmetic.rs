@@ -2,7 +2,7 @@
 
 use super::compare::to_float;
 use super::dates::MomentKind;
-use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NANOS};
+use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NANOS, json_number};
 use crate::error::{Error, Result, fail};
 
 /// An arithmetic operator.
@@ -38,10 +38,14 @@ fn by_zero() -> Box<Error> {
     fail("FOAR0001", "division by zero")
 }
 
-/// Applies an operator. Untyped operands become doubles. Errors: XPTY0004, FOAR0001, FOAR0002, FODT0001, FODT0002.
+/// Applies an operator. Untyped operands become doubles, JSON numbers their exact values.
+/// Errors: XPTY0004, FOAR0001, FOAR0002, FODT0001, FODT0002.
 pub fn apply(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomic> {
     if let (Atomic::Integer(a, _), Atomic::Integer(b, _)) = (a, b) {
         return integers(op, a, b);
+    }
+    if a.as_json_number().is_some() || b.as_json_number().is_some() {
+        return with_json_numbers(op, a, b, implicit_zone);
     }
     let number = |value: &Atomic| match value {
         Atomic::Untyped(_) => value.cast_as(AtomicType::Double, &|_| None).map(Some),
@@ -56,6 +60,20 @@ pub fn apply(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomi
     result.ok_or_else(|| fail("XPTY0004", format!("{} {} {} is not defined", a.type_of(), op.symbol(), b.type_of())))
 }
 
+/// Calculates exactly where that has a result. Otherwise, as after a division by zero, JSON numbers become doubles like
+/// other untyped values. They also do beside a float, which would round them further.
+fn with_json_numbers(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomic> {
+    let apply_as = |convert: fn(&str) -> Atomic| {
+        let operand = |value: &Atomic| value.as_json_number().map_or_else(|| value.clone(), |text| convert(text));
+        apply(op, &operand(a), &operand(b), implicit_zone)
+    };
+    let as_doubles = || apply_as(|text| Atomic::Untyped(text.into()));
+    if matches!(a, Atomic::Float(_)) || matches!(b, Atomic::Float(_)) {
+        return as_doubles();
+    }
+    apply_as(json_number::value).or_else(|_| as_doubles())
+}
+
 /// Unary minus. Error: XPTY0004.
 pub fn negate(a: &Atomic) -> Result<Atomic> {
     match a {
@@ -63,6 +81,7 @@ pub fn negate(a: &Atomic) -> Result<Atomic> {
         Atomic::Decimal(value) => Ok(Atomic::Decimal(value.negated())),
         Atomic::Double(value) => Ok(Atomic::Double(-value)),
         Atomic::Float(value) => Ok(Atomic::Float(-value)),
+        Atomic::JsonNumber(text) => negate(&json_number::value(text)),
         Atomic::Untyped(_) => negate(&a.cast_as(AtomicType::Double, &|_| None)?),
         other => Err(fail("XPTY0004", format!("unary plus and minus are not defined for {}", other.type_of()))),
     }

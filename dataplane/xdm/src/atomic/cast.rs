@@ -2,7 +2,7 @@
 
 use super::compare::to_float;
 use super::dates::{MomentKind, Unreadable};
-use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NotDecimal};
+use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NotDecimal, json_number};
 use crate::Str;
 use crate::error::{Error, Result, fail, quoted};
 use crate::limits::NUMBER_DIGITS_MAX;
@@ -17,6 +17,12 @@ impl Atomic {
     /// for abstract targets.
     pub fn cast_as(&self, target: AtomicType, namespaces: Prefixes<'_>) -> Result<Self> {
         use AtomicType as T;
+        if let Self::JsonNumber(text) = self {
+            return match target {
+                T::Numeric => Ok(json_number::value(text)),
+                _ => Self::Untyped(text.clone()).cast_as(target, namespaces),
+            };
+        }
         if self.type_of() == target {
             return Ok(self.clone());
         }

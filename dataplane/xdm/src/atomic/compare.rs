@@ -1,7 +1,7 @@
 //! Compares atomic values: value comparisons (`eq`), general comparisons (`=`), sorting and grouping (XQuery 3.1 §3.7,
 //! F&O 3.1 §14).
 
-use super::{Atomic, AtomicType, Decimal, MapKey, Moment};
+use super::{Atomic, AtomicType, Decimal, MapKey, Moment, json_number};
 use crate::Str;
 use crate::error::{Result, fail};
 use std::cmp::Ordering;
@@ -83,6 +83,11 @@ fn compare(a: &Atomic, b: &Atomic, how: &Comparison) -> Option<Compared> {
         (A::Untyped(a) | A::String(a, _) | A::AnyUri(a), A::Untyped(b) | A::String(b, _) | A::AnyUri(b)) => {
             ordered(how.text(a, b))
         }
+        (A::JsonNumber(a), A::JsonNumber(b)) => {
+            ordered(exact_order(&json_number::comparable(a), &json_number::comparable(b))?)
+        }
+        (A::JsonNumber(number), other) => compare(&json_operand(number, other)?, other, how),
+        (other, A::JsonNumber(number)) => compare(other, &json_operand(number, other)?, how),
         (A::Integer(a, _), A::Integer(b, _)) => ordered(a.cmp(b)),
         (A::Boolean(a), A::Boolean(b)) => ordered(a.cmp(b)),
         (A::DateTime(a, _), A::DateTime(b, _)) | (A::Date(a), A::Date(b)) | (A::Time(a), A::Time(b)) => {
@@ -102,6 +107,15 @@ fn compare(a: &Atomic, b: &Atomic, how: &Comparison) -> Option<Compared> {
         (A::QName(a), A::QName(b)) | (A::Notation(a), A::Notation(b)) => equal(a == b),
         (A::HexBinary(a), A::HexBinary(b)) | (A::Base64Binary(a), A::Base64Binary(b)) => ordered(a.cmp(b)),
         _ => numbers(a, b).map(|order| Compared { order, is_ordered: true }),
+    }
+}
+
+/// What a JSON number is compared as: its text beside a text, its value beside a number. `None` beside other values.
+fn json_operand(number: &Str, other: &Atomic) -> Option<Atomic> {
+    match other {
+        Atomic::Integer(..) | Atomic::Decimal(_) => Some(json_number::value(number)),
+        Atomic::Double(_) | Atomic::Float(_) => super::parse_double(number).map(Atomic::Double),
+        _ => other.as_text().map(|_| Atomic::string(number.clone())),
     }
 }
 
@@ -149,10 +163,12 @@ pub fn value_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Result
 /// §3.7.2).
 pub fn general_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Result<bool> {
     let cast = |value: &Atomic, other: &Atomic| -> Result<Option<Atomic>> {
-        if !matches!(value, Atomic::Untyped(_)) {
-            return Ok(None);
-        }
         let other = other.type_of();
+        match value {
+            Atomic::Untyped(_) => {}
+            Atomic::JsonNumber(_) if other != AtomicType::Untyped && !other.is_numeric() => {}
+            _ => return Ok(None),
+        }
         let target = match other.primitive() {
             AtomicType::Untyped | AtomicType::String | AtomicType::AnyUri => AtomicType::String,
             _ if other.is_numeric() => AtomicType::Double,
@@ -172,8 +188,23 @@ pub fn general_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Resu
 ///
 /// This is a total order, as sorting needs it. `lt` is not: it promotes each pair of numbers separately, so that two
 /// different decimals can both be equal to one double. Here numbers are ordered by their exact values. That agrees with
-/// `lt` for every pair, and only separates numbers that `lt` considers equal.
+/// `lt` for every pair, and only separates numbers that `lt` considers equal. The exception is a JSON number beside a
+/// text: it always comes first, because comparing the two as texts would contradict the order of the numbers.
 pub fn sort_compare(a: &Atomic, b: &Atomic, how: &Comparison) -> Result<Ordering> {
+    match (a, b) {
+        (Atomic::JsonNumber(_), Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_)) => {
+            return Ok(Ordering::Less);
+        }
+        (Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_), Atomic::JsonNumber(_)) => {
+            return Ok(Ordering::Greater);
+        }
+        (Atomic::JsonNumber(a), Atomic::JsonNumber(b)) => {
+            return sort_compare(&json_number::comparable(a), &json_number::comparable(b), how);
+        }
+        (Atomic::JsonNumber(a), _) => return sort_compare(&json_number::comparable(a), b, how),
+        (_, Atomic::JsonNumber(b)) => return sort_compare(a, &json_number::comparable(b), how),
+        _ => {}
+    }
     if let Some(order) = exact_order(a, b) {
         return Ok(order);
     }
@@ -238,7 +269,7 @@ pub fn deep_equal(a: &Atomic, b: &Atomic, how: &Comparison) -> bool {
 }
 
 /// A hash key for grouping. It follows [`deep_equal`] as far as hashing allows: exact and floating-point numbers are
-/// compared by their doubles.
+/// compared by their doubles. A JSON number has the key of its canonical text.
 #[must_use]
 pub fn grouping_key(a: &Atomic, how: &Comparison) -> MapKey {
     let instant = |number, m: &Moment| MapKey::Moment(number, m.instant(how.implicit_zone), true);
@@ -247,6 +278,7 @@ pub fn grouping_key(a: &Atomic, how: &Comparison) -> MapKey {
             Some(collation) => MapKey::Binary(Arc::from(collation.sort_key(text)), true),
             None => MapKey::Text(text.clone()),
         },
+        Atomic::JsonNumber(text) => grouping_key(&Atomic::string(json_number::canonical(text)), how),
         Atomic::Float(_) | Atomic::Double(_) | Atomic::Integer(..) | Atomic::Decimal(_) => {
             let value = a.to_double().unwrap_or(f64::NAN);
             let bits = if value == 0.0 {

@@ -10,7 +10,9 @@ impl Atomic {
     #[must_use]
     pub fn to_str(&self) -> Str {
         let text = match self {
-            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => return text.clone(),
+            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
+                return text.clone();
+            }
             Self::Boolean(value) => value.to_string(),
             Self::Integer(value, _) => value.to_string(),
             Self::Decimal(value) => value.to_string(),
@@ -40,7 +42,9 @@ impl Atomic {
     /// Appends the text of the value to `out`. Avoids an allocation for most types.
     pub fn write_to(&self, out: &mut String) {
         match self {
-            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => out.push_str(text),
+            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
+                out.push_str(text)
+            }
             Self::Integer(value, _) => write!(out, "{value}").expect("writing to memory does not fail"),
             Self::Decimal(value) => write!(out, "{value}").expect("writing to memory does not fail"),
             other => out.push_str(&other.to_str()),

@@ -32,7 +32,9 @@ impl Atomic {
     pub fn map_key(&self) -> MapKey {
         let moment = |number, m: &Moment| MapKey::Moment(number, m.instant(0), m.zone.is_some());
         match self {
-            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => MapKey::Text(text.clone()),
+            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
+                MapKey::Text(text.clone())
+            }
             Self::Boolean(value) => MapKey::Boolean(*value),
             Self::Integer(value, _) => MapKey::Exact(Decimal::from(value)),
             Self::Decimal(value) => MapKey::Exact(value.clone()),

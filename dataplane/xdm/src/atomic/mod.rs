@@ -5,6 +5,7 @@
 //!  format.rs  values to strings                        key.rs     keys of maps
 //!  moment.rs  dates, times and durations as data       dates.rs   reads them and calculates with them
 //!  cast.rs    casting                                  compare.rs, arithmetic.rs  operators
+//!  json_number.rs  numbers of JSON documents
 //! ```
 
 pub mod arithmetic;
@@ -16,6 +17,7 @@ mod division;
 mod floating;
 mod format;
 mod integer;
+pub mod json_number;
 mod key;
 mod moment;
 #[cfg(test)]
@@ -42,6 +44,8 @@ use std::sync::Arc;
 pub enum Atomic {
     /// `xs:untypedAtomic`
     Untyped(Str),
+    /// An `xs:untypedAtomic` that is a number of a JSON document, as written there. See [`json_number`].
+    JsonNumber(Str),
     /// `xs:string` and what derives from it.
     String(Str, AtomicType),
     /// `xs:anyURI`
@@ -110,7 +114,7 @@ impl Atomic {
     #[must_use]
     pub fn type_of(&self) -> AtomicType {
         match self {
-            Self::Untyped(_) => AtomicType::Untyped,
+            Self::Untyped(_) | Self::JsonNumber(_) => AtomicType::Untyped,
             Self::String(_, annotation) | Self::Integer(_, annotation) | Self::DateTime(_, annotation) => *annotation,
             Self::AnyUri(_) => AtomicType::AnyUri,
             Self::Boolean(_) => AtomicType::Boolean,
@@ -138,7 +142,16 @@ impl Atomic {
     #[must_use]
     pub fn as_text(&self) -> Option<&Str> {
         match self {
-            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => Some(text),
+            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The text of a JSON number; `None` for other values.
+    #[must_use]
+    pub fn as_json_number(&self) -> Option<&Str> {
+        match self {
+            Self::JsonNumber(text) => Some(text),
             _ => None,
         }
     }
@@ -147,7 +160,9 @@ impl Atomic {
     pub fn effective_boolean_value(&self) -> Result<bool> {
         match self {
             Self::Boolean(value) => Ok(*value),
-            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => Ok(!text.is_empty()),
+            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
+                Ok(!text.is_empty())
+            }
             Self::Integer(value, _) => Ok(!value.is_zero()),
             Self::Decimal(value) => Ok(!value.is_zero()),
             Self::Double(value) => Ok(!value.is_nan() && *value != 0.0),

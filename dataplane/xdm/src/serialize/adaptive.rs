@@ -115,7 +115,9 @@ impl Writer<'_> {
     fn atomic(&self, out: &mut String, value: &Atomic) -> Result<()> {
         match value {
             Atomic::Boolean(value) => out.push_str(if *value { "true()" } else { "false()" }),
-            Atomic::Untyped(text) | Atomic::String(text, _) | Atomic::AnyUri(text) => self.quoted(out, text)?,
+            Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::String(text, _) | Atomic::AnyUri(text) => {
+                self.quoted(out, text)?
+            }
             Atomic::Integer(..) | Atomic::Decimal(_) => self.budget.write_text(value, out)?,
             Atomic::Double(value) => out.push_str(&double(*value)),
             Atomic::QName(name) | Atomic::Notation(name) => {

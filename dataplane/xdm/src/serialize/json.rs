@@ -7,10 +7,12 @@ use crate::atomic::Atomic;
 use crate::error::{Result, fail, quoted};
 use crate::function::Function;
 use crate::item::Item;
+use crate::json::to_json;
 use crate::limits::INDENTED_LEVELS_MAX;
 use crate::sequence::Sequence;
 use crate::tree::NodeKind;
 use hashbrown::HashSet;
+use json_event_parser::{JsonEvent, SliceJsonParser};
 
 /// Parts of a nested value that still have to be written. A stack of them replaces recursion.
 enum Todo {
@@ -95,6 +97,11 @@ impl Writer<'_> {
     }
 
     fn item(&mut self, item: &Item, depth: usize) -> Result<()> {
+        if self.parameters.json_node_output_method.is_none()
+            && let Some(json) = item.as_node().and_then(to_json)
+        {
+            return self.stored(&json, depth);
+        }
         match item {
             Item::Function(Function::Array(array)) => {
                 self.out.push('[');
@@ -123,6 +130,7 @@ impl Writer<'_> {
                 return Err(fail("SERE0021", "a function item cannot be serialized as JSON"));
             }
             Item::Atomic(Atomic::Boolean(value)) => self.out.push_str(if *value { "true" } else { "false" }),
+            Item::Atomic(Atomic::JsonNumber(digits)) => self.out.push_str(digits),
             Item::Atomic(value) if value.type_of().is_numeric() => {
                 let is_finite = match value {
                     Atomic::Double(value) => value.is_finite(),
@@ -141,11 +149,51 @@ impl Writer<'_> {
                 self.string(node.string_value())?;
             }
             Item::Node(node) => {
-                let method = self.parameters.json_node_output_method;
+                let method = self.parameters.json_node_output_method.unwrap_or(Method::Xml);
                 let method = if matches!(method, Method::Json | Method::Adaptive) { Method::Xml } else { method };
                 let inner = Parameters { method, omit_declaration: true, ..Parameters::default() };
                 self.string(&super::sequence_within(&Sequence::from(node.clone()), &inner, self.budget)?)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Writes the JSON of a stored value with the indentation and the escapes that the parameters ask for.
+    fn stored(&mut self, json: &str, mut depth: usize) -> Result<()> {
+        let mut is_first = true;
+        // Neither the outermost value nor that of a member begins a line.
+        let mut continues_line = true;
+        for event in SliceJsonParser::new(json.as_bytes()) {
+            let event = event.map_err(|error| fail("SERE0021", error.to_string()))?;
+            if matches!(event, JsonEvent::EndObject | JsonEvent::EndArray) {
+                depth -= 1;
+                if !is_first {
+                    self.line(depth);
+                }
+            } else if !continues_line {
+                if !is_first {
+                    self.out.push(',');
+                }
+                self.line(depth);
+            }
+            is_first = matches!(event, JsonEvent::StartObject | JsonEvent::StartArray);
+            continues_line = matches!(event, JsonEvent::ObjectKey(_));
+            depth += usize::from(is_first);
+            match event {
+                JsonEvent::StartObject => self.out.push('{'),
+                JsonEvent::StartArray => self.out.push('['),
+                JsonEvent::EndObject => self.out.push('}'),
+                JsonEvent::EndArray => self.out.push(']'),
+                JsonEvent::ObjectKey(key) => {
+                    self.string(&key)?;
+                    self.out.push(':');
+                }
+                JsonEvent::String(text) => self.string(&text)?,
+                JsonEvent::Number(digits) => self.out.push_str(&digits),
+                JsonEvent::Boolean(value) => self.out.push_str(if value { "true" } else { "false" }),
+                JsonEvent::Null => self.out.push_str("null"),
+            }
+            self.growth.note(&self.out)?;
         }
         Ok(())
     }

@@ -25,6 +25,8 @@ pub use parameters::{Method, Parameters};
 use crate::error::{Error, Result, fail};
 use crate::function::Function;
 use crate::item::Item;
+use crate::json_escapes::with_escapes;
+use crate::names::find_non_xml_char;
 use crate::node::Node;
 use crate::sequence::Sequence;
 use crate::tree::NodeKind;
@@ -72,9 +74,31 @@ fn written(sequence: &Sequence, parameters: &Parameters, budget: &QueryBudget) -
             Ok(out)
         }
         Method::Xml | Method::Html | Method::Xhtml => {
-            markup::write(&normalized(sequence, parameters, budget)?, parameters, budget)
+            let mut pieces = normalized(sequence, parameters, budget)?;
+            for piece in &mut pieces {
+                if let Piece::Node(node) = piece {
+                    *node = with_escapes(node).into_owned();
+                }
+            }
+            let text = markup::write(&pieces, parameters, budget)?;
+            // Hosts write each item of a result separately, and a string by itself is not markup.
+            if pieces.iter().any(|piece| matches!(piece, Piece::Node(_))) {
+                check_characters(&text)?;
+            }
+            Ok(text)
         }
     }
+}
+
+/// Checks that markup has only characters that XML allows; strings from JSON may have others. Error: SERE0006.
+pub fn check_characters(markup: &str) -> Result<()> {
+    let Some(found) = find_non_xml_char(markup) else { return Ok(()) };
+    let message = format!(
+        "the character U+{:04X} is not allowed in XML: use the json or text output method, or remove it with \
+         replace($text, '\\p{{C}}', '')",
+        u32::from(found)
+    );
+    Err(fail("SERE0006", message))
 }
 
 /// Bytes of text that are written before the budget is charged: a thousandth of the memory that a query may hold.

@@ -58,7 +58,8 @@ pub struct Parameters {
     pub normalization_form: Option<String>,
     pub character_map: HashMap<char, Str>,
     pub allow_duplicate_names: bool,
-    pub json_node_output_method: Method,
+    /// `None`: nodes of JSON documents are written as JSON, and other nodes as XML.
+    pub json_node_output_method: Option<Method>,
     /// Not a standard parameter, and no query can set it: the host writes each item with [`super::auto::item`].
     pub is_auto: bool,
 }
@@ -86,7 +87,7 @@ impl Default for Parameters {
             normalization_form: None,
             character_map: HashMap::new(),
             allow_duplicate_names: false,
-            json_node_output_method: Method::Xml,
+            json_node_output_method: None,
             is_auto: false,
         }
     }
@@ -152,7 +153,7 @@ impl Parameters {
             "byte-order-mark" => self.byte_order_mark = truth()?,
             "normalization-form" => self.normalization_form = Some(trimmed.to_owned()).filter(|form| form != "none"),
             "allow-duplicate-names" => self.allow_duplicate_names = truth()?,
-            "json-node-output-method" => self.json_node_output_method = method(trimmed)?,
+            "json-node-output-method" => self.json_node_output_method = Some(method(trimmed)?),
             // The engine reads parameter documents, because that takes a resolver.
             "parameter-document" | "use-character-maps" => {}
             other => return Err(fail("SEPM0017", format!("unknown serialization parameter {other}"))),

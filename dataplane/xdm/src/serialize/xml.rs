@@ -5,6 +5,7 @@
 
 use crate::Doctype;
 use crate::events::{EventSink, SinkError};
+use crate::json_escapes::with_escapes;
 use crate::names::QName;
 use crate::node::Node;
 use crate::tree::{NodeKind, Tree};
@@ -173,7 +174,8 @@ pub fn document_to_xml(document: &Node) -> String {
 
 fn written(node: &Node, doctype: Option<&Doctype>) -> String {
     let mut writer = XmlWriter::default();
-    let sent = doctype.map_or(Ok(()), |doctype| writer.doctype(doctype)).and_then(|()| node.send(&mut writer));
+    let sent =
+        doctype.map_or(Ok(()), |doctype| writer.doctype(doctype)).and_then(|()| with_escapes(node).send(&mut writer));
     sent.expect("writing to memory does not fail");
     writer.into_text()
 }

@@ -9,6 +9,7 @@ use super::{Content, json_type, stays_id};
 use crate::builder::text_tree;
 use crate::error::{Result, fail};
 use crate::events::{EventSink, SinkError};
+use crate::json_escapes::without_escapes;
 use crate::limits::{XML_ATTRIBUTES_MAX, XML_NAMESPACES_MAX};
 use crate::names::QName;
 use crate::tree::{NodeKind, Tree};
@@ -62,7 +63,7 @@ pub(super) fn build(changes: &TreeChanges<'_>, root: u32, inherit: bool) -> Resu
     if root == 0 {
         pass.out.keep_doctype(tree);
     }
-    Ok(pass.out.finish())
+    without_escapes(pass.out.finish()).map_err(|error| fail("XQDY0901", error.to_string()))
 }
 
 impl<'a> Pass<'a> {

@@ -10,6 +10,7 @@ use crate::fulltext::{NeededWord, Search, needed_words, plain};
 use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS_MAX};
 use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare::Op;
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, ValueRange};
 
@@ -62,9 +63,15 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
     let mut ranges: Vec<ValueRange> = Vec::new();
     for item in values.iter().flat_map(Sequence::iter) {
         let value = match item {
-            Item::Atomic(value) => value,
+            Item::Atomic(value) => Some(value),
             Item::Node(node) => atomize_node(&node),
             Item::Function(_) => return None,
+        };
+        let value = match value {
+            Some(value) => value,
+            // A JSON `null` equals nothing, but it is a prefix of every string.
+            None if matches!(test.relation, Relation::StartsWith | Relation::Key) => return None,
+            None => continue,
         };
         *room_bytes =
             room_bytes.checked_sub(size_of::<ValueRange>() + 2 * value.as_text().map_or(0, |text| text.len()))?;
@@ -98,7 +105,17 @@ fn hull(one: &ValueRange, other: &ValueRange) -> Option<ValueRange> {
 /// The values `v` of a node for which `v op value` may hold.
 fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)> {
     let is_general = matches!(test.relation, Relation::General(_));
+    let is_comparison = matches!(test.relation, Relation::General(_) | Relation::Value(_));
     match (test.conversion, value) {
+        (Conversion::Cast(target), Atomic::JsonNumber(text)) if is_comparison && target.is_numeric() => {
+            typed_range(op, &json_number::value(text))
+        }
+        // The node is compared as a number if it is a JSON number too, and otherwise as a text. A text that is equal
+        // has the same number, but the two orders have nothing in common.
+        (Conversion::Node | Conversion::Untyped, Atomic::JsonNumber(text)) if is_comparison => {
+            typed_range(op, &json_number::value(text)).filter(|_| op == Op::Eq && test.by_codepoints)
+        }
+        (_, Atomic::JsonNumber(text)) => range(test, op, &Atomic::Untyped(text.clone())),
         // A general comparison converts an untyped operand to the type of the other one.
         (Conversion::Cast(target), Atomic::Untyped(_)) if is_general => {
             let target = if target.is_numeric() { AtomicType::Double } else { target };

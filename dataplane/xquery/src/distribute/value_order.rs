@@ -84,6 +84,8 @@ pub struct ValueOrder {
     pub owner: Option<QName>,
     /// What the values are compared as.
     pub key_type: KeyType,
+    /// The query converts the values itself. Otherwise JSON numbers are ordered as numbers, and `null` has no value.
+    pub is_converted: bool,
     /// Which of them count.
     pub wanted: WantedValues,
     /// The largest values come first.
@@ -314,6 +316,7 @@ fn order(owners: &Owners, key: &Key, untyped: KeyType) -> Option<ValueOrder> {
         nodes: Condition::new(nodes, key_type.compared_as(), vec![values])?,
         owner,
         key_type,
+        is_converted: key.key_type.is_some(),
         wanted: WantedValues::Extreme,
         descending: false,
         missing_is_first: false,

@@ -330,7 +330,7 @@ impl Evaluator {
         match name {
             Naming::Fixed(name) => Ok(name.local.clone()),
             Naming::Computed(plan) => match self.single_atomic(plan, env, what)? {
-                Atomic::Untyped(text) | Atomic::String(text, _) => {
+                Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::String(text, _) => {
                     let text = collapse(&text);
                     if is_ncname(&text) {
                         Ok(Str::from(text))
@@ -347,7 +347,7 @@ impl Evaluator {
     fn qname(&mut self, plan: &Plan, default: &str, context: &StaticContext, env: &mut Env) -> Result<QName> {
         let text = match self.single_atomic(plan, env, "the name of a constructor")? {
             Atomic::QName(name) => return Ok(QName::clone(&name)),
-            Atomic::Untyped(text) | Atomic::String(text, _) => collapse(&text),
+            Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::String(text, _) => collapse(&text),
             other => {
                 return Err(fail(
                     "XPTY0004",

@@ -8,7 +8,7 @@ use phoenixmldb_xdm::atomic::parse_number;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
-use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, NodeKind, Sequence};
+use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, NodeKind, Sequence, Str};
 use std::sync::Arc;
 
 impl Evaluator {
@@ -30,7 +30,8 @@ impl Evaluator {
         context: &Arc<StaticContext>,
         env: &mut Env,
     ) -> Result<Sequence> {
-        match self.optional_atomic(operand, env)? {
+        let value = if optional { self.optional_atomic(operand, env)? } else { self.required_atomic(operand, env)? };
+        match value {
             Some(value) => Ok(Sequence::from(value.cast_as(target, &|prefix| context.namespace(prefix))?)),
             None if optional => Ok(Sequence::Empty),
             None => Err(fail("XPTY0004", format!("the empty sequence cannot be cast to {target}"))),
@@ -38,12 +39,17 @@ impl Evaluator {
     }
 }
 
+/// What stands in for a JSON `null` where the empty sequence would be a type error: its string value.
+pub(super) fn required_null() -> Atomic {
+    Atomic::Untyped(Str::default())
+}
+
 /// Casts to a list type. Errors: XPTY0004, FORG0001.
 pub(super) fn cast_list(value: &Sequence, item: AtomicType, optional: bool) -> Result<Sequence> {
     let values = value.atomize()?;
     let text = match &values[..] {
         [] if optional => return Ok(Sequence::Empty),
-        [Atomic::Untyped(text) | Atomic::String(text, _)] => text.clone(),
+        [Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::String(text, _)] => text.clone(),
         _ => return Err(fail("XPTY0004", "a cast to a list type requires a single string")),
     };
     let mut items = Vec::new();
@@ -72,7 +78,12 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
         {
             return Ok(Sequence::from(number));
         }
-        let converted = convert_atomic(atomize_node(node), *target, wanted);
+        let value = match atomize_node(node) {
+            Some(value) => value,
+            None if wanted.occurrence.accepts(0) => return Ok(Sequence::Empty),
+            None => required_null(),
+        };
+        let converted = convert_atomic(value, *target, wanted);
         return Ok(Sequence::from(converted.map_err(|error| error.about(item))?));
     }
     match &wanted.item {
@@ -117,10 +128,10 @@ fn convert_atomic(atomic: Atomic, target: AtomicType, wanted: &SequenceType) -> 
     }
     let promoted = match (&atomic, target) {
         (Atomic::Untyped(_), AtomicType::Numeric) => Some(AtomicType::Double),
-        (Atomic::Untyped(_), AtomicType::QName | AtomicType::Notation) => {
+        (Atomic::Untyped(_) | Atomic::JsonNumber(_), AtomicType::QName | AtomicType::Notation) => {
             return Err(fail("XPTY0117", format!("an untyped value cannot be converted to {target}")));
         }
-        (Atomic::Untyped(_), target) => Some(target),
+        (Atomic::Untyped(_) | Atomic::JsonNumber(_), target) => Some(target),
         (Atomic::Integer(..) | Atomic::Decimal(_), AtomicType::Float | AtomicType::Double)
         | (Atomic::Float(_), AtomicType::Double)
         | (Atomic::AnyUri(_), AtomicType::String) => Some(target),

@@ -390,7 +390,9 @@ impl Evaluator {
 
     /// Evaluates a sort key. Untyped values become strings. Error: XPTY0004 for several values.
     fn sort_key(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Atomic>> {
-        if let Some(node) = self.only_node(plan, env) {
+        if let Some(node) = self.only_node(plan, env)
+            && node.tree.json_value(node.pre).is_none()
+        {
             return Ok(Some(Atomic::string(self.text_of(&node))));
         }
         Ok(match self.optional_atomic(plan, env)? {

@@ -69,6 +69,9 @@ impl Evaluator {
             return None;
         }
         let keys = summary.rows(path);
+        if tree.has_json() && !keys.iter().all(|row| tree.is_identified_by_text(*row)) {
+            return None;
+        }
         let links = summary.links(from, &[path]);
         let mut owners = Vec::new();
         if keys.len() != rows.len() || (0..rows.len()).any(|item| links.below(item).len() != 1) {
@@ -97,6 +100,9 @@ impl Evaluator {
             None => Matches::Places(Vec::new()),
         };
         if let Some(node) = self.only_node(&join.probe, env) {
+            if !node.tree.is_identified_by_text(node.pre) {
+                return None;
+            }
             if let Some((id, place)) = node.place
                 && Arc::ptr_eq(node.tree, &keys.tree)
                 && let Some(values) = self.probe_values(id, keys, join)

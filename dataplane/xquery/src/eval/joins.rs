@@ -18,6 +18,7 @@ use super::join_index::{KeptKeys, Probes};
 use crate::compile::plan::Join;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, AtomicType, Limit, Sequence, Str, size};
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub(crate) struct Table {
     keys: Vec<(u32, Atomic)>,
     class: Class,
     index: Index,
+    /// Beside an index of texts: places of the items with JSON numbers, by their canonical spelling.
+    json_numbers: HashMap<Str, Vec<u32>>,
     /// Whether every item has at most one key.
     is_single: bool,
 }
@@ -134,9 +137,15 @@ fn untyped_double(value: &Atomic) -> Option<Atomic> {
     value.cast_as(AtomicType::Double, &|_| None).ok()
 }
 
+/// The double by which an untyped value is ordered among numbers; `None` if rounding could change a comparison.
+fn ordered_double(value: &Atomic) -> Option<f64> {
+    let is_exact = value.as_json_number().is_none_or(|text| json_number::compares_as_double(text));
+    exact_double(&untyped_double(value)?).filter(|_| is_exact)
+}
+
 fn class_of(value: &Atomic) -> Option<Class> {
     match value {
-        Atomic::Untyped(_) => Some(Class::Untyped),
+        Atomic::Untyped(_) | Atomic::JsonNumber(_) => Some(Class::Untyped),
         Atomic::String(..) | Atomic::AnyUri(_) => Some(Class::Text),
         // Floats are excluded: they are compared with decimals as floats, which doubles cannot reproduce.
         Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_) => Some(Class::Number),
@@ -188,7 +197,7 @@ impl Table {
             for (place, key) in &keys {
                 let double = match class {
                     Class::Number => exact_double(key)?,
-                    Class::Untyped if join.general => exact_double(&untyped_double(key)?)?,
+                    Class::Untyped if join.general => ordered_double(key)?,
                     Class::Untyped | Class::Text => return None,
                 };
                 if !double.is_nan() {
@@ -209,7 +218,13 @@ impl Table {
                 }
             }
         };
-        Some(Self { keys, class, index, is_single })
+        let mut json_numbers: HashMap<Str, Vec<u32>> = HashMap::new();
+        for (place, key) in keys.iter().filter(|_| join.op == compare::Op::Eq) {
+            if let Some(text) = key.as_json_number() {
+                json_numbers.entry(json_number::canonical(text)).or_default().push(*place);
+            }
+        }
+        Some(Self { keys, class, index, json_numbers, is_single })
     }
 
     /// The items that match one of the probes; `None` when they have to be compared one by one.
@@ -227,17 +242,20 @@ impl Table {
                 (Index::Text(index) | Index::Both(index, _), Class::Untyped | Class::Text) => {
                     let text = probe.as_text()?;
                     places.extend(index.get(text).into_iter().flatten());
+                    if probe.as_json_number().is_some() {
+                        places.extend(self.json_numbers.get(&json_number::canonical(text)).into_iter().flatten());
+                    }
                 }
                 (Index::Both(_, Some(index)), Class::Number) | (Index::Number(index), Class::Number) => {
                     self.compared(index, probe, join, how, &mut places)?;
                 }
                 (Index::Number(index), Class::Untyped) if join.general => {
-                    self.compared(index, &untyped_double(probe)?, join, how, &mut places)?;
+                    self.compared(index, &probe.cast_as(AtomicType::Numeric, &|_| None).ok()?, join, how, &mut places)?;
                 }
                 _ => return None,
             }
         }
-        if probes.len() > 1 || !self.is_single {
+        if probes.len() > 1 || !self.is_single || !self.json_numbers.is_empty() {
             places.sort_unstable();
             places.dedup();
         }
@@ -268,7 +286,7 @@ impl Table {
         for probe in probes {
             let double = match (class_of(probe)?, self.class) {
                 (Class::Number, _) => exact_double(probe)?,
-                (Class::Untyped, Class::Number) if join.general => exact_double(&untyped_double(probe)?)?,
+                (Class::Untyped, Class::Number) if join.general => ordered_double(probe)?,
                 _ => return None,
             };
             if double.is_nan() {
@@ -372,6 +390,7 @@ impl Evaluator {
         // Looks the text of a single node up without copying it.
         if let Index::Text(index) | Index::Both(index, _) = &table.index
             && let Some(node) = self.only_node(&join.probe, env)
+            && node.tree.json_value(node.pre).is_none()
         {
             let places = index.get(self.text_of(&node)).cloned().unwrap_or_default();
             self.charge(places.len() + 1)?;

@@ -17,7 +17,7 @@ enum Form {
 /// `None`: equality with this value cannot be decided by hashing.
 fn forms(value: &Atomic) -> Option<impl Iterator<Item = Form>> {
     let (text, number) = match value {
-        Atomic::Untyped(text) => (Some(text.clone()), parse_double(text)),
+        Atomic::Untyped(text) | Atomic::JsonNumber(text) => (Some(text.clone()), parse_double(text)),
         Atomic::String(text, _) | Atomic::AnyUri(text) => (Some(text.clone()), None),
         Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_) => (None, Some(value.to_double()?)),
         _ => return None,

@@ -52,7 +52,7 @@ impl Evaluator {
 pub(super) fn array_member(array: &Array, key: &Atomic) -> Result<Sequence> {
     let position = match key {
         Atomic::Integer(position, _) => position.to_i64(),
-        Atomic::Untyped(text) => text.trim().parse().ok(),
+        Atomic::Untyped(text) | Atomic::JsonNumber(text) => text.trim().parse().ok(),
         other => {
             return Err(fail("XPTY0004", format!("an array lookup requires an integer key, not {}", other.type_of())));
         }

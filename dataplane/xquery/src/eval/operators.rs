@@ -2,12 +2,14 @@
 
 use super::Evaluator;
 use super::context::Env;
+use super::convert::required_null;
+use super::text_sets::TextSet;
 use crate::compile::plan::{NodeOp, Op, Plan, SharedCollation};
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::{Integer, arithmetic};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, Sequence, Str, size};
-use std::collections::HashSet;
+use phoenixmldb_xdm::item::atomize_node;
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, Sequence, size};
 
 /// Number of values from which on the sides of a comparison are compared with a hash set instead of pair by pair.
 const HASHED_FROM: usize = 8;
@@ -163,7 +165,7 @@ impl Evaluator {
         {
             let values = short.atomize()?;
             if values.iter().all(|value| value.as_text().is_some()) {
-                return Ok(values.iter().filter_map(Atomic::as_text).any(|text| texts.contains(text)));
+                return Ok(values.iter().any(|value| texts.has_value(value)));
             }
         }
         for side in [left, right] {
@@ -173,14 +175,15 @@ impl Evaluator {
         }
         let left = left.atomize()?;
         let right = right.atomize()?;
-        if left.len() >= HASHED_FROM && right.len() >= HASHED_FROM && op == compare::Op::Eq && how.collation.is_none() {
-            let texts = |values: &[Atomic]| -> Option<HashSet<Str>> {
-                values.iter().map(|value| value.as_text().cloned()).collect()
-            };
-            if let (Some(known), true) = (texts(&left), right.iter().all(|value| value.as_text().is_some())) {
-                self.charge(right.len())?;
-                return Ok(right.iter().filter_map(Atomic::as_text).any(|text| known.contains(text)));
-            }
+        if left.len() >= HASHED_FROM
+            && right.len() >= HASHED_FROM
+            && op == compare::Op::Eq
+            && how.collation.is_none()
+            && right.iter().all(|value| value.as_text().is_some())
+            && let Some(known) = TextSet::of(&left)
+        {
+            self.charge(right.len())?;
+            return Ok(right.iter().any(|value| known.has_value(value)));
         }
         for a in &left {
             self.charge(right.len())?;
@@ -211,7 +214,12 @@ impl Evaluator {
             self.charge_number(&value)?;
             return Ok(Some(value));
         }
-        match self.eval(plan, env)? {
+        let value = self.eval(plan, env)?;
+        self.at_most_one(value)
+    }
+
+    fn at_most_one(&mut self, value: Sequence) -> Result<Option<Atomic>> {
+        match value {
             Sequence::Empty => Ok(None),
             Sequence::One(Item::Atomic(value)) => {
                 self.charge_number(&value)?;
@@ -232,8 +240,17 @@ impl Evaluator {
 
     /// The value of an operand that has exactly one. Error: XPTY0004.
     pub(super) fn single_atomic(&mut self, plan: &Plan, env: &mut Env, what: &str) -> Result<Atomic> {
-        let value = self.optional_atomic(plan, env)?;
+        let value = self.required_atomic(plan, env)?;
         value.ok_or_else(|| fail("XPTY0004", format!("{what} must not be empty")))
+    }
+
+    /// As [`Self::optional_atomic`] for an operand that must not be empty, where a JSON `null` counts as its text.
+    pub(super) fn required_atomic(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Atomic>> {
+        let value = self.eval(plan, env)?;
+        if let Sequence::One(Item::Node(node)) = &value {
+            return Ok(Some(atomize_node(node).unwrap_or_else(required_null)));
+        }
+        self.at_most_one(value)
     }
 
     pub(super) fn value_compare(
@@ -272,7 +289,7 @@ impl Evaluator {
     fn optional_integer(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Integer>> {
         let Some(value) = self.optional_atomic(plan, env)? else { return Ok(None) };
         let value = match value {
-            Atomic::Untyped(_) => value.cast_as(AtomicType::Integer, &|_| None)?,
+            Atomic::Untyped(_) | Atomic::JsonNumber(_) => value.cast_as(AtomicType::Integer, &|_| None)?,
             other => other,
         };
         match value {

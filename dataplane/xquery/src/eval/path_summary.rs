@@ -10,6 +10,7 @@ use super::Evaluator;
 use super::context::Env;
 use super::path::{Run, bind, in_document_order, is_condition, passes, place_of, runs};
 use crate::compile::plan::{Op, Plan, Predicate, Route, Step, StepTest};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::path_summary::{PathId, Summary};
@@ -59,6 +60,8 @@ pub(crate) struct RouteState {
     built_bytes: u64,
     /// Serial number of the tree whose values were last indexed for a lookup, and the bytes taken for the index.
     mapped: Option<(u64, u64)>,
+    /// The tree and paths that were last checked for a lookup, and whether their texts identify their values.
+    identified: Option<(u64, Vec<PathId>, bool)>,
     /// The states for other paths of the tree that the route was followed from.
     others: Vec<RouteState>,
 }
@@ -569,11 +572,25 @@ impl Evaluator {
     ) -> Option<Vec<u32>> {
         let summary = self.summary(tree)?;
         let values = self.eval(value, env).ok()?.atomize().ok()?;
-        let is_text = |value: &Atomic| matches!(value, Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_));
+        let is_text = |value: &Atomic| {
+            matches!(value, Atomic::Untyped(_) | Atomic::JsonNumber(_) | Atomic::String(..) | Atomic::AnyUri(_))
+        };
         if !values.iter().all(is_text) || matches!(condition.op, Op::ValueCompare(..)) && values.len() > 1 {
             return None;
         }
         self.charge(1).ok()?;
+        // A JSON number equals other spellings of itself, and `null` does not equal the empty string.
+        let is_ambiguous =
+            |value: &Atomic| value.as_json_number().is_some() || value.as_text().is_some_and(|text| text.is_empty());
+        if tree.has_json() && values.iter().any(is_ambiguous) {
+            let is_canonical =
+                values.iter().filter_map(Atomic::as_json_number).all(|text| json_number::is_canonical(text));
+            if !is_canonical
+                || !self.are_identified_by_text(route.id, tree, summary, targets(summary, tree, paths, &route.steps))
+            {
+                return None;
+            }
+        }
         let mut found = Vec::new();
         if rows.len() < MAPPED_FROM {
             for &row in rows {
@@ -600,6 +617,19 @@ impl Evaluator {
         found.sort_unstable();
         found.dedup();
         Some(found)
+    }
+
+    /// Whether [`Tree::is_identified_by_text`] holds for all rows on these paths.
+    fn are_identified_by_text(&mut self, id: usize, tree: &Tree, summary: &Summary, paths: Vec<PathId>) -> bool {
+        if let Some((serial, known, holds)) = &self.routes[id].identified
+            && *serial == tree.serial()
+            && *known == paths
+        {
+            return *holds;
+        }
+        let holds = paths.iter().all(|path| summary.rows(*path).iter().all(|row| tree.is_identified_by_text(*row)));
+        self.routes[id].identified = Some((tree.serial(), paths, holds));
+        holds
     }
 
     /// Takes bytes for indexes of so many values, once for each tree; `None` when there is no memory for them.

@@ -94,7 +94,7 @@ impl Evaluator {
     /// A bound of a page. `None`: it is not a number, and the query will find out what that means.
     fn page_bound(&mut self, bound: &Plan, env: &mut Env) -> Result<Option<f64>> {
         let number = match self.speculate(bound, env)?.and_then(|value| value.single()) {
-            Some(Item::Atomic(Atomic::Untyped(text))) => parse_double(&text),
+            Some(Item::Atomic(Atomic::Untyped(text) | Atomic::JsonNumber(text))) => parse_double(&text),
             Some(Item::Atomic(value)) if value.type_of().is_numeric() => value.to_double(),
             _ => None,
         };

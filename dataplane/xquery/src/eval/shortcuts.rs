@@ -15,6 +15,7 @@ use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::item::atomize_node;
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, NodeKind, Sequence, Str, Tree};
 use std::ops::Range;
@@ -93,7 +94,7 @@ impl Evaluator {
             let values = self.eval(right, env)?;
             if let Some(texts) = self.text_sets.of(op, &values, collation) {
                 self.charge(range.len())?;
-                return Ok(Some(rows[range].iter().any(|pre| texts.contains(tree.string_value(*pre)))));
+                return Ok(Some(rows[range].iter().any(|pre| texts.has_node(&tree, *pre))));
             }
             let values = values.atomize()?;
             self.charge(range.len().saturating_mul(values.len()))?;
@@ -133,7 +134,7 @@ impl Evaluator {
 
     /// The number in an operand that is a single untyped node, as a double. Makes no text. `None` for other operands.
     pub(super) fn number(&mut self, plan: &Plan, env: &Env) -> Option<Atomic> {
-        let node = self.only_node(plan, env)?;
+        let node = self.only_node(plan, env).filter(|node| node.tree.json_value(node.pre).is_none())?;
         if let Some((id, place)) = node.place
             && self.has_numbers(id, node.tree)
         {
@@ -159,6 +160,8 @@ impl Evaluator {
         let other = other.filter(|_| self.has_numbers(id, tree));
         for place in range {
             let number = other.and_then(|other| Some((self.number_at(id, place)?, other)));
+            // JSON numbers that round to the same double may still differ.
+            let number = number.filter(|(number, other)| number != other || !tree.has_json());
             let holds = number.map(|(number, other)| op.holds(number.partial_cmp(&other)));
             let holds = match holds {
                 Some(holds) => holds,
@@ -358,7 +361,8 @@ fn any(op: compare::Op, tree: &Arc<Tree>, rows: &[u32], values: &[Atomic], how: 
 /// Compares the typed value of a node with a value, as general comparisons do.
 fn compares(op: compare::Op, tree: &Arc<Tree>, pre: u32, value: &Atomic, how: &Comparison) -> Result<bool> {
     let is_untyped = !matches!(tree.kind(pre), NodeKind::Comment | NodeKind::ProcessingInstruction);
-    if is_untyped {
+    let json_value = tree.json_value(pre);
+    if is_untyped && json_value != Some(JsonValue::Null) {
         let text = tree.string_value(pre);
         match value {
             Atomic::Untyped(other) | Atomic::String(other, _) | Atomic::AnyUri(other) if how.collation.is_none() => {
@@ -366,12 +370,15 @@ fn compares(op: compare::Op, tree: &Arc<Tree>, pre: u32, value: &Atomic, how: &C
             }
             Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_) | Atomic::Float(_) => {
                 // If the text is not a number, the comparison below raises the error.
-                if let (Some(number), Some(other)) = (parse_double(text), value.to_double()) {
+                if let (Some(number), Some(other)) = (parse_double(text), value.to_double())
+                    && (number != other || json_value.is_none())
+                {
                     return Ok(op.holds(number.partial_cmp(&other)));
                 }
             }
             _ => {}
         }
     }
-    compare::general_compare(op, &atomize_node(&Node { tree: tree.clone(), pre }), value, how)
+    atomize_node(&Node { tree: tree.clone(), pre })
+        .map_or(Ok(false), |own| compare::general_compare(op, &own, value, how))
 }

@@ -8,7 +8,7 @@ use super::merge_sort::merge_sort;
 use crate::compile::plan::SortKey;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::Atomic;
-use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::atomic::{compare, json_number};
 use phoenixmldb_xdm::error::Result;
 use std::cmp::Ordering;
 
@@ -28,6 +28,7 @@ pub(crate) fn sorted_order(
             }
         }
         promote(column);
+        parse_json_numbers(column);
     }
     let ranks: Option<Vec<Vec<u64>>> = columns.iter().zip(keys).map(|(column, key)| ranks(column, key)).collect();
     if let Some(ranks) = ranks {
@@ -84,6 +85,19 @@ fn promote(column: &mut [Option<Atomic>]) {
         // Values that are not numbers raise an error when they are compared.
         if let Some(promoted) = promoted(value) {
             *value = promoted;
+        }
+    }
+}
+
+/// Parses each JSON number once instead of in every comparison. Beside texts they have to stay, because numbers of
+/// other types cannot be sorted with texts.
+fn parse_json_numbers(column: &mut [Option<Atomic>]) {
+    if column.iter().flatten().any(|value| value.as_text().is_some() && value.as_json_number().is_none()) {
+        return;
+    }
+    for value in column.iter_mut().flatten() {
+        if let Atomic::JsonNumber(text) = value {
+            *value = json_number::comparable(text);
         }
     }
 }

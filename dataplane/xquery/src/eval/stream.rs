@@ -12,6 +12,7 @@ use crate::compile::plan::{Op, Plan, Program};
 use crate::context::DynamicContext;
 use crate::query::{Produced, Receiver};
 use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::json_escapes::with_escapes;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::serialize::{self, Method, Parameters};
 use phoenixmldb_xdm::{EventSink, Flattened, Function, Item, Node, NodeKind, QueryBudget, Sequence};
@@ -51,7 +52,9 @@ pub(crate) fn serialize(program: &Arc<Program>, dynamic: &DynamicContext, parame
         return serialize::sequence_within(&super::run(program, dynamic)?.0, parameters, &dynamic.budget);
     }
     parameters.check()?;
-    Ok(write(program, dynamic, Output::default())?.writer.into_text())
+    let text = write(program, dynamic, Output::default())?.writer.into_text();
+    serialize::check_characters(&text)?;
+    Ok(text)
 }
 
 /// Runs a program, and hands its items on one by one.
@@ -157,7 +160,14 @@ impl Output<'_> {
     /// Hands what was written to the receiver, if there is one, as the text of `item`. Returns the bytes that the receiver keeps.
     fn hand_on(&mut self, item: Option<&Item>) -> Result<u64> {
         let Some(receiver) = &mut self.receiver else { return Ok(0) };
-        self.writer.lend_text(|text| receiver(Produced::Written(text, item)))
+        // A string by itself is not markup.
+        let is_markup = item.is_none_or(|item| item.as_node().is_some_and(|node| node.kind() != NodeKind::Text));
+        self.writer.lend_text(|text| {
+            if is_markup {
+                serialize::check_characters(text)?;
+            }
+            receiver(Produced::Written(text, item))
+        })
     }
 
     /// Hands the items of a value to the receiver. Returns the bytes that it keeps. Errors: its own, those of the budget.
@@ -233,6 +243,7 @@ impl Output<'_> {
         match node.kind() {
             NodeKind::Text => self.text(node.string_value()),
             NodeKind::Element | NodeKind::Comment | NodeKind::ProcessingInstruction if node.tree.declares_nothing() => {
+                let node = with_escapes(node);
                 self.writer.subtree(&node.tree, node.pre).expect("writing to memory does not fail");
             }
             // Everything else: documents, elements that need declarations of their ancestors, and items that cannot be

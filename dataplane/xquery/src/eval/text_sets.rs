@@ -3,15 +3,48 @@
 use crate::compile::plan::SharedCollation;
 use crate::limits::{HASHED_ITEMS_MIN, HASHED_SEQUENCES_MAX};
 use hashbrown::HashSet;
-use phoenixmldb_xdm::atomic::compare;
-use phoenixmldb_xdm::{Sequence, Str};
+use phoenixmldb_xdm::atomic::{compare, json_number};
+use phoenixmldb_xdm::json_values::JsonValue;
+use phoenixmldb_xdm::{Atomic, Sequence, Str, Tree};
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+/// Values that are compared as texts, except that two JSON numbers are compared as numbers.
+pub(super) struct TextSet {
+    texts: HashSet<Str>,
+    /// The canonical spellings of the JSON numbers among them.
+    numbers: HashSet<Str>,
+}
+
+impl TextSet {
+    /// `None`: a value is of another type.
+    pub(super) fn of(values: &[Atomic]) -> Option<Self> {
+        let texts = values.iter().map(|value| value.as_text().cloned()).collect::<Option<_>>()?;
+        let numbers = values.iter().filter_map(Atomic::as_json_number).map(json_number::canonical).collect();
+        Some(Self { texts, numbers })
+    }
+
+    /// Whether a text or JSON number equals one of the values.
+    pub(super) fn has_value(&self, value: &Atomic) -> bool {
+        value.as_text().is_some_and(|text| self.texts.contains(text))
+            || value.as_json_number().is_some_and(|text| self.numbers.contains(&json_number::canonical(text)))
+    }
+
+    /// Whether the typed value of a node equals one of the values.
+    pub(super) fn has_node(&self, tree: &Tree, pre: u32) -> bool {
+        let text = tree.string_value(pre);
+        match tree.json_value(pre) {
+            None => self.texts.contains(text),
+            Some(JsonValue::Number) => self.has_value(&Atomic::JsonNumber(text.into())),
+            Some(JsonValue::Null) => false,
+        }
+    }
+}
 
 enum Texts {
     /// Seen once. Hashing pays off only if the sequence comes again.
     NotHashed,
-    Hashed(Arc<HashSet<Str>>),
+    Hashed(Arc<TextSet>),
     /// The sequence has a value that is not compared as text.
     Mixed,
 }
@@ -27,7 +60,7 @@ impl TextSets {
         op: compare::Op,
         values: &Sequence,
         collation: &SharedCollation,
-    ) -> Option<Arc<HashSet<Str>>> {
+    ) -> Option<Arc<TextSet>> {
         let is_listed = matches!(values, Sequence::Many(_) | Sequence::Nodes(..));
         if !is_listed || values.len() < HASHED_ITEMS_MIN || op != compare::Op::Eq || collation.is_some() {
             return None;
@@ -39,7 +72,7 @@ impl TextSets {
         };
         if matches!(texts, Texts::NotHashed) {
             let atomized = values.atomize().ok();
-            let hashed = atomized.and_then(|values| values.iter().map(|value| value.as_text().cloned()).collect());
+            let hashed = atomized.and_then(|values| TextSet::of(&values));
             *texts = hashed.map_or(Texts::Mixed, |hashed| Texts::Hashed(Arc::new(hashed)));
         }
         match texts {

@@ -13,6 +13,7 @@ use crate::context::StaticContext;
 use crate::syntax::ast::InsertPosition;
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::update::{Update, check_attribute_names, check_element_name};
 use phoenixmldb_xdm::{Atomic, Item, Node, NodeKind, QName, Sequence, Tree};
 use std::sync::Arc;
@@ -148,6 +149,10 @@ impl Evaluator {
         let json_type = match &value {
             Sequence::One(Item::Atomic(Atomic::Boolean(_))) => Some("boolean"),
             Sequence::One(Item::Atomic(only)) if only.type_of().is_numeric() => Some("number"),
+            Sequence::One(Item::Atomic(Atomic::JsonNumber(_))) => Some("number"),
+            Sequence::One(Item::Node(only)) if only.tree.json_value(only.pre) == Some(JsonValue::Number) => {
+                Some("number")
+            }
             _ => None,
         };
         let value = self.joined(&value)?;

@@ -6,6 +6,7 @@ use super::signature::{Depends, FunctionEntry, fun};
 use crate::eval::CallContext;
 use phoenixmldb_xdm::atomic::arithmetic::{self, Op};
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::{Atomic, AtomicType, Sequence};
 
@@ -25,17 +26,19 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     .depends(Depends::Context),
 ];
 
-/// The typed values of a sequence. Untyped values become doubles.
+/// The typed values of a sequence. Untyped values become doubles, JSON numbers their exact values.
 fn numbers(sequence: &Sequence) -> Result<Vec<Atomic>> {
     let mut values = sequence.atomize()?;
-    // Without arrays each item has exactly one value, so an error can name the item.
+    // Without arrays and JSON nulls each item has exactly one value, so an error can name the item.
     let is_aligned = values.len() == sequence.len();
     let about = |error: Box<Error>, at: usize| match sequence.get(at) {
         Some(item) if is_aligned => error.about(&item),
         _ => error,
     };
     for (at, value) in values.iter_mut().enumerate() {
-        if matches!(value, Atomic::Untyped(_)) {
+        if let Atomic::JsonNumber(text) = value {
+            *value = json_number::value(text);
+        } else if matches!(value, Atomic::Untyped(_)) {
             *value = value.cast_as(AtomicType::Double, &|_| None).map_err(|error| about(error, at))?;
         }
     }

@@ -33,7 +33,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 pub(super) fn truth(sequence: &Sequence) -> Result<bool> {
     match sequence.single() {
         Some(Item::Atomic(Atomic::Boolean(value))) => Ok(value),
-        Some(Item::Node(_) | Item::Atomic(Atomic::Untyped(_))) => {
+        Some(Item::Node(_) | Item::Atomic(Atomic::Untyped(_) | Atomic::JsonNumber(_))) => {
             let values = sequence.atomize()?;
             let cast = values.first().map(|value| value.cast_as(phoenixmldb_xdm::AtomicType::Boolean, &|_| None));
             match cast.transpose()? {

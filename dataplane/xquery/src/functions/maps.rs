@@ -40,10 +40,12 @@ pub(super) fn option(options: &Map, name: &str, known: &[&str], code: &'static s
     let Some(value) = options.get(&Atomic::string(name)) else { return Ok(None) };
     let wrong = || -> Box<Error> { fail(code, format!("option {name} must be one of {}", known.join(", "))) };
     match value.single() {
-        Some(Item::Atomic(Atomic::String(text, _) | Atomic::Untyped(text))) if known.contains(&text.as_str()) => {
+        Some(Item::Atomic(Atomic::String(text, _) | Atomic::Untyped(text) | Atomic::JsonNumber(text)))
+            if known.contains(&text.as_str()) =>
+        {
             Ok(Some(text.to_string()))
         }
-        Some(Item::Atomic(Atomic::String(..) | Atomic::Untyped(_))) => Err(wrong()),
+        Some(Item::Atomic(Atomic::String(..) | Atomic::Untyped(_) | Atomic::JsonNumber(_))) => Err(wrong()),
         Some(Item::Node(node)) if known.contains(&node.string_value()) => Ok(Some(node.string_value().to_owned())),
         _ => Err(fail("XPTY0004", format!("option {name} must be a single string"))),
     }

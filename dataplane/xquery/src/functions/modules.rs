@@ -24,7 +24,9 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 fn texts(options: &Map, name: &str) -> Result<Vec<Str>> {
     let values = options.get(&Atomic::string(name)).cloned().unwrap_or_default().atomize()?;
     let text = |value: &Atomic| match value {
-        Atomic::String(text, _) | Atomic::Untyped(text) | Atomic::AnyUri(text) => Ok(text.clone()),
+        Atomic::String(text, _) | Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::AnyUri(text) => {
+            Ok(text.clone())
+        }
         other => Err(fail("XPTY0004", format!("option {name} must be a string, not {}", other.type_of()))),
     };
     values.iter().map(text).collect()

@@ -213,7 +213,10 @@ const STRINGS: &[&str] = &[
 fn of_map(map: &Map) -> Result<Parameters> {
     let mut parameters = Parameters::default();
     for (key, value) in map.iter() {
-        let (Atomic::String(name, _) | Atomic::Untyped(name) | Atomic::AnyUri(name)) = key else { continue };
+        let (Atomic::String(name, _) | Atomic::Untyped(name) | Atomic::JsonNumber(name) | Atomic::AnyUri(name)) = key
+        else {
+            continue;
+        };
         if value.is_empty() {
             continue;
         }
@@ -249,12 +252,18 @@ fn of_map(map: &Map) -> Result<Parameters> {
             (known, [Atomic::Boolean(value)]) if BOOLEANS.contains(&known) => {
                 parameters.set(known, if *value { "yes" } else { "no" })?;
             }
-            (known, [value @ Atomic::Untyped(_)]) if BOOLEANS.contains(&known) => {
+            (known, [value @ (Atomic::Untyped(_) | Atomic::JsonNumber(_))]) if BOOLEANS.contains(&known) => {
                 parameters.set(known, &value.to_str())?;
             }
-            (known, [Atomic::String(value, _) | Atomic::Untyped(value) | Atomic::AnyUri(value)])
-                if STRINGS.contains(&known) =>
-            {
+            (
+                known,
+                [
+                    Atomic::String(value, _)
+                    | Atomic::Untyped(value)
+                    | Atomic::JsonNumber(value)
+                    | Atomic::AnyUri(value),
+                ],
+            ) if STRINGS.contains(&known) => {
                 parameters.set(known, value)?;
             }
             (known, _) if BOOLEANS.contains(&known) || STRINGS.contains(&known) || known == "html-version" => {

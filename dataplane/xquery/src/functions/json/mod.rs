@@ -35,10 +35,12 @@ fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
     let Some(value) = options.get(&Atomic::string(name)) else { return Ok(None) };
     match &value.atomize()?[..] {
         [Atomic::Boolean(value)] => Ok(Some(*value)),
-        [value @ Atomic::Untyped(_)] => match value.cast_as(AtomicType::Boolean, &|_| None)? {
-            Atomic::Boolean(value) => Ok(Some(value)),
-            _ => Ok(None),
-        },
+        [value @ (Atomic::Untyped(_) | Atomic::JsonNumber(_))] => {
+            match value.cast_as(AtomicType::Boolean, &|_| None)? {
+                Atomic::Boolean(value) => Ok(Some(value)),
+                _ => Ok(None),
+            }
+        }
         _ => Err(fail("XPTY0004", format!("option {name} must be a single xs:boolean"))),
     }
 }
@@ -86,7 +88,12 @@ fn string(ctx: &mut CallContext<'_>, text: Text<'_>, options: &Options) -> Resul
             let escape = Sequence::string(format!("\\u{unit:04X}"));
             let result = ctx.call(function, vec![escape])?.atomize()?;
             match &result[..] {
-                [Atomic::String(value, _) | Atomic::Untyped(value) | Atomic::AnyUri(value)] => Ok(value.to_string()),
+                [
+                    Atomic::String(value, _)
+                    | Atomic::Untyped(value)
+                    | Atomic::JsonNumber(value)
+                    | Atomic::AnyUri(value),
+                ] => Ok(value.to_string()),
                 _ => Err(fail("XPTY0004", "the fallback function must return a single string")),
             }
         }

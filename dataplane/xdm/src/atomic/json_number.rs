@@ -1,0 +1,100 @@
+//! Numbers of JSON documents as atomic values.
+//!
+//! Such a value is an `xs:untypedAtomic` with the text as written, so it is accepted wherever a string is. Where an
+//! untyped value would become a double, it becomes the number that the same literal has in a query.
+
+use super::{Atomic, AtomicType, Decimal, parse_double, parse_number};
+use crate::Str;
+
+/// Decimals of up to this many digits remain distinct when they are rounded to doubles.
+const DOUBLE_DIGITS_MAX: usize = 15;
+
+fn after_digits(text: &str) -> Option<&str> {
+    let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    (rest.len() < text.len()).then_some(rest)
+}
+
+/// What follows the number at the beginning of a text.
+fn after_number(text: &str) -> Option<&str> {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let mut rest = unsigned.strip_prefix('0').or_else(|| after_digits(unsigned))?;
+    if let Some(fraction) = rest.strip_prefix('.') {
+        rest = after_digits(fraction)?;
+    }
+    match rest.strip_prefix(['e', 'E']) {
+        Some(exponent) => after_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent)),
+        None => Some(rest),
+    }
+}
+
+/// Whether a text is a number by the grammar of JSON.
+#[must_use]
+pub fn is_valid(text: &str) -> bool {
+    after_number(text) == Some("")
+}
+
+/// An integer or decimal; a double if the number has an exponent, or more digits than a decimal can have.
+#[must_use]
+pub fn value(text: &str) -> Atomic {
+    let exact = parse_number(text, AtomicType::Integer).or_else(|| parse_number(text, AtomicType::Decimal));
+    exact.unwrap_or_else(|| Atomic::Double(parse_double(text).unwrap_or(f64::NAN)))
+}
+
+/// The value by which JSON numbers are compared with each other. A double counts as the shortest decimal that rounds to
+/// it, because promoting the other operand instead would make equality intransitive.
+#[must_use]
+pub fn comparable(text: &str) -> Atomic {
+    match value(text) {
+        Atomic::Double(double) => Decimal::parse(&double.to_string()).map_or(Atomic::Double(double), Atomic::Decimal),
+        exact => exact,
+    }
+}
+
+/// The spelling that all equal numbers share: `1` for `1.0` and `10e-1`.
+#[must_use]
+pub fn canonical(text: &Str) -> Str {
+    if is_plainly_canonical(text) { text.clone() } else { comparable(text).to_str() }
+}
+
+/// Whether a number is written as [`canonical`] writes it.
+#[must_use]
+pub fn is_canonical(text: &str) -> bool {
+    is_plainly_canonical(text) || comparable(text).to_str().as_str() == text
+}
+
+/// Recognizes most identifiers and amounts without parsing them.
+fn is_plainly_canonical(text: &str) -> bool {
+    let has_trailing_zero = text.contains('.') && text.ends_with('0');
+    text.len() <= 2 * DOUBLE_DIGITS_MAX && text != "-0" && !has_trailing_zero && !text.contains(['e', 'E'])
+}
+
+/// Whether rounding a number to a double changes no comparison with an integer or a double.
+#[must_use]
+pub fn compares_as_double(text: &str) -> bool {
+    text.len() <= DOUBLE_DIGITS_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_grammar_of_json_is_accepted() {
+        for text in ["0", "-0", "10", "1.50", "-1e5", "1.5E-07"] {
+            assert!(is_valid(text), "{text}");
+        }
+        for text in ["", "-", "01", "+1", "1.", ".5", "1e", "1e+", " 1", "1 ", "NaN", "2026-01"] {
+            assert!(!is_valid(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn equal_numbers_have_one_canonical_spelling() {
+        for (text, expected) in
+            [("1.0", "1"), ("10e-1", "1"), ("-0", "0"), ("0.10", "0.1"), ("1e-1", "0.1"), ("100", "100")]
+        {
+            assert_eq!(canonical(&Str::from(text)).as_str(), expected);
+            assert_eq!(is_canonical(text), text == expected, "{text}");
+        }
+    }
+}
