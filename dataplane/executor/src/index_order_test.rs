@@ -53,6 +53,38 @@ fn a_missing_key_is_as_good_as_an_empty_string() {
     }
 }
 
+#[test]
+fn json_values_give_the_same_results_with_and_without_an_index() {
+    let big = "910000000000000001";
+    let bigger = "910000000000000002";
+    let values = ["100", "9", bigger, big, "null", "2.50", "2.5", "\"2.50\"", "\"1a\"", "\"\\u0001\"", "\"A\"", "1e1"];
+    let mut fragments = vec![distinct("//v"), "max($D//v)".to_owned(), "min($D//v)".to_owned()];
+    for modifiers in ["", "descending", "empty greatest", "descending empty greatest"] {
+        fragments.push(first(2, "for $v in $D//v", &[("$v", modifiers)], "string($v)"));
+        fragments.push(first(2, "for $m in $D/map", &[("$m/v[1]", modifiers)], "count($m/v)"));
+    }
+    for condition in [format!("= {big}"), "> 20".to_owned(), "= ''".to_owned(), "< '0'".to_owned()] {
+        fragments.push(format!("count($D/map[v {condition}])"));
+    }
+    for count in 1..=values.len() {
+        for replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+            let mut replica = replica.with_documents(count, |number| format!("{{\"v\":{}}}", values[number]));
+            if count == 5 {
+                assert_eq!(replica.ask("max($D//v)").result.unwrap(), bigger);
+                assert_eq!(replica.ask("sum($D//v)").result.unwrap(), "1820000000000000112");
+                assert_eq!(replica.ask(&format!("count($D/map[v = {big}])")).result.unwrap(), "1");
+            }
+            if count % 2 == 0 {
+                replica.write(count, Some("<map><v type='number'>30</v></map>"));
+            }
+            for fragment in &fragments {
+                let expected = replica.answer(&without_indexes(&request(fragment, Output::Items)), replica.now);
+                assert_eq!(replica.ask(fragment).result, expected.result, "{count} documents: {fragment}");
+            }
+        }
+    }
+}
+
 fn fragments() -> Vec<String> {
     let mut fragments = Vec::new();
     for path in ["//v", "/o/v", "//o/w", "//o[@k = 'a']/v", "//@k"] {

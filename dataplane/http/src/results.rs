@@ -179,8 +179,13 @@ impl ResultWriter {
             self.push(">");
             self.push(text);
         } else {
+            // A string from JSON may have characters that XML forbids.
+            let with_escapes = phoenixmldb_xdm::json_escapes::escaped(text);
+            if with_escapes.is_some() {
+                self.push(" json-escapes=\"true\"");
+            }
             self.push(if is_node { " escaped=\"true\">" } else { ">" });
-            self.push(&escape_xml(text, false));
+            self.push(&escape_xml(with_escapes.as_deref().unwrap_or(text), false));
         }
         self.push("</item>\n");
     }

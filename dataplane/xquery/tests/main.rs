@@ -5,6 +5,7 @@
 mod deep;
 mod functions;
 mod hostile;
+mod json;
 mod memory;
 mod mutations;
 mod numbers;

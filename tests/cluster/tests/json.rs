@@ -65,6 +65,23 @@ async fn json_is_queried_like_xml_and_returned_as_json() {
     let error = client.execute("insert node <!--old--> into doc('users/2')/map/name").await.unwrap_err();
     assert!(error.to_string().contains("users/2 as invalid JSON: /map/name contains a comment"), "{error}");
 
+    for update in [
+        "insert node <name>Rob</name> into doc('users/2')/map",
+        "rename node doc('users/2')/map/id as 'name'",
+        "put(doc('users/2') transform with { insert node <name/> into /map }, 'users/twice')",
+    ] {
+        let error = client.execute(update).await.unwrap_err();
+        assert!(error.to_string().contains("with the duplicate key \"name\""), "{update}: {error}");
+    }
+
+    // Escapes survive an update, and their characters cannot be stored as XML.
+    client.put_document("users", "log", r#"{"msg":"\u001b[31mC:\\tmp"}"#).await.unwrap();
+    client.execute("let $m := doc('users/log')/map/msg return replace value of node $m with $m || '!'").await.unwrap();
+    assert_eq!(stored(&client, "log").await, r#"{"msg":"\u001b[31mC:\\tmp!"}"#);
+    let error = client.execute("put(<a>{ string(doc('users/log')) }</a>, 'users/log.xml')").await.unwrap_err();
+    assert!(error.to_string().contains("U+001B is not allowed in XML"), "{error}");
+    client.delete_document("users", "log", false).await.unwrap();
+
     // Emptied lists and objects stay what they are, and a copy of a JSON document is JSON.
     client.execute("delete node doc('users/alice.json')/map/(roles/_ | profile/*)").await.unwrap();
     assert!(stored(&client, "alice.json").await.contains(r#""roles":[],"profile":{}"#));

@@ -180,11 +180,11 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
     let Some(values) = exceptions.pop() else { return Ok(None) };
     exceptions.extend(nan_texts().iter().filter(|_| order.nan_is_first).flat_map(ranges));
-    if order.key_type == KeyType::Text && !order.is_converted && order.wanted != WantedValues::Distinct {
+    if order.key_type == KeyType::Text && matches!(order.wanted, WantedValues::First(_)) {
         if order.descending {
             // A JSON `null` is indexed as the empty string, but comes first with `empty greatest`.
             exceptions.extend(ranges(&ValueRange::Texts(Some(String::new()), Some(String::new()))));
-        } else if may_have_numbers(snapshot, &ranges)? {
+        } else if !order.is_converted && may_have_numbers(snapshot, &ranges)? {
             return Ok(None);
         }
     }

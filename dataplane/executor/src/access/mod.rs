@@ -6,6 +6,7 @@
 //! | `learner` | builds cached values and the path summary while all documents are being read anyway |
 //! | `candidates`, `index_lookup`, `cached_values` | the documents that may satisfy the conditions |
 //! | `index_order` | the documents with the first values in some order |
+//! | `json_order` | where the order of an index differs from that of JSON values |
 //! | `path_summary` | counts nodes, or rules out every document |
 //! | `projection` | builds and updates the cached parts of all documents |
 

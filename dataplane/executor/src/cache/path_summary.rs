@@ -13,6 +13,7 @@
 use super::container::HeapSize;
 use crate::limits::{SUMMARY_NUMBER_BYTES_MAX, SUMMARY_PATHS_MAX};
 use phoenixmldb_xdm::atomic::parse_double;
+use phoenixmldb_xdm::json_escapes::Unescaper;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::leading_path::LeadingPath;
@@ -90,7 +91,15 @@ impl PathSummary {
     fn counter(&mut self, by: i64) -> Counter<'_> {
         self.changes += 1;
         self.paths[0].documents = self.paths[0].documents.saturating_add_signed(by);
-        Counter { summary: self, by, open: vec![0], last: 0, value: String::new(), is_short_leaf: false }
+        Counter {
+            summary: self,
+            by,
+            open: vec![0],
+            last: 0,
+            value: String::new(),
+            is_short_leaf: false,
+            unescaper: Unescaper::default(),
+        }
     }
 
     /// The paths that some nodes have, and that the steps lead to.
@@ -149,6 +158,8 @@ pub(crate) struct Counter<'a> {
     /// The text of the innermost element, as long as that has no element in it and may be a number.
     value: String,
     is_short_leaf: bool,
+    /// Recognizes the attribute that queries do not see. A text with escapes is no number in either form.
+    unescaper: Unescaper,
 }
 
 impl Counter<'_> {
@@ -190,6 +201,11 @@ impl Counter<'_> {
 }
 
 impl EventSink for Counter<'_> {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.unescaper = Unescaper::for_json();
+        Ok(())
+    }
+
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         let place = self.count(name, false);
         self.open.push(place);
@@ -199,6 +215,9 @@ impl EventSink for Counter<'_> {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        if self.unescaper.takes(name, value) {
+            return Ok(());
+        }
         let place = self.count(name, true);
         self.note(place, Some(value).filter(|value| value.len() <= SUMMARY_NUMBER_BYTES_MAX).and_then(parse_double));
         Ok(())

@@ -3,6 +3,7 @@
 use crate::limits::SORTED_COLUMNS_MAX;
 use parking_lot::Mutex;
 use phoenixmldb_store::posting::Rank;
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{NodeKind, QName, Tree};
 use phoenixmldb_xquery::distribute::value_order::{KeyType, ValueOrder};
 use std::collections::VecDeque;
@@ -56,7 +57,11 @@ impl SortedColumn {
                 counts[owner] = counts[owner].saturating_add(1);
             }
             // JSON numbers and `null` are not ordered by their text.
-            let is_unordered = key.key_type == KeyType::Text && !key.is_converted && tree.json_value(row).is_some();
+            let is_unordered = match tree.json_value(row) {
+                Some(JsonValue::Number) => key.key_type == KeyType::Text && !key.is_converted,
+                Some(JsonValue::Null) => true,
+                None => false,
+            };
             match rank(key.key_type, tree.string_value(row)).filter(|_| !is_unordered) {
                 Some(rank) => ranked.push((rank, row)),
                 None => column.unranked.push(row),

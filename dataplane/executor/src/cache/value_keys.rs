@@ -10,6 +10,7 @@
 use super::container::HeapSize;
 use crate::key_ranges::KeyRanges;
 use crate::limits::{CACHED_TEXT_BYTES_MAX, CACHED_VALUES_PER_DOCUMENT_MAX};
+use phoenixmldb_xdm::json_escapes::Unescaper;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
@@ -168,6 +169,7 @@ pub(crate) struct KeyCollector<'a> {
     open: Vec<OpenElement>,
     /// All text inside the outermost of them.
     text: String,
+    unescaper: Unescaper,
 }
 
 struct OpenElement {
@@ -178,11 +180,19 @@ struct OpenElement {
 
 impl<'a> KeyCollector<'a> {
     pub(crate) fn new(source: &'a ValueSource) -> Self {
-        Self { source, keys: Keys::new(), parents: Vec::new(), open: Vec::new(), text: String::new() }
+        Self {
+            source,
+            keys: Keys::new(),
+            parents: Vec::new(),
+            open: Vec::new(),
+            text: String::new(),
+            unescaper: Unescaper::default(),
+        }
     }
 
     /// Returns the keys of the document, and is then ready for the next one.
     pub(crate) fn take(&mut self) -> Keys {
+        self.unescaper = Unescaper::default();
         std::mem::take(&mut self.keys)
     }
 
@@ -199,6 +209,11 @@ impl<'a> KeyCollector<'a> {
 }
 
 impl EventSink for KeyCollector<'_> {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.unescaper = Unescaper::for_json();
+        Ok(())
+    }
+
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         self.other_child()?;
         if self.covers(name, false) {
@@ -209,13 +224,14 @@ impl EventSink for KeyCollector<'_> {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
-        if self.covers(name, true) {
+        if !self.unescaper.takes(name, value) && self.covers(name, true) {
             self.source.add_keys(Some(value), &mut self.keys);
         }
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
+        self.unescaper.end_element();
         self.parents.pop();
         if let Some(element) = self.open.pop_if(|element| element.depth == self.parents.len()) {
             let is_known = element.has_only_text || !self.source.is_text_node;
@@ -229,7 +245,7 @@ impl EventSink for KeyCollector<'_> {
 
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         if !self.open.is_empty() {
-            self.text.push_str(text);
+            self.text.push_str(&self.unescaper.text(text));
         }
         // Only a streamed document has this much.
         if self.text.len() > phoenixmldb_types::limits::DOCUMENT_BYTES_MAX {

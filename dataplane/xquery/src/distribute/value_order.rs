@@ -84,7 +84,7 @@ pub struct ValueOrder {
     pub owner: Option<QName>,
     /// What the values are compared as.
     pub key_type: KeyType,
-    /// The query converts the values itself. Otherwise JSON numbers are ordered as numbers, and `null` has no value.
+    /// The query converts the values itself. Otherwise JSON numbers are ordered as numbers.
     pub is_converted: bool,
     /// Which of them count.
     pub wanted: WantedValues,

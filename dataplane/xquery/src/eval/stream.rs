@@ -53,7 +53,10 @@ pub(crate) fn serialize(program: &Arc<Program>, dynamic: &DynamicContext, parame
     }
     parameters.check()?;
     let text = write(program, dynamic, Output::default())?.writer.into_text();
-    serialize::check_characters(&text)?;
+    // As in `serialize::sequence`, strings by themselves are not markup.
+    if text.contains('<') {
+        serialize::check_characters(&text)?;
+    }
     Ok(text)
 }
 

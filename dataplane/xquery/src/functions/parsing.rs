@@ -8,7 +8,7 @@ use crate::context::{OUTPUT_NAMESPACE, Resolver, StaticContext};
 use crate::eval::CallContext;
 use phoenixmldb_xdm::axes::{Axis, NodeTest, step};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::{self, Parameters};
+use phoenixmldb_xdm::serialize::{self, Method, Parameters};
 use phoenixmldb_xdm::tree::ROW_BYTES;
 use phoenixmldb_xdm::{
     Atomic, EventSink, Function, Item, Map, Node, NodeKind, ParseOptions, Sequence, Str, TreeBuilder, parse_with,
@@ -126,7 +126,11 @@ fn serialize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
         Some(Item::Node(node)) => of_element(&node)?,
         Some(_) => return Err(fail("XPTY0004", "serialization parameters must be a map or an element")),
     };
-    Ok(Sequence::string(serialize::sequence_within(args.get(0), &parameters, &ctx.evaluator.dynamic.budget)?))
+    let text = serialize::sequence_within(args.get(0), &parameters, &ctx.evaluator.dynamic.budget)?;
+    if matches!(parameters.method, Method::Xml | Method::Xhtml) {
+        serialize::check_characters(&text)?;
+    }
+    Ok(Sequence::string(text))
 }
 
 /// The serialization parameters of the options in a prolog (XQuery 3.1 §2.2.4).

@@ -1,0 +1,166 @@
+//! The values of JSON documents in queries and updates: numbers, `null`, and strings that XML cannot hold.
+
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::json::{JsonWriter, parse_json};
+use phoenixmldb_xdm::serialize::Parameters;
+use phoenixmldb_xdm::{Item, Node, Tree};
+use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use std::sync::Arc;
+
+fn prepare(json: &str, query: &str) -> (Arc<Tree>, Query, DynamicContext) {
+    let tree = parse_json(json.as_bytes(), None).unwrap();
+    let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));
+    context.context_item = Some(Item::Node(Node::root_of(&tree)));
+    let compiled = Query::compile(query, &Options::default(), &NoResolver);
+    (tree, compiled.unwrap_or_else(|error| panic!("{query}: {error}")), context)
+}
+
+/// Compares the result of each query, serialized by a method, or the code of its error.
+#[track_caller]
+fn check(json: &str, method: &str, cases: &[(&str, &str)]) {
+    let mut parameters = Parameters::default();
+    parameters.set("method", method).unwrap();
+    for (query, expected) in cases {
+        let (_, compiled, context) = prepare(json, query);
+        let found = compiled.serialize(&context, &parameters).unwrap_or_else(|error| error.code.local.to_string());
+        assert_eq!(found, *expected, "{query}");
+    }
+}
+
+fn updated(json: &str, query: &str) -> String {
+    let (tree, compiled, context) = prepare(json, query);
+    let applied = compiled.update(&context).unwrap().1.apply(true).unwrap();
+    let mut writer = JsonWriter::default();
+    Node::root_of(&applied.tree(&tree)).send(&mut writer).unwrap();
+    writer.into_text().unwrap()
+}
+
+const ITEM: &str = r#"{"id":910000000000000001,"price":0.10,"n":2,"zero":0,"none":null,"all":[10,9,null,1.0,1,1e1]}"#;
+
+#[test]
+fn numbers_compare_and_compute_exactly() {
+    let cases = [
+        (
+            "/map/id = 910000000000000001, /map/id = 910000000000000002, /map/id/text() = 910000000000000002",
+            "true false false",
+        ),
+        (
+            "/map/id + 1, -/map/id, /map/price * 3, abs(/map/id)",
+            "910000000000000002 -910000000000000001 0.3 910000000000000001",
+        ),
+        ("/map/n eq 2, /map/price = 0.1e0, /map/all/_[1] > /map/all/_[2]", "true true true"),
+        ("sum(/map/(id, n)), max(/map/(id, n))", "910000000000000003 910000000000000001"),
+        ("/map/n div /map/zero", "INF"),
+        ("for $v in /map/all/_[data()] order by $v return string($v)", "1.0 1 9 10 1e1"),
+        ("for $v in (/map/all/_[position() le 2], '1') order by $v return string($v)", "9 10 1"),
+        ("distinct-values(/map/all/_)", "10 9 1.0"),
+        ("for $v in /map/all/_ group by $k := $v return count($v)", "2 1 1 2"),
+    ];
+    check(ITEM, "text", &cases);
+}
+
+#[test]
+fn numbers_are_accepted_where_strings_are() {
+    let cases = [
+        ("/map/n = '2', /map/price eq '0.10', /map/price = '0.1', /map/n = <n>2</n>", "true true false true"),
+        ("starts-with(/map/id, '91'), string-length(/map/price), /map/price || '!'", "true 4 0.10!"),
+        ("map { '2': 'two' }(/map/n), map { /map/n : 'two' }('2'), ['a', 'b'](/map/n), 1 to /map/n", "two two b 1 2"),
+    ];
+    check(ITEM, "text", &cases);
+}
+
+#[test]
+fn null_has_no_value() {
+    let cases = [
+        (
+            "/map/none > 20, /map/none = '', /map/none != 1, empty(data(/map/none)), empty(/map/none + 1)",
+            "false false false true true",
+        ),
+        ("sum(/map/all/_), avg(/map/(n, none))", "31 2"),
+        (
+            "string-length(/map/none), map:size(map { /map/none : 1 }), string-join((/map/n, /map/none, /map/n), ',')",
+            "0 1 2,2",
+        ),
+    ];
+    check(ITEM, "text", &cases);
+}
+
+#[test]
+fn lookups_and_joins_in_a_large_document_agree_with_comparisons() {
+    let keys = ["1", "1.0", "\"1\"", "null", "\"\"", "910000000000000001", "910000000000000002"];
+    let json = format!("[{}]", keys.map(|key| vec![format!("{{\"k\":{key}}}"); 100].join(",")).join(","));
+    let each = |result: &str| format!("for $i in 0 to 6 let $a := /array/_[$i * 100 + 1] return count({result})");
+    let expected = "300 200 200 0 100 100 100";
+    let (lookup, join) = (each("/array/_[k = $a/k]"), each("for $b in /array/_ where $b/k = $a/k return $b"));
+    check(&json, "text", &[(lookup.as_str(), expected), (join.as_str(), expected)]);
+}
+
+const LOG: &str = r#"{"msg":"\u001b\\"}"#;
+
+#[test]
+fn strings_are_seen_without_escapes_and_never_become_invalid_xml() {
+    let cases = [
+        ("string-to-codepoints(/map/msg)", "27 92"),
+        ("/map/msg", r#"<msg escaped="true">\u001B\\</msg>"#),
+        ("<r>{ /map/msg }</r>", r#"<r><msg escaped="true">\u001B\\</msg></r>"#),
+        ("<r>{ string(/map/msg) }</r>", "SERE0006"),
+        ("<r a='{ /map/msg }'/>", "SERE0006"),
+        ("serialize(string(/map/msg))", "SERE0006"),
+        ("string-length((. transform with { insert node ./map/msg into ./map })/map/msg[2])", "2"),
+    ];
+    check(LOG, "xml", &cases);
+}
+
+#[test]
+fn the_json_method_writes_stored_json_as_json() {
+    let cases = [
+        (".", ITEM),
+        ("/map/all", "[10,9,null,1.0,1,1e1]"),
+        ("[/map/price, data(/map/id), /map/none, string(/map/n)]", r#"[0.10,910000000000000001,null,"2"]"#),
+    ];
+    check(ITEM, "json", &cases);
+    let cases = [
+        (
+            "serialize(/map/a, map { 'method': 'json', 'json-node-output-method': 'xml' })",
+            r#""<a><_>x<\/_><_ type=\"map\"\/><\/a>""#,
+        ),
+        ("serialize(., map { 'method': 'json', 'indent': true() })", "{\n  \"a\":[\n    \"x\",\n    {}\n  ]\n}"),
+    ];
+    check(r#"{"a":["x",{}]}"#, "text", &cases);
+}
+
+/// Strings as [`JsonWriter`] writes them.
+const STRING: &str = r#""(a|é|<| |u0041|\\\\|\\"|\\n|\\r|\\u0000|\\u0007){0,6}""#;
+
+fn any_value() -> impl Strategy<Value = String> {
+    let number = "-?(0|[1-9][0-9]{0,20})(\\.[0-9]{1,20})?([eE][-+]?[0-9]{1,3})?";
+    prop_oneof![STRING, number, "true|false|null"].prop_recursive(3, 32, 4, |value| {
+        let member = (STRING, value.clone()).prop_map(|(key, value)| format!("{key}:{value}"));
+        prop_oneof![
+            prop::collection::vec(value, 0..4).prop_map(|items| format!("[{}]", items.join(","))),
+            prop::collection::vec(member, 0..4).prop_map(|members| format!("{{{}}}", members.join(","))),
+        ]
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(35), ..ProptestConfig::default() })]
+
+    #[test]
+    fn an_update_changes_nothing_but_its_target(before in any_value(), text in STRING, after in any_value()) {
+        let document = |middle: &str| format!(r#"{{"before":[{before}],{middle}"after":[{after}]}}"#);
+        let json = document(&format!(r#""s":{text},"#));
+        let longer = format!("{}!\"", &text[..text.len() - 1]);
+        for (query, middle) in [
+            ("replace value of node /map/s with /map/s || '!'", format!(r#""s":{longer},"#)),
+            ("replace node /map/s with <t>{ string(/map/s) }</t>", format!(r#""t":{text},"#)),
+            ("rename node /map/s as 't'", format!(r#""t":{text},"#)),
+            ("delete node /map/s", String::new()),
+            ("replace node /map/s with <s>{ /map/before/_, /map/after/_ }</s>", format!(r#""s":[{before},{after}],"#)),
+        ] {
+            prop_assert_eq!(updated(&json, query), document(&middle), "{}", query);
+        }
+    }
+}
