@@ -3,11 +3,9 @@
 use crate::QueryBudget;
 use crate::axes::{Axis, NodeTest, step};
 use crate::error::{Result, fail};
-use crate::events::{EventSink, SinkError};
 use crate::function::Function;
 use crate::item::Item;
-use crate::json::{ESCAPED, ITEM, JsonWriter, key_of, unescaped};
-use crate::names::QName;
+use crate::json::{ITEM, key_of, to_json};
 use crate::node::Node;
 use crate::sequence::Sequence;
 use crate::serialize::{Method, Parameters, auto, no_text, sequence_within};
@@ -41,32 +39,21 @@ fn content(node: &Node) -> Node {
 }
 
 fn is_json(node: &Node) -> bool {
-    node.tree.is_json() && node.kind() == NodeKind::Element
+    node.tree.is_json_row(node.pre) && node.kind() == NodeKind::Element
 }
 
-/// The text of an element that stands for a JSON value.
+/// Whether a JSON element is a whole document, which is an object or an array even if it is empty.
+fn is_root(node: &Node) -> bool {
+    node.parent().is_some_and(|parent| parent.kind() == NodeKind::Document)
+}
+
+/// The text of an element that stands for a JSON value. That of `null` is empty.
 fn json_text(node: &Node) -> Result<String> {
-    let members = children(node);
-    if let Some(first) = members.first() {
-        let written = || -> std::result::Result<String, SinkError> {
-            let mut writer = JsonWriter::default();
-            writer.start_element(&QName::local(if name_of(first) == ITEM { "array" } else { "map" }))?;
-            members.iter().try_for_each(|member| member.send(&mut writer))?;
-            writer.end_element()?;
-            writer.into_text()
-        };
-        return written().map_err(|error| fail("SENR0001", error.to_string()));
+    let is_container = |attribute: &Node| matches!(attribute.string_value(), "map" | "array");
+    if children(node).is_empty() && !is_root(node) && !attributes(node).iter().any(is_container) {
+        return Ok(node.string_value().to_owned());
     }
-    let text = node.string_value();
-    for attribute in attributes(node) {
-        match (name_of(&attribute), attribute.string_value()) {
-            ("type", "map") => return Ok("{}".to_owned()),
-            ("type", "array") => return Ok("[]".to_owned()),
-            (ESCAPED, "true") => return Ok(unescaped(text).unwrap_or_else(|| text.to_owned())),
-            _ => {}
-        }
-    }
-    Ok(text.to_owned())
+    to_json(node).ok_or_else(|| fail("SENR0001", format!("the modified element {} is not valid JSON", name_of(node))))
 }
 
 fn node_text(node: &Node, budget: &QueryBudget) -> Result<String> {
@@ -94,8 +81,7 @@ fn value_text(value: &Sequence, budget: &QueryBudget) -> Result<String> {
 
 fn json_cells(node: &Node, take: &mut Take<'_>) -> Result<()> {
     let mut members = children(node);
-    let is_root = node.parent().is_none_or(|parent| parent.kind() == NodeKind::Document);
-    if members.is_empty() && !is_root {
+    if members.is_empty() && !is_root(node) {
         members.push(node.clone());
     }
     for member in &members {
