@@ -8,7 +8,7 @@ use crate::context::{OUTPUT_NAMESPACE, Resolver, StaticContext};
 use crate::eval::CallContext;
 use phoenixmldb_xdm::axes::{Axis, NodeTest, step};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::{self, Parameters};
+use phoenixmldb_xdm::serialize::{self, Method, Parameters};
 use phoenixmldb_xdm::tree::ROW_BYTES;
 use phoenixmldb_xdm::{
     Atomic, EventSink, Function, Item, Map, Node, NodeKind, ParseOptions, Sequence, Str, TreeBuilder, parse_with,
@@ -126,7 +126,11 @@ fn serialize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
         Some(Item::Node(node)) => of_element(&node)?,
         Some(_) => return Err(fail("XPTY0004", "serialization parameters must be a map or an element")),
     };
-    Ok(Sequence::string(serialize::sequence_within(args.get(0), &parameters, &ctx.evaluator.dynamic.budget)?))
+    let text = serialize::sequence_within(args.get(0), &parameters, &ctx.evaluator.dynamic.budget)?;
+    if matches!(parameters.method, Method::Xml | Method::Xhtml) {
+        serialize::check_characters(&text)?;
+    }
+    Ok(Sequence::string(text))
 }
 
 /// The serialization parameters of the options in a prolog (XQuery 3.1 §2.2.4).
@@ -213,7 +217,10 @@ const STRINGS: &[&str] = &[
 fn of_map(map: &Map) -> Result<Parameters> {
     let mut parameters = Parameters::default();
     for (key, value) in map.iter() {
-        let (Atomic::String(name, _) | Atomic::Untyped(name) | Atomic::AnyUri(name)) = key else { continue };
+        let (Atomic::String(name, _) | Atomic::Untyped(name) | Atomic::JsonNumber(name) | Atomic::AnyUri(name)) = key
+        else {
+            continue;
+        };
         if value.is_empty() {
             continue;
         }
@@ -249,12 +256,18 @@ fn of_map(map: &Map) -> Result<Parameters> {
             (known, [Atomic::Boolean(value)]) if BOOLEANS.contains(&known) => {
                 parameters.set(known, if *value { "yes" } else { "no" })?;
             }
-            (known, [value @ Atomic::Untyped(_)]) if BOOLEANS.contains(&known) => {
+            (known, [value @ (Atomic::Untyped(_) | Atomic::JsonNumber(_))]) if BOOLEANS.contains(&known) => {
                 parameters.set(known, &value.to_str())?;
             }
-            (known, [Atomic::String(value, _) | Atomic::Untyped(value) | Atomic::AnyUri(value)])
-                if STRINGS.contains(&known) =>
-            {
+            (
+                known,
+                [
+                    Atomic::String(value, _)
+                    | Atomic::Untyped(value)
+                    | Atomic::JsonNumber(value)
+                    | Atomic::AnyUri(value),
+                ],
+            ) if STRINGS.contains(&known) => {
                 parameters.set(known, value)?;
             }
             (known, _) if BOOLEANS.contains(&known) || STRINGS.contains(&known) || known == "html-version" => {
