@@ -11,6 +11,7 @@ use crate::error::quoted;
 use crate::names::is_name_char;
 use crate::{Str, character_entities, document_types, limits};
 use hashbrown::HashMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A declared general entity.
@@ -41,6 +42,8 @@ pub(crate) struct Dtd {
     parameters: HashMap<String, Parameter>,
     /// Declared attributes by the name of their element.
     pub(crate) attributes: HashMap<String, Arc<AttributeList>>,
+    /// The declared entities that attribute defaults refer to directly.
+    entities_of_defaults: BTreeSet<String>,
     /// Bytes that parameter entities have added so far.
     expanded_bytes: usize,
     /// Whether the document declares `standalone="yes"`, so that nothing outside of it matters.
@@ -289,7 +292,7 @@ impl Dtd {
 
     /// Checks that a default value is well-formed and only uses entities that are declared before it (§4.1). Needed
     /// even if the default is never used.
-    fn check_default(&self, cursor: &Cursor<'_>, value: &str) -> Result<(), ParseError> {
+    fn check_default(&mut self, cursor: &Cursor<'_>, value: &str) -> Result<(), ParseError> {
         let inside = |error: ParseError| cursor.error(error.message);
         let mut inner = Cursor::new(value);
         while let Some(c) = inner.next_char() {
@@ -305,11 +308,43 @@ impl Dtd {
                     if predefined(name).is_none() && !is_declared && self.cut_by.is_none() {
                         return Err(self.undeclared_entity(cursor, name));
                     }
+                    if self.entities.contains_key(name) && !self.entities_of_defaults.contains(name) {
+                        self.entities_of_defaults.insert(name.to_owned());
+                    }
                 }
                 _ => {}
             }
         }
         cursor.check_chars(value)
+    }
+
+    /// Checks that no attribute default refers to an external entity, directly or through other entities (§3.1), even
+    /// if the default is never used. Runs after the last declaration, because an entity may refer to a later one.
+    pub(crate) fn check_entities_of_defaults(&self, cursor: &Cursor<'_>) -> Result<(), ParseError> {
+        let mut waiting: Vec<&str> = self.entities_of_defaults.iter().map(String::as_str).collect();
+        let mut seen: BTreeSet<&str> = waiting.iter().copied().collect();
+        while let Some(name) = waiting.pop() {
+            match self.entities.get(name).filter(|_| predefined(name).is_none()) {
+                Some(Entity::Internal(text)) => {
+                    for reference in text.split('&').skip(1) {
+                        if let Some((inner, _)) = reference.split_once(';')
+                            && self.entities.contains_key(inner)
+                            && seen.insert(inner)
+                        {
+                            waiting.push(inner);
+                        }
+                    }
+                }
+                Some(Entity::External(_) | Entity::Unparsed) => {
+                    return Err(cursor.error(format!(
+                        "an attribute value must not refer to the external entity &{name};, as a default value in \
+                         the document type declaration does"
+                    )));
+                }
+                None => {}
+            }
+        }
+        Ok(())
     }
 }
 

@@ -111,7 +111,8 @@ fn encode_node(node: &Node, before: Option<&Tree>, uri: &str, is_json: bool) -> 
             .map_err(|error| fail("FODC0006", format!("the update would leave {uri} as invalid JSON: {error}")));
     }
     let encoded = if node.tree.doctype().is_some() {
-        EncodedDocument::from_xml(document_to_xml(node).as_bytes(), &ParseOptions::default())
+        let options = ParseOptions { has_stored_doctype: true, ..ParseOptions::default() };
+        EncodedDocument::from_xml(document_to_xml(node).as_bytes(), &options)
     } else {
         let whole = Sequence::from(vec![Item::Node(node.clone())]);
         let text = phoenixmldb_xdm::serialize::sequence(&whole, &Parameters::default())?;

@@ -38,7 +38,7 @@ impl StagedBlocks {
                 stored = self.kv.write(batch);
             }
         };
-        let options = ParseOptions::default();
+        let options = ParseOptions { has_stored_doctype: true, ..ParseOptions::default() };
         let parsed =
             PieceParser::open(pieces, &options).and_then(|parser| EncodedDocument::from_pieces(parser, &mut store));
         if let Err(error) = parsed {

@@ -13,6 +13,8 @@ mod start_tag;
 
 #[cfg(test)]
 mod parse_test;
+#[cfg(test)]
+mod well_formed_test;
 
 pub use crate::cursor::ParseError;
 
@@ -40,9 +42,11 @@ pub struct ParseOptions {
     /// Largest size of an XML document when it is serialized again, in bytes. Escapes, entities and attribute defaults
     /// can make that several times its text. `None`: it is not measured.
     pub serialized_bytes_max: Option<usize>,
-    /// The text is that of a stored document, which is restored. It may exceed the limits on nesting, attributes and
-    /// single values, which updates or earlier releases did not enforce.
+    /// The text is that of a stored document, which is restored. The limits on nesting, attributes and single values,
+    /// and the rules of well-formedness that updates or earlier releases did not enforce, do not apply to it.
     pub is_restored: bool,
+    /// The document type declaration is that of a stored document, so its unused attribute defaults are not checked.
+    pub has_stored_doctype: bool,
 }
 
 impl Default for ParseOptions {
@@ -53,6 +57,7 @@ impl Default for ParseOptions {
             bytes_max: limits::XML_DOCUMENT_BYTES_MAX,
             serialized_bytes_max: None,
             is_restored: false,
+            has_stored_doctype: false,
         }
     }
 }
@@ -248,7 +253,7 @@ impl<'a> Parser<'a> {
     /// Reads the document up to the end of its first start tag.
     fn begin(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         if cursor.rest().starts_with("<?xml") && !cursor.rest()[5..].starts_with(is_name_char) {
-            self.dtd.stands_alone = xml_declaration(cursor)?;
+            self.dtd.stands_alone = xml_declaration(cursor, self.options.is_restored)?;
         }
         if let Some(error) = ParseError::of_no_document(cursor.text) {
             return Err(error);
@@ -312,6 +317,9 @@ impl<'a> Parser<'a> {
         cursor.skip_space();
         if cursor.eat("[") {
             self.dtd.parse_subset(cursor)?;
+            if !self.options.is_restored && !self.options.has_stored_doctype {
+                self.dtd.check_entities_of_defaults(cursor)?;
+            }
             cursor.require("]")?;
             cursor.skip_space();
         }
@@ -401,6 +409,11 @@ impl<'a> Parser<'a> {
                 let text = cursor.until("]]>")?;
                 cursor.check_chars(text)?;
                 self.text.push_str(&ends(text));
+            } else if sources.last().is_some_and(|source| self.open.len() <= source.open)
+                && rest.starts_with("</")
+                && !self.options.is_restored
+            {
+                return Err(cursor.error("elements are not properly nested: it closes an element that it did not open"));
             } else {
                 self.markup(cursor)?;
             }
@@ -506,12 +519,18 @@ fn external_text(text: &str) -> Result<String, ParseError> {
             cursor.error("the text declaration of an entity must specify an encoding and must not specify standalone")
         );
     }
-    xml_declaration(&mut Cursor { text: &declaration, at: 0 })?;
+    xml_declaration(&mut Cursor { text: &declaration, at: 0 }, false)?;
     Ok(cursor.rest().to_owned())
 }
 
+/// The production `EncName` (XML 1.0 §4.3.3).
+fn is_encoding_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'))
+}
+
 /// Reads `<?xml … ?>`. Returns whether the document is standalone.
-fn xml_declaration(cursor: &mut Cursor<'_>) -> Result<bool, ParseError> {
+fn xml_declaration(cursor: &mut Cursor<'_>, is_restored: bool) -> Result<bool, ParseError> {
     cursor.require("<?xml")?;
     let value = |cursor: &mut Cursor<'_>, name: &str, needed: bool| -> Result<Option<String>, ParseError> {
         let start = cursor.at;
@@ -535,7 +554,13 @@ fn xml_declaration(cursor: &mut Cursor<'_>) -> Result<bool, ParseError> {
     if !minor {
         return Err(cursor.error(format!("unsupported XML version {version:?}")));
     }
-    value(cursor, "encoding", false)?;
+    if let Some(name) = value(cursor, "encoding", false)?.filter(|name| !is_restored && !is_encoding_name(name)) {
+        return Err(cursor.error(format!(
+            "{} is not a valid encoding name: it must start with a letter and contain only letters, digits, '.', \
+             '_' and '-'",
+            quoted(&name)
+        )));
+    }
     let standalone = value(cursor, "standalone", false)?;
     if !matches!(standalone.as_deref(), None | Some("yes" | "no")) {
         return Err(cursor.error("standalone must be \"yes\" or \"no\""));
