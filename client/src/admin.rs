@@ -1,7 +1,7 @@
 //! Cluster administration: status, events, replica consistency checks, leadership and membership.
 
 use crate::documents::ReadOptions;
-use crate::leader_cache::{cluster, topology};
+use crate::leader_cache::{cluster, routes, topology};
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, BalanceView, ChangeSettingsRequest, CheckShardsRequest, ClusterSetting, ClusterSnapshot,
@@ -101,6 +101,13 @@ impl Client {
             self.learn(&topology);
         }
         Ok(topology)
+    }
+
+    /// Returns the name that a container was created with. Its documents are hashed with that name even after a
+    /// rename.
+    pub async fn original_container_name(&self, name: &str) -> Result<String, ClientError> {
+        let mut response = self.run(None, routes).await?;
+        Ok(response.original_names.remove(name).unwrap_or_else(|| name.to_owned()))
     }
 
     /// Returns a document's shard and the nodes that hold its replicas. In a container without a shard key path, the

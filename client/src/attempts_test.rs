@@ -15,7 +15,7 @@ use phoenixmldb_proto::v1::{
     GetContainerRequest, GetContainerResponse, GetDocumentRequest, GetDocumentResponse, KillQueryRequest,
     KillQueryResponse, ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse,
     ListQueriesRequest, ListQueriesResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest,
-    PutDocumentsResponse, QuerySummary,
+    PutDocumentsResponse, QuerySummary, RenameContainerRequest, RenameContainerResponse,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -147,6 +147,13 @@ impl ContainerService for Node {
         &self,
         _: Request<ListContainersRequest>,
     ) -> Result<Response<ListContainersResponse>, Status> {
+        unused()
+    }
+
+    async fn rename_container(
+        &self,
+        _: Request<RenameContainerRequest>,
+    ) -> Result<Response<RenameContainerResponse>, Status> {
         unused()
     }
 

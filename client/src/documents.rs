@@ -1,6 +1,6 @@
 //! Container and document operations.
 
-use crate::leader_cache::topology;
+use crate::leader_cache::routes;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError, LoadBalancing};
@@ -13,7 +13,7 @@ use phoenixmldb_proto::v1::{
     DeleteContainerRequest, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest,
     DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest, GetDocumentResponse,
     ListContainersRequest, ListDocumentsRequest, ListDocumentsResponse, Metadata, PutDocumentRequest,
-    PutDocumentResponse, PutDocumentsRequest, PutResult,
+    PutDocumentResponse, PutDocumentsRequest, PutResult, RenameContainerRequest,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
@@ -180,6 +180,20 @@ impl Client {
         .await
     }
 
+    /// Renames a container without moving its documents, and returns it without counts. Like
+    /// [`Client::put_document_with`], the request is applied at most once.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`; `CONTAINER_EXISTS` if the new name is in use.
+    pub async fn rename_container(&self, name: &str, new_name: &str) -> Result<ContainerInfo, ClientError> {
+        let message =
+            RenameContainerRequest { name: name.to_owned(), new_name: new_name.to_owned(), call_id: call_id() };
+        let renamed = self.run_on_container(|channel| {
+            let request = self.request(message.clone());
+            async move { Ok(containers(channel).rename_container(request).await?.into_inner().container) }
+        });
+        Ok(renamed.await?.unwrap_or_default())
+    }
+
     /// The leader of the document's shard, if the options send reads to leaders.
     pub(crate) fn reader_of(&self, container: &str, name: &str, consistency: Consistency) -> Option<Arc<str>> {
         match self.options().load_balancing {
@@ -195,8 +209,9 @@ impl Client {
             let client = self.clone();
             tokio::spawn(async move {
                 // After a failure a later call asks again.
-                if let Ok(topology) = client.run(None, topology).await {
-                    client.inner.leaders.learn(&topology);
+                if let Ok(response) = client.run(None, routes).await {
+                    client.inner.leaders.learn(&response.topology.unwrap_or_default());
+                    client.inner.leaders.learn_original_names(response.original_names);
                 }
             });
         }

@@ -8,9 +8,10 @@ use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
-use phoenixmldb_proto::admin::{GetTopologyRequest, Topology, TopologyShard};
+use phoenixmldb_proto::admin::{GetTopologyRequest, GetTopologyResponse, Topology, TopologyShard};
 use phoenixmldb_types::shard_map::document_hash;
 use phoenixmldb_types::{ContainerName, DocumentName};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -29,6 +30,8 @@ struct Leader {
 #[derive(Default)]
 struct Known {
     leaders: Vec<Leader>,
+    /// By the current names of renamed containers.
+    original_names: HashMap<String, String>,
     refreshed_at: Option<Instant>,
 }
 
@@ -41,8 +44,12 @@ pub(crate) fn cluster(channel: Channel) -> ClusterServiceClient<Channel> {
 
 /// Asks a node for the nodes and shards of the cluster.
 pub(crate) async fn topology(channel: Channel) -> Result<Topology, tonic::Status> {
-    let answer = cluster(channel).get_topology(GetTopologyRequest {}).await?;
-    Ok(answer.into_inner().topology.unwrap_or_default())
+    Ok(routes(channel).await?.topology.unwrap_or_default())
+}
+
+/// As [`topology`], with the names by which the documents of renamed containers are hashed.
+pub(crate) async fn routes(channel: Channel) -> Result<GetTopologyResponse, tonic::Status> {
+    Ok(cluster(channel).get_topology(GetTopologyRequest {}).await?.into_inner())
 }
 
 impl LeaderCache {
@@ -68,6 +75,10 @@ impl LeaderCache {
         self.0.lock().leaders = topology.shards.iter().filter_map(leader).collect();
     }
 
+    pub(crate) fn learn_original_names(&self, original_names: HashMap<String, String>) {
+        self.0.lock().original_names = original_names;
+    }
+
     /// A node that was asked as a leader could not serve the call. Until the cache is refreshed, any node is asked instead.
     pub(crate) fn forget(&self, address: &str) {
         self.0.lock().leaders.retain(|leader| *leader.address != *address);
@@ -76,8 +87,10 @@ impl LeaderCache {
     /// The client address of the leader of a document's shard. `None`: it is not known; or a name is invalid, which the
     /// server reports.
     pub(crate) fn leader(&self, container: &str, document: &str) -> Option<Arc<str>> {
-        let hash = document_hash(&ContainerName::parse(container).ok()?, &DocumentName::parse(document).ok()?);
+        let document = DocumentName::parse(document).ok()?;
         let known = self.0.lock();
+        let container = known.original_names.get(container).map_or(container, String::as_str);
+        let hash = document_hash(&ContainerName::parse(container).ok()?, &document);
         let leader = known.leaders.iter().find(|leader| (leader.first..=leader.last).contains(&hash))?;
         Some(leader.address.clone())
     }
@@ -124,6 +137,18 @@ mod tests {
         cache.forget("b:5432");
         let left: BTreeSet<_> = (0..50).map(|number| cache.leader("orders", &format!("o{number}.xml"))).collect();
         assert_eq!(left, BTreeSet::from([None, Some(Arc::from("a:5432"))]));
+    }
+
+    #[test]
+    fn a_renamed_container_keeps_its_leaders() {
+        let cache = LeaderCache::default();
+        cache.learn(&two_shards());
+        let leaders = |container: &str| -> Vec<_> {
+            (0..50).map(|number| cache.leader(container, &format!("o{number}.xml"))).collect()
+        };
+        assert_ne!(leaders("archive"), leaders("orders"));
+        cache.learn_original_names(HashMap::from([("archive".to_owned(), "orders".to_owned())]));
+        assert_eq!(leaders("archive"), leaders("orders"));
     }
 
     #[tokio::test(start_paused = true)]

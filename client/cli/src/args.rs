@@ -26,7 +26,10 @@ pub const COMMANDS: &[Row] = &[
     row::<events::Events>("events", &["ListEvents"]),
     row::<transfer_leadership::TransferLeadership>("transfer-leadership", &["GetCluster", "TransferLeadership"]),
     row::<config::Config>("config", &["ChangeSettings"]),
-    row::<container::Container>("container", &["CreateContainer", "ListContainers", "GetContainer", "DeleteContainer"]),
+    row::<container::Container>(
+        "container",
+        &["CreateContainer", "ListContainers", "GetContainer", "RenameContainer", "DeleteContainer"],
+    ),
     row::<index::Index>("index", &["CreateIndex", "DropIndex", "ListIndexes", "RebuildIndexes", "GetCluster"]),
     row::<put::Put>("put", &["PutDocument"]),
     row::<get::Get>("get", &["GetDocument"]),

@@ -55,6 +55,20 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
             json => json.List("containers", ContainerInfo.From),
             cancellationToken);
 
+    /// <summary>Renames a container without moving its documents.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    /// <exception cref="ContainerExistsException">The new name is in use.</exception>
+    public Task<ContainerInfo> RenameContainerAsync(
+        string name, string newName, CancellationToken cancellationToken = default)
+    {
+        Request request = Write(HttpMethod.Post, $"{PathOf(name)}/rename") with
+        {
+            Effect = Effect.ContainerWrite,
+            Body = Body.Of(new JsonObject { ["newName"] = newName }.WithoutNulls()),
+        };
+        return SendJsonAsync(request, ContainerInfo.From, cancellationToken);
+    }
+
     /// <summary>Deletes a container with all of its documents, and returns whether it existed.</summary>
     /// <exception cref="ContainerNotFoundException">It does not exist, and <c>ifExists</c> is false.</exception>
     public Task<bool> DeleteContainerAsync(

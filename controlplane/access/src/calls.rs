@@ -36,6 +36,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("GetContainer", container(&[])),
             ("ListContainers", Need::Login),
             ("DeleteContainer", container(&[Container])),
+            // On both names. Grants go by name, so with less a rename could reveal, plant or remove documents.
+            ("RenameContainer", container(&[Get, Put, Delete, Query, Container])),
         ],
     ),
     (

@@ -36,6 +36,11 @@ impl Controller {
         }
         self.propose(&command).await?;
         let version = self.state.borrow().version;
+        Ok((version, self.wait_until_known(version).await))
+    }
+
+    /// Waits until the healthy nodes have this version of the cluster map. Returns the nodes that do not have it.
+    pub(crate) async fn wait_until_known(&self, version: u64) -> Vec<NodeName> {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(ACCESS_KNOWN_MS_MAX);
         loop {
             let state = self.state.borrow().clone();
@@ -46,7 +51,7 @@ impl Controller {
                 (behind.into_iter().cloned().collect(), is_awaited)
             };
             if !is_awaited || tokio::time::Instant::now() >= deadline {
-                return Ok((version, behind));
+                return behind;
             }
             tokio::time::sleep(Duration::from_millis(HEARTBEAT_POLL_MS)).await;
         }

@@ -77,6 +77,7 @@ impl Controller {
             self.propose(&Command::Place { shards, clock, now_ms }).await?;
         }
         self.complete_indexes(&state, now_ms).await?;
+        self.release_names(&state).await?;
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
         self.record_problems(&found, &state, now_ms).await?;

@@ -67,6 +67,7 @@ mod pins;
 mod postponed;
 pub mod problems;
 pub mod removal;
+mod renames;
 mod request_rates;
 mod restores;
 mod security;

@@ -11,13 +11,13 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::{
-    access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, restores,
-    settings,
+    access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, renames,
+    restores, settings,
 };
 use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
-/// Applies a command. A repeated call that has created or deleted a container changes nothing more: it gets its first
+/// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets its first
 /// outcome.
 pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
     let call_id = command.call_id();
@@ -76,6 +76,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                     Err(Refusal::ContainerExists(name.to_string()))
                 };
             }
+            renames::check_released(state, name, None)?;
             if state.containers.len() >= CONTAINERS_MAX {
                 return Err(Refusal::TooMany { what: "containers".to_owned(), max: CONTAINERS_MAX });
             }
@@ -93,6 +94,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 shard_key_path,
                 indexes,
                 index_changes,
+                original_name: None,
             };
             state.next_container += 1;
             state.version += 1;
@@ -113,6 +115,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             state.record(*now_ms, Level::Info, "control", &format!("container {name} deleted"), "operator");
             Ok(Outcome::ContainerDeleted(Some(deleted.id)))
         }
+        Command::RenameContainer { name, new_name, now_ms, .. } => renames::rename(state, name, new_name, *now_ms),
+        Command::ReleaseNames { map_version } => Ok(renames::release(state, *map_version)),
         Command::NodeStateChanged { node, state: new, reason, now_ms } => {
             nodes::node_state_changed(state, node, *new, reason, *now_ms)
         }

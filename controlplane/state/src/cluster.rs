@@ -7,6 +7,7 @@ use crate::limits::{EVENT_TEXT_BYTES_MAX, EVENTS_MAX};
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use crate::renames::VacatedName;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
@@ -135,6 +136,9 @@ pub struct ClusterState {
     /// Containers whose restore is running or was interrupted. A name is marked just before its container is created.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub restores: BTreeMap<ContainerName, UnfinishedRestore>,
+    /// Previous names of renamed containers, which some data node may still resolve.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub vacated_names: BTreeMap<ContainerName, VacatedName>,
     /// How closed the cluster is, and whose certificates count.
     #[serde(default, skip_serializing_if = "Security::is_default")]
     pub security: Security,

@@ -209,6 +209,16 @@ pub enum Command {
     BeginRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
     /// Removes this mark from the containers that have it.
     EndRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
+    /// Gives a container another name. Its previous name stays reserved until [`Command::ReleaseNames`].
+    RenameContainer {
+        name: ContainerName,
+        new_name: ContainerName,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        call_id: Option<CallId>,
+        now_ms: u64,
+    },
+    /// Every data node has stored this version of the cluster map, so the names that were vacated up to it are free.
+    ReleaseNames { map_version: u64 },
 }
 
 /// A backup of all containers.
@@ -306,6 +316,7 @@ impl Command {
             Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => 10,
             Self::ChangeAccess { .. } => 9,
             Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
+            Self::RenameContainer { .. } | Self::ReleaseNames { .. } => 11,
         }
     }
 
@@ -314,6 +325,7 @@ impl Command {
         match self {
             Self::CreateContainer { call_id, .. }
             | Self::DeleteContainer { call_id, .. }
+            | Self::RenameContainer { call_id, .. }
             | Self::ChangeIndexes { call_id, .. } => *call_id,
             Self::Form { .. }
             | Self::Register { .. }
@@ -338,6 +350,7 @@ impl Command {
             | Self::RecordBackup { .. }
             | Self::BeginRestore { .. }
             | Self::EndRestore { .. }
+            | Self::ReleaseNames { .. }
             | Self::AcceptDataLoss { .. }
             | Self::CompleteIndexes { .. }
             | Self::TrustAuthorities { .. }

@@ -183,6 +183,7 @@ mod tests {
             shard_key_path: None,
             indexes: [Index::parse("total").unwrap()].into(),
             index_changes: Default::default(),
+            original_name: None,
         }
     }
 

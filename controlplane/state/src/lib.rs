@@ -24,6 +24,7 @@
 //! | `balancing` | commands about evening out the nodes |
 //! | `certificates` | commands about how closed the cluster is, and whose certificates count |
 //! | `maintenance` | commands about nodes that others do without for a while |
+//! | [`renames`] | commands that rename containers and release their previous names |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
 //! | `balancing_mode` | whether that happens |
@@ -58,6 +59,7 @@ mod nodes;
 pub mod outcome;
 mod placing;
 pub mod refusal;
+pub mod renames;
 mod restores;
 pub mod settings;
 mod units;

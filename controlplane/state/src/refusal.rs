@@ -88,6 +88,10 @@ pub enum Refusal {
     BadPlan(String),
     #[error("{0}")]
     Access(AccessRefusal),
+    #[error("the name {0:?} is reserved until every data node has learned that its container was renamed")]
+    NameReserved(String),
+    #[error("the restore of container {0:?} is unfinished")]
+    RestoreUnfinished(String),
 }
 
 impl Refusal {
@@ -115,6 +119,8 @@ impl Refusal {
             | Self::FormerNameTaken(_)
             | Self::NodeRemoved(_)
             | Self::NoAuthority
+            | Self::NameReserved(_)
+            | Self::RestoreUnfinished(_)
             | Self::Placed
             | Self::BadPlan(_) => Code::Refused,
         }
@@ -151,6 +157,10 @@ impl Refusal {
                 "end maintenance on another node first, or add a node: phoenixmldb-cluster members".to_owned()
             }
             Self::LastController(_) => "add a node first: phoenixmldb-cluster join --as-controller".to_owned(),
+            Self::NameReserved(_) => {
+                "start or remove the nodes that are down, then retry; see: phoenixmldb-cluster members".to_owned()
+            }
+            Self::RestoreUnfinished(_) => "finish the restore first: repeat its command".to_owned(),
             Self::NoAuthority => "phoenixmldb-cluster secure tls".to_owned(),
             Self::Access(refusal) => refusal.help(),
             Self::NodeRemoved(_) => "empty its data directory and join again: phoenixmldb-cluster join".to_owned(),

@@ -24,7 +24,7 @@ pub(crate) struct DocumentKey {
 /// A change of one document that waits for its commit.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
-    /// Together with the document's name, the container's name decides the shard.
+    /// The name by which the container was found, and on which the caller needs permissions.
     pub(crate) container: ContainerName,
     pub(crate) change: Change,
 }
@@ -52,7 +52,7 @@ pub(crate) fn shard_changes(
     write: &Write,
     entry: Option<Placement>,
 ) -> Result<Vec<(ShardId, ShardChange)>, CoordinatorError> {
-    let directory = router.locate(&write.container, &key.name)?.id;
+    let directory = router.locate_key(key, &write.container)?.id;
     let shard = |placement: Placement| Ok::<_, CoordinatorError>(router.locate_hash(placement.hash)?.id);
     let (document, move_out) = (|| ShardChange::Document(key.clone()), || ShardChange::MoveOut(key.clone()));
     let directory_entry = |entry| (directory, ShardChange::DirectoryEntry(key.clone(), entry));
@@ -132,7 +132,7 @@ mod tests {
     ) {
         let (router, write) = (router(), Write { container: ContainerName::parse("orders").unwrap(), change });
         let key = DocumentKey { container: ContainerId(1), name: DocumentName::parse("o1.xml").unwrap() };
-        let directory = router.locate(&write.container, &key.name).unwrap().id;
+        let directory = router.locate_key(&key, &write.container).unwrap().id;
         let found = shard_changes(&router, &key, &write, entry).unwrap();
         assert_eq!(found, expected(directory, key));
     }

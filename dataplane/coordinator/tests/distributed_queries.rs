@@ -274,6 +274,15 @@ impl ControlPlane for NoControl {
         Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
     }
 
+    async fn rename_container(
+        &self,
+        _: &ContainerName,
+        _: &ContainerName,
+        _: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
+    }
+
     async fn change_indexes(
         &self,
         _: &ContainerName,
@@ -318,6 +327,7 @@ fn map() -> ClusterMap {
             shard_key_path: None,
             indexes: Default::default(),
             index_changes: Default::default(),
+            original_name: None,
         }],
         next_container: 2,
         removed: [].into(),

@@ -119,6 +119,7 @@ impl Replica {
             shard_key_path: None,
             indexes: BTreeSet::new(),
             index_changes: IndexChanges { added, ..IndexChanges::default() },
+            original_name: None,
         };
         let executor = Executor::new(1 << 30, auto_index);
         let limit = Duration::from_secs(600);

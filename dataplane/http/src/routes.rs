@@ -26,6 +26,7 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "getContainer" => containers::get,
     "createContainer" => containers::create,
     "deleteContainer" => containers::delete,
+    "renameContainer" => containers::rename,
     "listDocuments" => documents::list,
     "loadDocuments" => bulk::load,
     "getDocument" => documents::get,

@@ -36,6 +36,17 @@ impl ControlPlane for Control {
         deleted.map_err(refused)
     }
 
+    async fn rename_container(
+        &self,
+        name: &ContainerName,
+        new_name: &ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        let renamed = self.0.client().rename_container(name, new_name, call_id).await;
+        self.refresh().await;
+        renamed.map_err(refused)
+    }
+
     async fn change_indexes(
         &self,
         name: &ContainerName,

@@ -132,9 +132,18 @@ pub struct MapContainer {
     /// What has changed since.
     #[serde(default, skip_serializing_if = "IndexChanges::is_empty")]
     pub index_changes: IndexChanges,
+    /// The name that it was created with, if it has another one now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original_name: Option<ContainerName>,
 }
 
 impl MapContainer {
+    /// The name that goes into the hashes of its documents. A rename does not change it, so no document moves.
+    #[must_use]
+    pub fn placement_name(&self) -> &ContainerName {
+        self.original_name.as_ref().unwrap_or(&self.name)
+    }
+
     /// The options that would create the container as it is now, apart from indexes that have a name of their own.
     #[must_use]
     pub fn options(&self) -> ContainerOptions {

@@ -216,6 +216,8 @@ pub fn session_hash(session: crate::ids::SessionId, sequence: u64) -> u64 {
 /// The hash that decides the shard of a document: xxh3-64 of the container's name, a zero byte, and the document's
 /// name.
 ///
+/// `container` is the [placement name](crate::MapContainer::placement_name), which a rename does not change.
+///
 /// It never changes. Names have no zero bytes, so two different pairs of names always give different input.
 #[must_use]
 pub fn document_hash(container: &ContainerName, document: &DocumentName) -> u64 {

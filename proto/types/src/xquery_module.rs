@@ -10,6 +10,9 @@ use std::fmt::Write;
 /// The container with all modules. It is created with the first one.
 pub const MODULES_CONTAINER: &str = "xquery-modules";
 
+/// The container with the modules that define HTTP endpoints.
+pub const ENDPOINTS_CONTAINER: &str = "xquery-endpoints";
+
 /// What the names of the documents end with.
 const ENDING: &str = ".xqm";
 

@@ -21,6 +21,8 @@ internal static class ClientTests
         await client.PutDocumentAsync("lifecycle", "a.xml", "<a/>");
         Equal(1, (await client.GetContainerAsync("lifecycle")).Documents);
         Check((await client.ListContainersAsync()).Any(container => container.Name == "lifecycle"));
+        Check((await client.RenameContainerAsync("lifecycle", "lifecycle-2")).Name == "lifecycle-2");
+        await client.RenameContainerAsync("lifecycle-2", "lifecycle");
         Check(await client.DeleteContainerAsync("lifecycle"));
         await ThrowsAsync<ContainerNotFoundException>(() => client.DocumentExistsAsync("absent", "a.xml"));
     }

@@ -130,6 +130,9 @@ def test_containers_and_indexes(one_node: Client, container_name: str) -> None:
     assert not container.delete_index("total", if_exists=True)
     assert [index.name for index in container.indexes()] == ["price"]
 
+    db.rename_container(container_name, f"{container_name}-renamed")
+    assert not db.delete_container(container_name, if_exists=True)
+    db.rename_container(f"{container_name}-renamed", container_name)
     assert db.delete_container(container_name)
     assert not db.delete_container(container_name, if_exists=True)
     with pytest.raises(phoenixmldb.ContainerNotFound):

@@ -58,6 +58,7 @@ mod raft_port;
 mod rebalance;
 mod recovery;
 mod released;
+mod rename;
 mod replica_moves;
 mod restarts;
 mod rolling_restart;

@@ -1,4 +1,4 @@
-//! `container`: creates, lists, shows and deletes containers.
+//! `container`: creates, lists, shows, renames and deletes containers.
 
 use crate::command::Command;
 use crate::commands::ls::list_containers;
@@ -12,7 +12,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{ContainerOptions, ContainerShard, ContainerStatistics, GetContainerResponse};
 use serde_json::json;
 
-/// Create, list, inspect or delete containers
+/// Create, list, inspect, rename or delete containers
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -61,6 +61,17 @@ Examples:
         #[arg(long)]
         shards: bool,
     },
+    /// Rename a container without moving its documents
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster container rename orders orders-2025
+  phoenixmldb-cluster container rename orders orders-2025 --json")]
+    Rename {
+        /// Current container name
+        name: String,
+        /// New container name, which must not be in use
+        new_name: String,
+    },
     /// Delete a container and its documents
     #[command(after_help = "\
 Examples:
@@ -81,6 +92,7 @@ impl Command for Container {
             Self::Create { name, .. } => format!("create container {name}"),
             Self::Ls => "list containers".to_owned(),
             Self::Info { name, .. } => format!("show container {name}"),
+            Self::Rename { name, new_name } => format!("rename container {name} to {new_name}"),
             Self::Delete { name, .. } => format!("delete container {name}"),
         }
     }
@@ -98,6 +110,12 @@ impl Command for Container {
             }
             Self::Ls => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
+            Self::Rename { name, new_name } => {
+                client.rename_container(&name, &new_name).await?;
+                if out.json() {
+                    out.value("Container", &json!({ "name": new_name, "renamedFrom": name }))?;
+                }
+            }
             Self::Delete { name, if_exists } => {
                 global.confirm("container", &name, "deletes the container and all its documents")?;
                 let deleted = client.delete_container(&name, if_exists).await?;

@@ -310,6 +310,10 @@ impl ContainerService for DocumentNode {
         Ok(Response::new(ListContainersResponse { containers }))
     }
 
+    async fn rename_container(&self, _: Request<RenameContainerRequest>) -> Answer<RenameContainerResponse> {
+        Ok(Response::new(RenameContainerResponse::default()))
+    }
+
     async fn delete_container(&self, _: Request<DeleteContainerRequest>) -> Answer<DeleteContainerResponse> {
         Err(Status::unimplemented("no command needs it"))
     }

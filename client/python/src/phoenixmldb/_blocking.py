@@ -192,6 +192,7 @@ class Client(_Wrapper[AsyncClient]):
 
     close = _blocking(AsyncClient.close)
     containers = _blocking(AsyncClient.containers)
+    rename_container = _blocking(AsyncClient.rename_container)
     delete_container = _blocking(AsyncClient.delete_container)
     query = _blocking(AsyncClient.query)
     explain = _blocking(AsyncClient.explain)

@@ -96,6 +96,13 @@ class AsyncClient:
         await self._connection.json(Request("PUT", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body))
         return self.container(name)
 
+    async def rename_container(self, name: str, new_name: str) -> None:
+        """Renames a container without moving its documents. Raises AlreadyExists if the new name is in use."""
+        headers = {"Content-Type": "application/json"}
+        body = json.dumps({"newName": new_name}).encode()
+        path = f"{container_path(name)}/rename"
+        await self._connection.json(Request("POST", path, Effect.CONTAINER_WRITE, {}, headers, body))
+
     async def delete_container(self, name: str, *, if_exists: bool = False) -> bool:
         """Deletes a container with all its documents, and returns whether it existed."""
         request = Request("DELETE", container_path(name), Effect.CONTAINER_WRITE, {"ifExists": if_exists})

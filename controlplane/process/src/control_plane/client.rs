@@ -15,11 +15,11 @@ use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
     ControlAcceptDataLossRequest, ControlChangeIndexesRequest, ControlChangeSettingsRequest,
     ControlCreateContainerRequest, ControlDeleteContainerRequest, ControlMarkRestoreRequest,
-    ControlPostponeRebuildRequest, GetSnapshotRequest, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest,
-    NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest, RecordVerbRequest, RegisterRequest,
-    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SetMaintenanceRequest,
-    ShardFinding, ShareAuthoritiesRequest, TransferControlRequest, TransferControlResponse, WatchMapRequest,
-    WatchMapResponse,
+    ControlPostponeRebuildRequest, ControlRenameContainerRequest, GetSnapshotRequest, Greeting, HeartbeatRequest,
+    HeartbeatResponse, InviteRequest, NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest,
+    RecordVerbRequest, RegisterRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
+    SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, TransferControlRequest,
+    TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_connection::connect_lazily;
@@ -352,6 +352,30 @@ impl ControlClient {
             })
             .await?;
         Ok(answer.deleted.then_some(ContainerId(answer.container)))
+    }
+
+    /// Renames a container. Calls with the same `call_id` take effect once.
+    #[boxed]
+    pub async fn rename_container(
+        &self,
+        name: &ContainerName,
+        new_name: &ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, PublicError> {
+        let request = ControlRenameContainerRequest {
+            cluster_id: self.cluster_id.clone(),
+            incarnation: self.incarnation.clone(),
+            name: name.to_string(),
+            new_name: new_name.to_string(),
+            call_id: Some(call_id_bytes(call_id)),
+        };
+        let answer = self
+            .ask(Self::search(), |mut client| {
+                let request = request.clone();
+                async move { client.rename_container(request).await }
+            })
+            .await?;
+        decode_container(&answer.container)
     }
 
     /// The cluster as the leader sees it.

@@ -110,9 +110,21 @@ impl ClusterService for AdminRpc {
         Ok(Response::new(Box::pin(snapshots)))
     }
 
-    async fn get_topology(&self, _: Request<GetTopologyRequest>) -> Result<Response<GetTopologyResponse>, Status> {
+    async fn get_topology(
+        &self,
+        request: Request<GetTopologyRequest>,
+    ) -> Result<Response<GetTopologyResponse>, Status> {
         let map = self.view.known_map()?;
-        Ok(Response::new(GetTopologyResponse { topology: Some(self.view.topology(&map)) }))
+        let call = request.extensions().get::<Call>();
+        let is_visible = |name: &str| call.is_some_and(|call| !call.caller.rights.on(name).is_empty());
+        let original_names = map
+            .containers
+            .iter()
+            .filter_map(|container| Some((container.name.as_str(), container.original_name.as_ref()?)))
+            .filter(|(name, _)| is_visible(name))
+            .map(|(name, original)| (name.to_owned(), original.to_string()))
+            .collect();
+        Ok(Response::new(GetTopologyResponse { topology: Some(self.view.topology(&map)), original_names }))
     }
 
     async fn watch_topology(
@@ -138,11 +150,13 @@ impl ClusterService for AdminRpc {
         let map = self.view.known_map()?;
         let sees = call.map_or(Ok(false), |call| call.sees(container.as_str())).map_err(|error| denied(&error))?;
         // Any name has a place, whether there is such a container or not.
-        let path = map.container(&container).filter(|_| sees).and_then(|known| known.shard_key_path.as_ref());
+        let known = map.container(&container).filter(|_| sees);
+        let path = known.and_then(|known| known.shard_key_path.as_ref());
+        let placement_name = known.map_or(&container, |known| known.placement_name());
         let hash = match request.hash {
             Some(hash) => hash,
-            None if path.is_some() => key_hash(&container, &request.key),
-            None => key_hash(&container, DocumentName::parse(&request.key).map_err(invalid)?.as_str()),
+            None if path.is_some() => key_hash(placement_name, &request.key),
+            None => key_hash(placement_name, DocumentName::parse(&request.key).map_err(invalid)?.as_str()),
         };
         let shard = map.shards.locate(hash).ok_or_else(|| {
             PublicError::new(Code::Forming, "shards are not placed yet").help("phoenixmldb-cluster status")

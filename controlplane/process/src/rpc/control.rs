@@ -27,13 +27,13 @@ use phoenixmldb_proto::internal::{
     ControlChangeSettingsRequest, ControlChangeSettingsResponse, ControlCreateContainerRequest,
     ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse,
     ControlMarkRestoreRequest, ControlMarkRestoreResponse, ControlPostponeRebuildRequest,
-    ControlPostponeRebuildResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting, HeartbeatRequest,
-    HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse, RecallRequest,
-    RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
-    RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse,
-    ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
-    SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
-    TransferControlResponse, WatchMapRequest, WatchMapResponse,
+    ControlPostponeRebuildResponse, ControlRenameContainerRequest, ControlRenameContainerResponse, GetSnapshotRequest,
+    GetSnapshotResponse, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse,
+    ReadEventsRequest, ReadEventsResponse, RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse,
+    RecordCheckRequest, RecordCheckResponse, RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse,
+    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse,
+    SetMaintenanceRequest, SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse,
+    TransferControlRequest, TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
 use phoenixmldb_types::{
@@ -338,6 +338,21 @@ impl ControlService for ControlRpc {
             }
             other => Err(PublicError::new(Code::Internal, format!("deleting a container: {other:?}")).into()),
         }
+    }
+
+    async fn rename_container(
+        &self,
+        request: Request<ControlRenameContainerRequest>,
+    ) -> Result<Response<ControlRenameContainerResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let name = ContainerName::parse(&request.name).map_err(invalid)?;
+        let new_name = ContainerName::parse(&request.new_name).map_err(invalid)?;
+        let call_id = call_id(request.call_id.as_deref())?;
+        let container = controller.rename_container(name, new_name, call_id).await?;
+        let container = serde_json::to_vec(&container)
+            .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
+        Ok(Response::new(ControlRenameContainerResponse { container: container.into() }))
     }
 
     async fn change_indexes(

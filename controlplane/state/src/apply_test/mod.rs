@@ -9,6 +9,7 @@ mod containers;
 mod formats;
 mod nodes;
 mod placing;
+mod renames;
 mod restores;
 
 use crate::limits::{CALLS_MAX, CONTAINERS_MAX, EVENT_TEXT_BYTES_MAX, EVENTS_MAX, NODES_MAX};
@@ -84,6 +85,7 @@ fn called(id: u128, mut command: Command) -> Command {
     match &mut command {
         Command::CreateContainer { call_id, .. }
         | Command::DeleteContainer { call_id, .. }
+        | Command::RenameContainer { call_id, .. }
         | Command::ChangeIndexes { call_id, .. } => {
             *call_id = Some(CallId(id));
         }

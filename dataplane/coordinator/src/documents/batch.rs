@@ -113,7 +113,7 @@ impl Coordinator {
                         let what = "the encoded batch";
                         return Err(CoordinatorError::TooLarge { what, bytes: encoded_bytes, max: bytes_max });
                     }
-                    let shard = self.router().locate_document(&container.name, &name, &encoded)?.id;
+                    let shard = self.router().locate_document(container, &name, &encoded)?.id;
                     let group = encoded.placement.is_none().then_some(shard);
                     groups.entry(group).or_default().push(Prepared { place, shard, name, encoded });
                 }

@@ -8,7 +8,10 @@ use crate::shards::retry::RequestKind;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::{CallId, ContainerName, ContainerOptions, IndexChange, IndexKey, MapContainer, ShardId, boxed};
+use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
+use phoenixmldb_types::{
+    CallId, ContainerName, ContainerOptions, Feature, IndexChange, IndexKey, MapContainer, ShardId, boxed,
+};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -71,6 +74,37 @@ impl Coordinator {
             deleted.map(|id| id.is_some())
         };
         tokio::time::timeout(limit, delete).await.map_err(|_| CoordinatorError::Deadline { limit })?
+    }
+
+    /// Gives a container another name. No document moves. Attempts with the same `call_id` rename it once and get the
+    /// same answer.
+    #[boxed]
+    pub async fn rename_container(
+        &self,
+        name: &str,
+        new_name: &str,
+        call_id: Option<CallId>,
+        limit: Duration,
+    ) -> Result<MapContainer, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let name = ContainerName::parse(name)?;
+        let new_name = ContainerName::parse(new_name)?;
+        self.check_container(&name)?;
+        self.call().note(new_name.as_str());
+        self.call().caller.check_container_right(new_name.as_str(), self.call().needed)?;
+        for (field, name) in [("name", &name), ("new_name", &new_name)] {
+            if [MODULES_CONTAINER, ENDPOINTS_CONTAINER].contains(&name.as_str()) {
+                let rule = format!("{name} is a system container, whose name is fixed; copy the documents instead");
+                return Err(CoordinatorError::Field { field, rule });
+            }
+        }
+        self.require(Feature::ContainerRenames).await?;
+        let rename = async {
+            let container = self.control().rename_container(&name, &new_name, call_id).await?;
+            // The new name may be that of a deleted container, which a node with an outdated map must not serve.
+            self.tell_shards_which_containers_exist(deadline).await.map(|()| container)
+        };
+        tokio::time::timeout(limit, rename).await.map_err(|_| CoordinatorError::Deadline { limit })?
     }
 
     /// Changes the indexes of a container. The second value is false if nothing was left to change. Returns as soon as the

@@ -100,6 +100,7 @@ mod tests {
             shard_key_path: None,
             indexes: Default::default(),
             index_changes: Default::default(),
+            original_name: None,
         };
         let name = DocumentName::parse("d").unwrap();
         let put = |text: &[u8]| encode_document(DocumentRef { container: &container, name: &name }, text, None);

@@ -30,7 +30,7 @@ impl Coordinator {
         let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
         let (version, written) = self.write_document(write, Change::Put(encoded), deadline).await?;
         let (container, name) = (document.container.name.clone(), document.name.clone());
-        let shard = self.router().locate(&container, &name)?.id;
+        let shard = self.router().locate(document.container, &name)?.id;
         let (created, placed_by) = (written.created_ts, None);
         let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by };
         Ok(DocumentInfo { container, stored, shard })

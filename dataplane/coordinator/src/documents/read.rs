@@ -104,7 +104,7 @@ impl Coordinator {
             );
             return Err(CoordinatorError::Field { field: "shard_key", rule });
         }
-        let hash = key_hash(container, shard_key);
+        let hash = key_hash(document.container.placement_name(), shard_key);
         let mut answer = self.read_at_hash(hash, document, read, content, deadline).await?;
         // The shard may hold a document of this name with another key.
         answer.document = answer.document.filter(|(info, _)| info.stored.placed_by == Some(hash));

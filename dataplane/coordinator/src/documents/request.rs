@@ -102,7 +102,7 @@ impl DocumentRef<'_> {
     /// The hash that decides the shard of the document, or of its directory entry if the container has a shard key
     /// path.
     pub(crate) fn name_hash(&self) -> u64 {
-        document_hash(&self.container.name, self.name)
+        document_hash(self.container.placement_name(), self.name)
     }
 
     /// Container and name, as error messages have them.

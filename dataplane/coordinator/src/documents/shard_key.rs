@@ -57,7 +57,7 @@ impl<'a> KeyFinder<'a> {
     pub(crate) fn placement(&self, document: DocumentRef<'_>) -> Result<Placement, CoordinatorError> {
         if self.found == 1 && !self.value.is_empty() {
             return Ok(Placement {
-                hash: key_hash(&document.container.name, &self.value),
+                hash: key_hash(document.container.placement_name(), &self.value),
                 created_ts: Timestamp::ZERO,
             });
         }
@@ -132,6 +132,7 @@ mod tests {
             shard_key_path: Some(ShardKeyPath::parse(path).unwrap()),
             indexes: Default::default(),
             index_changes: Default::default(),
+            original_name: None,
         };
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
         let name = DocumentName::parse("o1.xml").unwrap();

@@ -53,8 +53,8 @@ impl Coordinator {
     /// The shard of a shard key or, where names place documents, of a document's name.
     pub(crate) fn shard_of_key(&self, container: &MapContainer, key: &str) -> Result<ShardId, CoordinatorError> {
         let shard = match container.is_keyed() {
-            true => self.router().locate_hash(key_hash(&container.name, key)),
-            false => self.router().locate(&container.name, &DocumentName::parse(key)?),
+            true => self.router().locate_hash(key_hash(container.placement_name(), key)),
+            false => self.router().locate(container, &DocumentName::parse(key)?),
         };
         Ok(shard?.id)
     }

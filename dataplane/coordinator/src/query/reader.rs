@@ -13,7 +13,7 @@ use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
 use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
 use crate::query::statistics::QueryStatistics;
-use crate::query::trees::{tree, unreadable};
+use crate::query::trees::{is_of_container, tree, unreadable};
 use crate::query::uris::{is_absolute, path_of};
 use crate::shards::transport::{ContentWanted, Read, Stored};
 use crate::transactions::active::ActiveTransaction;
@@ -178,7 +178,7 @@ impl ClusterReader {
             return self.written_document(document).await;
         }
         // The shard of the name. If a shard key places the document, this shard has only the directory entry.
-        let name_shard = self.coordinator.router().locate(&container.name, &name)?.id;
+        let name_shard = self.coordinator.router().locate(&container, &name)?.id;
         if is_excluded(name_shard) && !container.is_keyed() {
             return Ok(None);
         }
@@ -222,6 +222,7 @@ impl ClusterReader {
         let (DocumentRef { container, name }, key) = (document, document.key());
         let ReadScope { read, deadline, .. } = self.scope;
         let kept = self.kept_trees().and_then(|trees| trees.get(container.id, name));
+        let kept = kept.filter(|kept| is_of_container(&kept.tree, container.name.as_str()));
         let mut parts =
             self.scope.query.as_ref().and_then(|query| query.planned.document_parts()).map(|needed| (**needed).clone());
         let mut usable = kept.clone().filter(|kept| kept.has(parts.as_ref()));

@@ -26,6 +26,12 @@ pub fn tree(container: &str, stored: &Stored, content: &EncodedDocument) -> Resu
     content.to_tree_with(builder(container, stored, content)?)
 }
 
+/// Whether a tree has this container name in its URI. A cached one does not after its container has been renamed.
+#[must_use]
+pub fn is_of_container(tree: &Tree, container: &str) -> bool {
+    tree.facts().is_some_and(|facts| facts.container.as_str() == container)
+}
+
 /// The error of a query that cannot make the tree of a document.
 pub(crate) fn unreadable(error: impl std::fmt::Display) -> CoordinatorError {
     CoordinatorError::Internal { what: "reading a stored document", reason: error.to_string() }

@@ -3,6 +3,7 @@
 //! The shard map comes from the control plane. The leaders come from the answers of the replicas, which know an
 //! election's result before the control plane does, and still know it while the control plane is down.
 
+use crate::change::DocumentKey;
 use crate::error::CoordinatorError;
 use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS};
 use crate::shards::shared_probe::SharedProbe;
@@ -111,8 +112,16 @@ impl Router {
 
     /// The shard of a document's name. In a container with a shard key path this shard holds the directory entry, not
     /// the document.
-    pub fn locate(&self, container: &ContainerName, document: &DocumentName) -> Result<Shard, CoordinatorError> {
-        self.locate_hash(document_hash(container, document))
+    pub fn locate(&self, container: &MapContainer, document: &DocumentName) -> Result<Shard, CoordinatorError> {
+        self.locate_hash(document_hash(container.placement_name(), document))
+    }
+
+    /// As [`Self::locate`], for a document that was looked up earlier in the container `known_as`. That name may stand
+    /// for another container by now, so it counts only if the container is deleted, which any shard will report.
+    pub(crate) fn locate_key(&self, key: &DocumentKey, known_as: &ContainerName) -> Result<Shard, CoordinatorError> {
+        let map = self.map()?;
+        let container = map.containers.iter().find(|container| container.id == key.container);
+        self.locate_hash(document_hash(container.map_or(known_as, MapContainer::placement_name), &key.name))
     }
 
     /// The shard whose range contains a hash.
@@ -125,7 +134,7 @@ impl Router {
     /// The shard that will hold a document with this content.
     pub fn locate_document(
         &self,
-        container: &ContainerName,
+        container: &MapContainer,
         name: &DocumentName,
         content: &EncodedDocument,
     ) -> Result<Shard, CoordinatorError> {

@@ -593,6 +593,14 @@ pub trait ControlPlane: Send + Sync + 'static {
         call_id: Option<CallId>,
     ) -> Result<Option<ContainerId>, CoordinatorError>;
 
+    /// Gives a container another name, and returns it.
+    async fn rename_container(
+        &self,
+        name: &ContainerName,
+        new_name: &ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError>;
+
     /// Changes the indexes of a container. The second value is false if nothing was left to change.
     async fn change_indexes(
         &self,

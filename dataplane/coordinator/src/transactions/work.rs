@@ -170,7 +170,7 @@ impl Coordinator {
         written: &EncodedDocument,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let (container, name) = (&document.container.name, document.name);
-        let shard = self.router().locate_document(container, name, written)?.id;
+        let shard = self.router().locate_document(document.container, name, written)?.id;
         let stored = Stored {
             name: name.clone(),
             version: Timestamp::ZERO,
@@ -339,9 +339,9 @@ impl Coordinator {
         let mut shards = Vec::with_capacity(changes.len());
         for (key, write) in &changes {
             let shard = match &write.change {
-                Change::Put(document) => self.router().locate_document(&write.container, &key.name, document)?,
+                Change::Put(EncodedDocument { placement: Some(to), .. }) => self.router().locate_hash(to.hash)?,
                 // The shard of the name. If a shard key places the document, the commit looks its shard up there.
-                Change::Delete => self.router().locate(&write.container, &key.name)?,
+                Change::Put(_) | Change::Delete => self.router().locate_key(key, &write.container)?,
             };
             shards.push(shard.id);
         }

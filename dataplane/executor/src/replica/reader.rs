@@ -359,7 +359,8 @@ impl Document<'_> {
     /// The tree of what [`Self::open`] has returned. It is cached for later queries.
     pub(crate) fn tree(&self, container_name: &str, content: Content) -> Result<Arc<Tree>> {
         let blocks = match content {
-            Content::Tree(tree) => return Ok(tree),
+            Content::Tree(tree) if trees::is_of_container(&tree, container_name) => return Ok(tree),
+            Content::Tree(_) => self.reserve_memory().and_then(|_| self.encoded(usize::MAX))?,
             Content::Blocks(blocks) => blocks,
         };
         let ShardReader { replica, caches, .. } = self.view.reader;

@@ -9,7 +9,7 @@ use axum::http::HeaderValue;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{CompileResponse, ExternalVariable, Variable};
 
-pub(crate) const ENDPOINTS_CONTAINER: &str = "xquery-endpoints";
+pub(crate) use phoenixmldb_types::xquery_module::ENDPOINTS_CONTAINER;
 
 /// The variable that receives the request body.
 pub(crate) const BODY: &str = "body";

@@ -12,7 +12,7 @@ use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, CreateContainerRequest, DeleteContainerRequest, GetContainerRequest,
-    ListContainersRequest,
+    ListContainersRequest, RenameContainerRequest,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,6 +23,12 @@ struct Options {
     shard_key_path: Option<String>,
     preserve_whitespace: Option<bool>,
     indexes: Option<Vec<String>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Rename {
+    new_name: String,
 }
 
 fn view(info: ContainerInfo, has_counts: bool) -> Value {
@@ -85,6 +91,14 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
         return Ok(json::ok(&container));
     }
     Ok(with_header(json::respond(StatusCode::CREATED, &container), header::LOCATION, context.uri.path()))
+}
+
+pub(crate) async fn rename(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let Rename { new_name } = context.read_options::<Rename>(&mut body).await?;
+    let mut request = RenameContainerRequest { name: context.container(), new_name, call_id: None };
+    request.call_id = call_id(&context, &request).await?;
+    let outcome = context.services.containers().rename_container(request).await?.into_inner();
+    Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
 }
 
 pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {

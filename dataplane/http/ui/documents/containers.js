@@ -46,6 +46,23 @@ async function createContainer() {
 }
 
 /** @param {string} name */
+function renameContainer(name) {
+  const newName = input({ required: true, placeholder: name });
+  return ask({
+    title: "Rename this container",
+    action: "Rename",
+    content: [
+      h("p", "", "Queries, endpoints and grants that name ", h("strong", "", name), " are not updated."),
+      field("New name", newName, "Letters, digits, hyphens, underscores and periods."),
+    ],
+    async submit() {
+      await request("POST", path`/v1/containers/${name}/rename`, { json: { newName: newName.value.trim() } });
+      toast(`Renamed ${name}`);
+    },
+  });
+}
+
+/** @param {string} name */
 function deleteContainer(name) {
   const confirmation = input({ required: true });
   return ask({
@@ -75,10 +92,16 @@ export function containerList() {
     shardKeyPath ? h("code", "", shardKeyPath) : h("span", "muted", "Document name"),
     indexes.length > 0 ? indexes.map((index) => h("code", "chip", index)) : h("span", "muted", "None"),
     time(createdMs),
-    button(`Delete ${name}`, async () => await deleteContainer(name) && refresh(), {
-      icon: "trash",
-      kind: "quiet icon-only",
-    }),
+    [
+      button(`Rename ${name}`, async () => await renameContainer(name) && refresh(), {
+        icon: "pencil",
+        kind: "quiet icon-only",
+      }),
+      button(`Delete ${name}`, async () => await deleteContainer(name) && refresh(), {
+        icon: "trash",
+        kind: "quiet icon-only",
+      }),
+    ],
   ];
 
   async function refresh() {

@@ -23,6 +23,7 @@ const PATHS = {
   module: "M12 3l8 4.5v9L12 21l-8-4.5v-9zM4 7.5l8 4.5 8-4.5M12 12v9",
   moon: "M20 14.5A8.5 8.5 0 1 1 9.5 4 7 7 0 0 0 20 14.5z",
   options: "M4 7h9M17 7h3M4 17h3M11 17h9M13 7a2 2 0 1 0 4 0 2 2 0 1 0-4 0M7 17a2 2 0 1 0 4 0 2 2 0 1 0-4 0",
+  pencil: "M4 20l1-4L16 5l3 3L8 19zM14 7l3 3",
   plan: "M4 4h7v5H4zM13 15h7v5h-7zM7.5 9v8.5H13",
   play: "M7 4.5v15l12-7.5z",
   plus: "M12 5v14M5 12h14",

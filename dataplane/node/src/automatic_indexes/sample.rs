@@ -123,6 +123,7 @@ mod tests {
             shard_key_path: None,
             indexes: BTreeSet::new(),
             index_changes: IndexChanges::default(),
+            original_name: None,
         };
         let kv = MemoryKv::default();
         let empty = kv.snapshot();

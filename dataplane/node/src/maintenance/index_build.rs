@@ -249,6 +249,7 @@ mod tests {
             shard_key_path: None,
             indexes: [].into(),
             index_changes: IndexChanges { version: 1, added: vec![index], ..IndexChanges::default() },
+            original_name: None,
         };
         let kv = MemoryKv::default();
         let documents = INDEXED_PAGE_DOCUMENTS as u64 * 2 + 1;
@@ -293,6 +294,7 @@ mod tests {
             shard_key_path: None,
             indexes: [].into(),
             index_changes: IndexChanges { version, ..IndexChanges::default() },
+            original_name: None,
         };
         let builds = IndexBuilds::default();
         let attempts = std::cell::RefCell::new(Vec::new());

@@ -1,4 +1,4 @@
-//! `ContainerService`. The control plane creates and deletes containers; this node's cluster map answers the rest.
+//! `ContainerService`. The control plane creates, renames and deletes containers; this node's cluster map answers the rest.
 
 use super::wire::{for_caller, invalid};
 use crate::error::status;
@@ -10,7 +10,7 @@ use phoenixmldb_proto::v1::container_service_server::ContainerService;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse, DeleteContainerRequest,
     DeleteContainerResponse, GetContainerRequest, GetContainerResponse, ListContainersRequest, ListContainersResponse,
-    UnfinishedRestore,
+    RenameContainerRequest, RenameContainerResponse, UnfinishedRestore,
 };
 use phoenixmldb_types::limits::INDEXES_MAX;
 use phoenixmldb_types::{CallId, ClusterMap, Code, IndexChange, IndexDefinition, MapContainer, ShardKeyPath};
@@ -136,6 +136,18 @@ impl ContainerRpc {
         Ok(Response::new(ListContainersResponse { containers }))
     }
 
+    async fn rename(
+        &self,
+        request: Request<RenameContainerRequest>,
+    ) -> Result<Response<RenameContainerResponse>, Status> {
+        let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
+        let request = request.into_inner();
+        let call_id = call_id(request.call_id.as_deref())?;
+        let renamed = coordinator.rename_container(&request.name, &request.new_name, call_id, limit).await;
+        let container = Some(container_to_wire(None, &renamed.map_err(status)?, (0, 0)));
+        Ok(Response::new(RenameContainerResponse { container }))
+    }
+
     async fn delete(
         &self,
         request: Request<DeleteContainerRequest>,
@@ -169,6 +181,13 @@ impl ContainerService for ContainerRpc {
         request: Request<ListContainersRequest>,
     ) -> Result<Response<ListContainersResponse>, Status> {
         self.counters.observe(Method::Container, self.list(request)).await
+    }
+
+    async fn rename_container(
+        &self,
+        request: Request<RenameContainerRequest>,
+    ) -> Result<Response<RenameContainerResponse>, Status> {
+        self.counters.observe(Method::Container, self.rename(request)).await
     }
 
     async fn delete_container(

@@ -22,11 +22,9 @@ fn is_accepted(text: &str) -> bool {
 
 #[test]
 fn an_entity_closes_exactly_the_elements_that_it_opens() {
-    for subset in [
-        "<!ENTITY e '</b><b>'>",
-        "<!ENTITY e '<c/>t</b><b><c></c>'>",
-        "<!ENTITY e '<c>&f;</c>'><!ENTITY f '</c><c>'>",
-    ] {
+    for subset in
+        ["<!ENTITY e '</b><b>'>", "<!ENTITY e '<c/>t</b><b><c></c>'>", "<!ENTITY e '<c>&f;</c>'><!ENTITY f '</c><c>'>"]
+    {
         assert_only_restored(&document(subset, "<a><b>&e;</b></a>"), "did not open");
     }
     assert!(!is_accepted(&document("<!ENTITY e '<b>'>", "<a>&e;</b></a>")));

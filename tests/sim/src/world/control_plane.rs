@@ -51,6 +51,15 @@ impl ControlPlane for ControlPlaneLink {
         Ok(deleted)
     }
 
+    async fn rename_container(
+        &self,
+        _: &ContainerName,
+        _: &ContainerName,
+        _: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        Err(CoordinatorError::Internal { what: "renaming a container", reason: "no workload does that".to_owned() })
+    }
+
     async fn change_indexes(
         &self,
         name: &ContainerName,

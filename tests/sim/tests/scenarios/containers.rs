@@ -45,7 +45,7 @@ fn a_recreated_container_keeps_writes_despite_an_old_map() {
         let (here, options) = (coordinator(&world, 1), ContainerOptions::default());
         let create = || here.create_container("c", &options, true, None, LIMIT);
         eventually(|| async { create().await.ok() }).await;
-        let (container, shard) = (ContainerName::parse("c").unwrap(), ShardId(2));
+        let (container, shard) = (here.router().container(&ContainerName::parse("c").unwrap()).unwrap(), ShardId(2));
         let mut names = (0..).map(|number| DocumentName::parse(&format!("{number}.xml")).unwrap());
         let name = names.find(|name| here.router().locate(&container, name).unwrap().id == shard).unwrap();
         let name = name.as_str();

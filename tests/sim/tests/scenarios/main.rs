@@ -131,7 +131,7 @@ async fn decide(world: &World, txn: TxnId) -> TxnStatus {
 
 fn shard_of(coordinator: &Coordinator, name: &str) -> ShardId {
     let (container, name) = (ContainerName::parse(CONTAINER).unwrap(), DocumentName::parse(name).unwrap());
-    coordinator.router().locate(&container, &name).unwrap().id
+    coordinator.router().locate_hash(phoenixmldb_types::shard_map::document_hash(&container, &name)).unwrap().id
 }
 
 /// Begins a transaction that replaces `<a/>` by `<b/>`. Also returns the command that commits it.

@@ -117,12 +117,19 @@ impl<W: Write> Pass<'_, '_, W> {
     pub(super) async fn copy(&mut self, container: &Container) -> Result<End, CliError> {
         let end = match Box::pin(self.changes(container)).await {
             Ok(end) => end,
-            Err(Unread::Deleted) => return Ok(End::Deleted),
+            Err(Unread::Deleted) => End::Deleted,
             Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => return Err(error),
         };
-        // Another container of the same name would have been read in its place, and has nothing at the timestamp.
-        let exists = known(self.client, self.is_stale).await?.containers.iter().any(|now| now.id == container.id);
-        Ok(if exists { end } else { End::Deleted })
+        // Documents are read by the container's name, so another container may have been read in its place.
+        let cluster = known(self.client, self.is_stale).await?;
+        match cluster.containers.iter().find(|now| now.id == container.id) {
+            None => Ok(End::Deleted),
+            Some(now) if now.name == container.name.as_str() && matches!(end, End::Whole { .. }) => Ok(end),
+            Some(_) => {
+                let why = format!("container {} was renamed during the backup", container.name);
+                Err(CliError::new(Exit::Failed, why).next("run the command again"))
+            }
+        }
     }
 
     async fn changes(&mut self, container: &Container) -> Result<End, Unread> {

@@ -4,11 +4,13 @@ use crate::commands::backup::progress::Progress;
 use crate::commands::restore::store::Done;
 use crate::commands::restore::targets::Target;
 use crate::error::CliError;
+use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_backup::{Archive, Container, Entry};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::RepairDirectoryRequest;
+use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::shard_map::document_hash;
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
@@ -17,6 +19,10 @@ pub(super) struct Refill<'a> {
     pub(super) shards: &'a [u32],
     /// An earlier attempt may have removed the only record of which documents with a shard key were on the shards.
     pub(super) is_repeated: bool,
+}
+
+fn parse(name: &str) -> Result<ContainerName, CliError> {
+    ContainerName::parse(name).map_err(|error| CliError::new(Exit::Failed, error.to_string()))
 }
 
 impl Refill<'_> {
@@ -36,13 +42,15 @@ impl Refill<'_> {
             let lost = if is_keyed { self.repair_directory(client, &live.name).await? } else { HashSet::new() };
             let containers = &archive.manifest().containers;
             let Some(place) = containers.iter().position(|container| container.id == live.id) else { continue };
-            let was_lost = |container: &Container, entry: &Entry<fs_err::File>| {
-                let hash = document_hash(&container.name, &entry.name);
+            // The container may have been renamed, before or after the backup.
+            let placement_name = parse(&client.original_container_name(&live.name).await?)?;
+            let was_lost = |_: &Container, entry: &Entry<fs_err::File>| {
+                let hash = document_hash(&placement_name, &entry.name);
                 ranges.iter().any(|range| range.contains(&hash))
                     || lost.contains(entry.name.as_str())
                     || (is_keyed && self.is_repeated)
             };
-            let target = Target::existing(place, containers[place].name.clone());
+            let target = Target::existing(place, parse(&live.name)?);
             done.store(client, archive, &target, was_lost, &mut progress).await?;
         }
         Ok(done)

@@ -1,0 +1,48 @@
+//! Renames containers, and releases their previous names once no data node can resolve them any more.
+
+use crate::controller::Controller;
+use crate::heartbeats::Heartbeats;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_state::{ClusterState, Command, Outcome};
+use phoenixmldb_types::{CallId, Code, ContainerName, MapContainer, boxed};
+
+/// The version of the cluster map that every data node has, if that frees a name.
+fn releasing_version(state: &ClusterState, heartbeats: &Heartbeats) -> Option<u64> {
+    let first = state.vacated_names.values().map(|vacated| vacated.map_version).min()?;
+    let data_nodes = state.nodes.iter().filter(|(_, record)| record.node.data);
+    let versions = data_nodes.map(|(name, _)| heartbeats.get(name).map_or(0, |last| last.map_version));
+    Some(versions.fold(state.version, u64::min)).filter(|known| *known >= first)
+}
+
+impl Controller {
+    /// Renames a container. Returns when the healthy nodes know the new name; if all are healthy, the previous name is
+    /// free by then.
+    #[boxed]
+    pub async fn rename_container(
+        &self,
+        name: ContainerName,
+        new_name: ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, PublicError> {
+        self.wait_for_heartbeats().await;
+        let command = Command::RenameContainer { name, new_name, call_id, now_ms: self.now_ms() };
+        let container = match self.propose(&command).await? {
+            Outcome::Container(container, _) => container,
+            other => return Err(PublicError::new(Code::Internal, format!("renaming a container: {other:?}"))),
+        };
+        let version = self.state().borrow().version;
+        self.wait_until_known(version).await;
+        let state = self.state().borrow().clone();
+        // The rename has happened either way, and the leader's next round releases the name.
+        drop(self.release_names(&state).await);
+        Ok(container)
+    }
+
+    pub(crate) async fn release_names(&self, state: &ClusterState) -> Result<(), PublicError> {
+        let releasing = releasing_version(state, &self.heartbeats.lock());
+        if let Some(map_version) = releasing {
+            self.propose(&Command::ReleaseNames { map_version }).await?;
+        }
+        Ok(())
+    }
+}

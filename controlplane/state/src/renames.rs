@@ -1,0 +1,70 @@
+//! Renames containers.
+//!
+//! Shards know containers only by number, so they cannot tell that a node has resolved a name with an outdated map. If
+//! the previous name of a container were reused at once, such a node would read and write the wrong container. The name
+//! therefore stays reserved until every data node has stored a map with the rename.
+
+use crate::cluster::ClusterState;
+use crate::limits::CONTAINERS_MAX;
+use crate::node_state::Level;
+use crate::outcome::Outcome;
+use crate::refusal::Refusal;
+use phoenixmldb_types::{ContainerId, ContainerName};
+use serde::{Deserialize, Serialize};
+
+/// The reservation of a container's previous name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct VacatedName {
+    pub container: ContainerId,
+    /// The first version of the cluster map in which the container does not have the name.
+    pub map_version: u64,
+}
+
+/// Fails if a node may still take the name for that of another container than `taker`.
+pub(crate) fn check_released(
+    state: &ClusterState,
+    name: &ContainerName,
+    taker: Option<ContainerId>,
+) -> Result<(), Refusal> {
+    match state.vacated_names.get(name) {
+        Some(vacated) if Some(vacated.container) != taker => Err(Refusal::NameReserved(name.to_string())),
+        Some(_) | None => Ok(()),
+    }
+}
+
+pub(crate) fn rename(
+    state: &mut ClusterState,
+    name: &ContainerName,
+    new_name: &ContainerName,
+    now_ms: u64,
+) -> Result<Outcome, Refusal> {
+    let Some(mut container) = state.containers.get(name).cloned() else {
+        return Err(Refusal::ContainerNotFound(name.to_string()));
+    };
+    if state.containers.contains_key(new_name) {
+        return Err(Refusal::ContainerExists(new_name.to_string()));
+    }
+    // A restore finds its containers by name.
+    if let Some(marked) = [name, new_name].into_iter().find(|name| state.restores.contains_key(*name)) {
+        return Err(Refusal::RestoreUnfinished(marked.to_string()));
+    }
+    check_released(state, new_name, Some(container.id))?;
+    if state.vacated_names.len() >= CONTAINERS_MAX {
+        let what = "renames that a data node has not confirmed".to_owned();
+        return Err(Refusal::TooMany { what, max: CONTAINERS_MAX });
+    }
+    container.original_name = Some(container.placement_name().clone()).filter(|original| original != new_name);
+    container.name = new_name.clone();
+    state.version += 1;
+    state.containers.remove(name);
+    state.containers.insert(new_name.clone(), container.clone());
+    state.vacated_names.remove(new_name);
+    state.vacated_names.insert(name.clone(), VacatedName { container: container.id, map_version: state.version });
+    state.record(now_ms, Level::Info, "control", &format!("container {name} renamed to {new_name}"), "operator");
+    Ok(Outcome::Container(container, true))
+}
+
+pub(crate) fn release(state: &mut ClusterState, map_version: u64) -> Outcome {
+    state.vacated_names.retain(|_, vacated| vacated.map_version > map_version);
+    Outcome::Done
+}
