@@ -17,6 +17,7 @@
 //! | [`removal`] | operators remove nodes, and replace lost disks |
 //! | [`absentees`] | silent members, and whether they are running on an empty disk; pure |
 //! | `access` | admins change users, roles and keys |
+//! | `renames` | containers are renamed, and their previous names released |
 //! | `data_loss` | operators let shards go on without their majority |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |

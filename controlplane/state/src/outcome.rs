@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// What a command did, as its proposer is told.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "outcomes are few, and those that are kept hold a container")]
 pub enum Outcome {
     /// The command changed the state, or nothing was left to change.
     Done,

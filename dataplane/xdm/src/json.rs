@@ -248,7 +248,8 @@ fn element_name(key: &str) -> Cow<'_, str> {
 }
 
 /// The key of the member that an element with this name stands for.
-fn key_of(name: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn key_of(name: &str) -> Cow<'_, str> {
     if !name.contains("_x") {
         return Cow::Borrowed(name);
     }

@@ -44,6 +44,8 @@ pub struct Options {
     pub namespaces: Vec<(Str, Str)>,
     /// Default namespace of elements and types; empty for no namespace.
     pub default_element_namespace: Str,
+    /// Local names that match elements of any namespace when a step has them without a prefix.
+    pub any_namespace_names: Vec<Str>,
     /// The URI that relative URIs in the query are resolved against.
     pub base_uri: Option<Str>,
     /// URI of the default collation; `None` compares codepoints.
@@ -64,6 +66,7 @@ impl Default for Options {
         Self {
             namespaces: Vec::new(),
             default_element_namespace: Str::default(),
+            any_namespace_names: Vec::new(),
             base_uri: None,
             default_collation: None,
             collations: Vec::new(),
@@ -116,6 +119,8 @@ pub struct StaticContext {
     pub namespaces: BTreeMap<Str, Str>,
     /// Default namespace of elements and types; empty for no namespace.
     pub default_element_namespace: Str,
+    /// See [`Options::any_namespace_names`].
+    pub any_namespace_names: Vec<Str>,
     /// Namespace of function names without a prefix.
     pub default_function_namespace: Str,
     /// The URI that relative URIs are resolved against.
@@ -163,6 +168,7 @@ impl StaticContext {
         Self {
             namespaces: predeclared.into_iter().chain(options.namespaces.iter().cloned()).collect(),
             default_element_namespace: options.default_element_namespace.clone(),
+            any_namespace_names: options.any_namespace_names.clone(),
             default_function_namespace: Str::from(FN_NAMESPACE),
             base_uri: options.base_uri.clone(),
             default_collation: options.default_collation.clone().unwrap_or_else(|| Str::from(CODEPOINT_COLLATION)),

@@ -14,6 +14,7 @@
 
 use crate::index::{Index, IndexKey};
 use crate::index_path::IndexPath;
+use crate::index_prefixes;
 use crate::limits::{INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
 use crate::name::NameError;
 use serde::{Deserialize, Serialize};
@@ -87,19 +88,28 @@ impl IndexType {
     }
 }
 
+/// Where the text of a definition comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Spelling {
+    /// From a user: `a:b` is a name with a namespace prefix.
+    Typed,
+    /// From the cluster: `a:b` is the index `a` on the elements `b`.
+    Stored,
+}
+
 fn is_name(text: &str) -> bool {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_part)
 }
 
 impl IndexDefinition {
-    /// Reads a definition. Error: [`NameError::IndexDefinition`], or [`NameError::Index`] for one of the paths. The same
-    /// text is never valid.
+    /// Reads a definition. Error: [`NameError::IndexDefinition`], or [`NameError::Index`] or
+    /// [`NameError::IndexPrefix`] for one of the paths. The same text is never valid.
     pub fn parse(text: &str) -> Result<Self, NameError> {
-        let definition = Self::read(text)?;
+        let definition = Self::read(text, Spelling::Typed)?;
         // The cluster stores and replicates the standard spelling, so every node must be able to read that back.
         let standard = definition.to_string();
-        let rule = match Self::read(&standard) {
+        let rule = match Self::read(&standard, Spelling::Stored) {
             Ok(again) if again == definition => return Ok(definition),
             _ if standard.len() > INDEX_DEFINITION_BYTES_MAX => "its standard spelling is longer than 1024 bytes",
             _ => "it is ambiguous; give the index a name, as in \"name: path\"",
@@ -107,7 +117,7 @@ impl IndexDefinition {
         Err(NameError::IndexDefinition { text: text.to_owned(), rule })
     }
 
-    fn read(text: &str) -> Result<Self, NameError> {
+    fn read(text: &str, spelling: Spelling) -> Result<Self, NameError> {
         let refuse = |rule| Err(NameError::IndexDefinition { text: text.to_owned(), rule });
         if text.len() > INDEX_DEFINITION_BYTES_MAX {
             return refuse("it is longer than 1024 bytes");
@@ -127,6 +137,9 @@ impl IndexDefinition {
         };
         // A colon may also be in the name of a namespace, behind a brace, and in a key.
         let (name, list) = match text_before.split_once(':') {
+            Some((before, behind)) if spelling == Spelling::Typed && index_prefixes::is_in_path(before, behind) => {
+                (None, text_before)
+            }
             Some((name, list)) if !name.contains(['{', '(']) => (Some(name.trim()), list),
             Some(_) | None => (None, text_before),
         };
@@ -138,7 +151,10 @@ impl IndexDefinition {
         }
         let mut paths = Vec::new();
         for path in list.split(',') {
-            let path = IndexPath::parse(path.trim())?;
+            let path = match spelling {
+                Spelling::Typed => IndexPath::parse(&index_prefixes::expand(path.trim(), text)?)?,
+                Spelling::Stored => IndexPath::parse(path.trim())?,
+            };
             if !paths.contains(&path) {
                 paths.push(path);
             }
@@ -252,7 +268,7 @@ impl fmt::Display for IndexDefinition {
 impl TryFrom<String> for IndexDefinition {
     type Error = NameError;
     fn try_from(text: String) -> Result<Self, NameError> {
-        Self::read(&text)
+        Self::read(&text, Spelling::Stored)
     }
 }
 
@@ -276,7 +292,7 @@ pub struct DeclaredIndex {
     #[serde(default, skip_serializing_if = "is_no_version")]
     pub words_version: u32,
     /// It also has the values of each text child of its elements, and of nodes with the same local name in other
-    /// namespaces, so it can answer `a/text() = 1` and `*:a = 1`.
+    /// namespaces, so it can answer `a/text() = 1` and `*:a = 1`. A step without a namespace matches any.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_extended: bool,
     /// Set for an automatic index: the hours of cluster operation since a query last needed it.
@@ -451,14 +467,14 @@ mod tests {
             ("", "expected an element name"),
             ("a, ", "expected an element name"),
             ("two words: a", "before the colon"),
-            ("o:total[1]", "expected an element name"),
+            ("o: total[1]", "expected an element name"),
             (&many.join(","), "16 paths"),
             ("total as money", "must be string, number"),
             ("total, metadata(total)", "create two indexes"),
             ("note as text in tlh", "in a language"),
             ("note as text without stop words", "in a language"),
             (&"a".repeat(INDEX_DEFINITION_BYTES_MAX + 1), "1024 bytes"),
-            (&format!("n:a,{}", "b".repeat(INDEX_DEFINITION_BYTES_MAX - 4)), "standard spelling"),
+            (&format!("n:@a,{}", "b".repeat(INDEX_DEFINITION_BYTES_MAX - 5)), "standard spelling"),
         ] {
             let error = IndexDefinition::parse(text).unwrap_err().to_string();
             assert!(error.contains(rule), "{text}: {error}");

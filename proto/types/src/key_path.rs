@@ -115,6 +115,10 @@ impl ShardKeyPath {
     }
 }
 
+pub(crate) fn is_name_part(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '\u{B7}')
+}
+
 /// Reads the name that begins at the byte `from`. Returns the name and where it ends, which is before a slash or at the
 /// end of the text. Error: the byte that breaks a rule, and the rule.
 pub(crate) fn step(text: &str, from: usize) -> Result<(KeyName, usize), (usize, &'static str)> {
@@ -126,9 +130,8 @@ pub(crate) fn step(text: &str, from: usize) -> Result<(KeyName, usize), (usize, 
             Some(_) | None => return Err((from, "Q{ begins the name of a namespace, which ends with }")),
         },
     };
-    let is_part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.' | '\u{B7}');
     let name = &text[name_at..];
-    let end = name.find(|c| !is_part(c)).map_or(text.len(), |length| name_at + length);
+    let end = name.find(|c| !is_name_part(c)).map_or(text.len(), |length| name_at + length);
     let local = &text[name_at..end];
     let begins_well = local.starts_with(|c: char| c.is_alphabetic() || c == '_');
     if begins_well && matches!(text[end..].chars().next(), None | Some('/')) {

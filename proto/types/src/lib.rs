@@ -30,6 +30,7 @@ pub mod generation;
 pub mod ids;
 pub mod index;
 pub mod index_path;
+mod index_prefixes;
 pub mod intent;
 pub mod key_path;
 pub mod limits;

@@ -53,6 +53,19 @@ pub enum NameError {
         /// The part of the rule that the text breaks.
         rule: &'static str,
     },
+    /// The definition of an index has a namespace prefix that is not predeclared.
+    #[error(
+        "index {text:?} is not valid: the prefix {prefix} is not bound to a namespace; write Q{{uri}}{local}, or \
+         {local} for any namespace; to give the index a name, put a space after the colon"
+    )]
+    IndexPrefix {
+        /// The text that was given.
+        text: String,
+        /// What precedes the colon.
+        prefix: String,
+        /// The name that follows it.
+        local: String,
+    },
     /// A key of a document's metadata.
     #[error("metadata key {text:?} is not valid: {rule}")]
     MetadataKey {
@@ -91,6 +104,7 @@ impl NameError {
             Self::Identifier { .. }
             | Self::Index { .. }
             | Self::IndexDefinition { .. }
+            | Self::IndexPrefix { .. }
             | Self::MetadataKey { .. }
             | Self::MetadataValue { .. }
             | Self::TransactionId { .. } => None,

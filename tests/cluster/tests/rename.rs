@@ -46,7 +46,7 @@ async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() 
     }
 
     let transaction = client.begin(TransactionOptions::default()).await.unwrap();
-    transaction.put_document("plain", "pending", "<pending/>").await.unwrap();
+    transaction.put("plain", "pending", "<pending/>").await.unwrap();
     drop(ok(&cli(&at, &["container", "rename", "plain", "spare"])));
     assert_eq!(client.get_container("plain").await.unwrap_err().code(), Some(Code::ContainerNotFound));
     client.rename_container("keyed", "plain").await.unwrap();

@@ -11,6 +11,7 @@ use phoenixmldb_client::admin_v1::OperationView;
 use phoenixmldb_client::v1::IndexInfo;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::operations::line;
+use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -99,6 +100,8 @@ impl Command for Index {
         let (out, client) = (global.out()?, global.client()?);
         match self {
             Self::Create { container, definition, if_not_exists, no_wait } => {
+                let named = Box::pin(as_named_index(&client, &container, &definition)).await;
+                let definition = named.unwrap_or(definition);
                 let answer = client.create_index(&container, &definition, if_not_exists).await?;
                 let index = answer.index.into_iter().collect();
                 finish(&out, &client, &container, index, no_wait, global.timeout).await
@@ -125,6 +128,28 @@ impl Command for Index {
             }
         }
     }
+}
+
+/// `prices:total` may be the index `prices` on `total`, or a prefixed name, which the server refuses. Returns the
+/// former in its standard spelling if the container shows that it is meant: it has that index already, or has such
+/// elements and none of them is in a namespace.
+async fn as_named_index(client: &Client, container: &str, text: &str) -> Option<String> {
+    let Err(NameError::IndexPrefix { prefix, .. }) = IndexDefinition::parse(text) else { return None };
+    let named = IndexDefinition::parse(&text.replacen(':', ": ", 1)).ok().filter(|named| named.name() == prefix)?;
+    let standard = named.to_string();
+    if client.list_indexes(container).await.ok()?.iter().any(|index| index.definition == standard) {
+        return Some(standard);
+    }
+    let IndexPath::Nodes { parents, node, .. } = named.paths().first()? else { return None };
+    let KeyName { local, .. } = parents.first().unwrap_or(&node.name);
+    // None of these names can contain a quote.
+    let container = ContainerName::parse(container).ok()?;
+    let query = format!(
+        "exists(collection('{container}')//{local}) and \
+         empty(collection('{container}')//*:{local}[namespace-uri() != ''])"
+    );
+    let found = client.query(&query).await.ok()?;
+    found.items.first().is_some_and(|item| item.text == "true").then_some(standard)
 }
 
 fn value(index: &IndexInfo) -> serde_json::Value {

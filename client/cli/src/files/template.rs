@@ -1,15 +1,83 @@
 //! `--name '{/order/@id}.xml'`: names from the content of the documents.
+//!
+//! Element names are read as in `--split`: a prefix means what it means in the document, and a name without one matches
+//! any namespace, unless the document has that name in no namespace.
 
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::parse_document;
-use phoenixmldb_xdm::{Item, Node, ParseOptions};
-use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
-use std::sync::Arc;
+use phoenixmldb_xdm::{Error, ErrorCode, Item, Node, NodeKind, ParseOptions, Str, Tree};
+use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query, StaticContext};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+const UNBOUND_PREFIX: ErrorCode = ErrorCode("XPST0081");
 
 enum Part {
     Text(String),
-    /// An XQuery expression in braces, as it was written and compiled.
-    Value(String, Query),
+    Value(Expression),
+}
+
+/// An XQuery expression in braces.
+struct Expression {
+    text: String,
+    /// As compiled for the previous document. The next one usually has the same names.
+    compiled: Mutex<Option<(Names, Arc<Query>)>>,
+}
+
+/// What the names in an expression mean in one document.
+#[derive(PartialEq, Eq, Default)]
+struct Names {
+    prefixes: BTreeMap<Str, Str>,
+    /// Local names of elements that occur only in namespaces.
+    in_namespaces: BTreeSet<Str>,
+}
+
+impl Names {
+    fn of(tree: &Tree, expression: &str) -> Self {
+        let mut names = Self::default();
+        let mut in_no_namespace = BTreeSet::new();
+        for pre in 0..tree.len() {
+            let kind = tree.kind(pre);
+            if !matches!(kind, NodeKind::Element | NodeKind::Attribute) {
+                continue;
+            }
+            let Some(name) = tree.names().get(tree.name_id(pre)) else { continue };
+            if !name.prefix.is_empty() && expression.contains(name.prefix.as_str()) {
+                names.prefixes.entry(name.prefix.clone()).or_insert_with(|| name.uri.clone());
+            }
+            if kind == NodeKind::Element && expression.contains(name.local.as_str()) {
+                let set = if name.uri.is_empty() { &mut in_no_namespace } else { &mut names.in_namespaces };
+                set.insert(name.local.clone());
+            }
+        }
+        names.in_namespaces.retain(|local| !in_no_namespace.contains(local));
+        names
+    }
+
+    fn compile(&self, expression: &str) -> Result<Query, Box<Error>> {
+        // A document must not redefine the prefixes of the built-in functions and types.
+        let predeclared = StaticContext::new(&Options::default()).namespaces;
+        let own = self.prefixes.iter().filter(|(prefix, _)| !predeclared.contains_key(*prefix));
+        let options = Options {
+            namespaces: own.map(|(prefix, uri)| (prefix.clone(), uri.clone())).collect(),
+            any_namespace_names: self.in_namespaces.iter().cloned().collect(),
+            ..Options::default()
+        };
+        Query::compile(expression, &options, &NoResolver)
+    }
+}
+
+impl Expression {
+    fn compiled_for(&self, tree: &Tree) -> Result<Arc<Query>, Box<Error>> {
+        let names = Names::of(tree, &self.text);
+        let mut compiled = self.compiled.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, query)) = compiled.as_ref().filter(|(known, _)| *known == names) {
+            return Ok(query.clone());
+        }
+        let query = Arc::new(names.compile(&self.text)?);
+        *compiled = Some((names, query.clone()));
+        Ok(query)
+    }
 }
 
 pub struct Template {
@@ -41,9 +109,12 @@ impl Template {
         while let Some((before, behind)) = rest.split_once('{') {
             let end = expression(behind).ok_or("a { is not closed")?;
             let value = &behind[..end];
-            let query = Query::compile(value, &Options::default(), &NoResolver);
-            let query = query.map_err(|error| format!("{{{value}}}: {}", error.message))?;
-            parts.extend([Part::Text(before.to_owned()), Part::Value(value.to_owned(), query)]);
+            // The documents may bind a prefix.
+            if let Some(error) = Names::default().compile(value).err().filter(|error| !error.is(UNBOUND_PREFIX)) {
+                return Err(format!("{{{value}}}: {}", error.message));
+            }
+            let value = Expression { text: value.to_owned(), compiled: Mutex::default() };
+            parts.extend([Part::Text(before.to_owned()), Part::Value(value)]);
             rest = &behind[end + 1..];
         }
         parts.push(Part::Text(rest.to_owned()));
@@ -53,15 +124,21 @@ impl Template {
     /// The name of a document. Errors: it is not well-formed, or an expression does not have exactly one value in it.
     pub fn name(&self, content: &[u8]) -> Result<String, String> {
         let mut context = DynamicContext::new(self.now, Arc::new(NoResolver));
-        if self.parts.iter().any(|part| matches!(part, Part::Value(..))) {
-            let tree = parse_document(content, &ParseOptions::default()).map_err(|error| error.to_string())?;
-            context.context_item = Some(Item::Node(Node::root_of(&tree)));
-        }
+        let mut parsed: Option<Arc<Tree>> = None;
         let mut name = String::new();
         for part in &self.parts {
             match part {
                 Part::Text(text) => name.push_str(text),
-                Part::Value(text, query) => {
+                Part::Value(expression) => {
+                    let tree = match parsed.take() {
+                        Some(tree) => tree,
+                        None => parse_document(content, &ParseOptions::default()).map_err(|error| error.to_string())?,
+                    };
+                    context.context_item = Some(Item::Node(Node::root_of(&tree)));
+                    let text = &expression.text;
+                    let query = expression.compiled_for(&tree);
+                    let query = query.map_err(|error| format!("{{{text}}}: {}", error.message))?;
+                    parsed = Some(tree);
                     let wrong = |why: String| format!("{{{text}}} {why}, but a name requires exactly one value");
                     let found = query.run(&context).map_err(|error| wrong(format!("failed: {}", error.message)))?;
                     let values: Result<Vec<_>, _> = found.iter().map(|item| item.string_value()).collect();
@@ -85,6 +162,26 @@ mod tests {
 
     fn name(template: &str, content: &str) -> Result<String, String> {
         Template::parse(template, Moment::DEFAULT)?.name(content.as_bytes())
+    }
+
+    #[test]
+    fn element_names_are_read_as_in_a_split_path() {
+        let record = "<mods xmlns='urn:m' xmlns:dc='urn:dc' dc:n='7'><id>m1</id><dc:title>t</dc:title></mods>";
+        for (template, expected) in [
+            ("{/mods/id}", "m1"),
+            ("{concat(/mods/id, '-', //title)}", "m1-t"),
+            ("{/*:mods/Q{urn:m}id}", "m1"),
+            ("{/mods/dc:title}{/mods/@dc:n}", "t7"),
+        ] {
+            assert_eq!(name(template, record).unwrap(), expected);
+        }
+        assert!(name("{/Q{}mods/id}", record).unwrap_err().contains("matches nothing"));
+        assert!(name("{/tei:mods}", record).unwrap_err().contains("not bound"));
+        assert_eq!(name("{/a/id}", "<a xmlns:p='u'><p:id>1</p:id><id>2</id></a>").unwrap(), "2");
+
+        let template = Template::parse("{/p:a/id}", Moment::DEFAULT).unwrap();
+        assert_eq!(template.name(b"<p:a xmlns:p='u'><id>1</id></p:a>").unwrap(), "1");
+        assert_eq!(template.name(b"<p:a xmlns:p='v'><p:id>2</p:id></p:a>").unwrap(), "2");
     }
 
     #[test]

@@ -66,11 +66,11 @@ pub fn indexed_conditions(
 
 /// The values to look for in an index to find all documents that one range of a condition accepts. `None`: the index may lack some.
 fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) -> Option<ValueRange> {
-    let needs_extended = condition.is_text_node || condition.any_namespace;
-    if needs_extended && !index.is_extended {
+    let has_path = |is_extended| index.definition.paths().iter().any(|path| has_all(path, condition, is_extended));
+    let needs_extended = condition.is_text_node || condition.any_namespace || !has_path(false);
+    if needs_extended && !(index.is_extended && has_path(true)) {
         return None;
     }
-    index.definition.paths().iter().find(|path| has_all(path, condition))?;
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
     // A typed index has no entry for an additional value that is not of its type.
     let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
@@ -136,23 +136,28 @@ fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &st
 }
 
 /// Whether all nodes that a condition may be about are at this path.
-fn has_all(path: &IndexPath, condition: &Condition) -> bool {
+fn has_all(path: &IndexPath, condition: &Condition, is_extended: bool) -> bool {
     match path {
         IndexPath::Metadata(key) => condition.is_metadata && *condition.name.local == **key,
         IndexPath::Nodes { is_rooted, parents, node } => {
             !condition.is_metadata
                 && node.is_attribute == condition.is_attribute
                 && *condition.name.local == *node.name.local
-                && (condition.any_namespace || has_name(&condition.name, &node.name))
-                && is_inside(parents, condition.parents.iter())
+                && (condition.any_namespace || fits(&condition.name, &node.name, is_extended))
+                && is_inside(parents, condition.parents.iter(), is_extended)
                 && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
         }
     }
 }
 
 /// Whether the elements around a node, the nearest first, begin with these, of which the nearest is the last.
-fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>) -> bool {
-    parents.iter().rev().all(|parent| around.next().is_some_and(|name| has_name(name, parent)))
+fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>, is_extended: bool) -> bool {
+    parents.iter().rev().all(|parent| around.next().is_some_and(|name| fits(name, parent, is_extended)))
+}
+
+/// In the path of an extended index, a name without a namespace stands for that name in any namespace.
+fn fits(name: &QName, step: &KeyName, is_extended: bool) -> bool {
+    has_name(name, step) || is_extended && step.uri.is_empty() && *name.local == *step.local
 }
 
 /// An index that gets the value of a node.
@@ -229,7 +234,7 @@ impl ValueCollector {
                 node.is_attribute == is_attribute
                     && *name.local == *node.name.local
                     && (any_namespace || has_name(name, &node.name))
-                    && is_inside(parents, self.names.iter().rev())
+                    && is_inside(parents, self.names.iter().rev(), any_namespace)
                     && (!is_rooted || self.names.len() == parents.len())
             }
         })
@@ -408,6 +413,16 @@ mod tests {
         let expected: BTreeSet<Posting> = of_a(a).chain(of_id(id)).chain(of_a(both)).chain(of_id(both)).collect();
         assert_eq!(entries(&["a", "@id", "both: a, @id"], xml), expected);
         assert_eq!(entries(&[], xml), BTreeSet::new());
+    }
+
+    #[test]
+    fn a_name_without_a_namespace_stands_for_any_in_an_extended_index() {
+        let in_namespace = conditions("$D/Q{u}p[Q{u}name = 'Ada']");
+        let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &in_namespace).is_empty();
+        assert!(answers(extended("name")) && answers(extended("/p/name")));
+        assert!(!answers(declared(1, "name")) && !answers(extended("Q{v}p/name")));
+        let found = entries_in(vec![extended("/p/name")], "<p xmlns='u'><name>Ada</name></p>");
+        assert!(found.contains(&Posting::text(IndexKey(1), "Ada")));
     }
 
     #[test]

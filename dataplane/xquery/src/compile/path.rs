@@ -69,6 +69,11 @@ impl Compiler {
             ast::Axis::AncestorOrSelf => Axis::AncestorOrSelf,
         };
         let test = match &step.test {
+            ast::NodeTest::Name(ast::NameTest::Name(ast::Name { qualifier: ast::Qualifier::None, local, .. }))
+                if !matches!(step.axis, ast::Axis::Attribute) && self.context.any_namespace_names.contains(local) =>
+            {
+                StepTest::Name(types::name_test(&ast::NameTest::AnyWithLocal(local.clone()), "", &self.context)?)
+            }
             ast::NodeTest::Name(name) => {
                 let default = match step.axis {
                     ast::Axis::Attribute => phoenixmldb_xdm::Str::default(),

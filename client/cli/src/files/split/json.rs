@@ -68,7 +68,7 @@ pub fn documents(from: &mut dyn Read, path: &SplitPath, take: &mut Take<'_>) -> 
                 (None, JsonEvent::StartArray) => "array",
                 (None, _) => "map",
             };
-            let is_document = walk.open(name);
+            let is_document = walk.open_json(name);
             if !begins {
                 walk.close();
             }
@@ -138,6 +138,23 @@ mod tests {
         assert_eq!(split("/map/orders", nested), [r#"[{"n":1},7,{"n":2}]"#]);
         assert_eq!(split("/map", r#"{"a":1}"#), [r#"{"a":1}"#]);
         assert_eq!(split("/array/_", "{}"), [""; 0]);
+    }
+
+    #[test]
+    fn keys_are_named_as_in_queries() {
+        let text = r#"{"@graph": [1], "_x0040_graph": [2], "a b": [3], "": [4], "2026": [5], "dc:n": [6], "n": [7]}"#;
+        for (step, found) in [
+            ("_x0040_graph", "[1]"),
+            ("_x005F_x0040_graph", "[2]"),
+            ("a_x0020_b", "[3]"),
+            ("_x_", "[4]"),
+            ("_x0032_026", "[5]"),
+            ("2026", "[5]"),
+            ("dc:n", "[6]"),
+            ("n", "[7]"),
+        ] {
+            assert_eq!(split(&format!("/map/{step}"), text), [found], "{step}");
+        }
     }
 
     #[test]

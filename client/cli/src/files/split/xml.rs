@@ -8,6 +8,7 @@ use crate::files::split::prolog::Prolog;
 use crate::files::split::{Take, too_long};
 use oxiri::{Iri, IriRef};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_xdm::{ParseOptions, parse_xml};
 use quick_xml::events::{BytesStart, Event};
 use std::io::{BufRead, Cursor, Error, Read, Result};
 use std::ops::ControlFlow;
@@ -106,6 +107,15 @@ fn end(prolog: &Prolog, text: &[u8]) -> std::result::Result<Vec<u8>, String> {
     if whole.len() <= DOCUMENT_BYTES_MAX { Ok(whole) } else { Err(too_long()) }
 }
 
+/// Whether an element is in a namespace. The full parser reads its tag, because a declaration may use entities. A
+/// malformed tag counts as a match, so that its document is reported rather than skipped.
+fn is_in_namespace(prolog: &Prolog, tag: &BytesStart<'_>, around: &[Inherited], uri: &str) -> bool {
+    let text = end(prolog, &[begin(prolog, tag, around), b"/>".to_vec()].concat());
+    let tree = text.ok().and_then(|text| parse_xml(&text, &ParseOptions::default()).ok());
+    // The element is the only child of the document node.
+    tree.is_none_or(|tree| tree.names().get(tree.name_id(1)).is_some_and(|name| name.uri.as_str() == uri))
+}
+
 /// An event as it stands in the file.
 fn written(event: &Event<'_>) -> Vec<u8> {
     let around: (&[u8], &[u8]) = match event {
@@ -177,7 +187,9 @@ fn split_root(
         };
         let depth = walk.depth();
         let begins = match &event {
-            Event::Start(tag) | Event::Empty(tag) => walk.open(&prolog.decoded(tag.name().as_ref())),
+            Event::Start(tag) | Event::Empty(tag) => {
+                walk.open(&prolog.decoded(tag.name().as_ref()), |uri| is_in_namespace(prolog, tag, &around, uri))
+            }
             Event::Eof => {
                 take(Err("the file ends before its last element is closed".to_owned()))?;
                 return ControlFlow::Continue(None);
@@ -243,19 +255,34 @@ fn split_root(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_xdm::parse_xml;
 
     fn split(path: &str, text: &[u8]) -> Vec<String> {
         let mut all = Vec::new();
         let ended = documents(&mut &*text, false, &path.parse().unwrap(), &mut |document| {
             if let Ok(text) = &document {
-                parse_xml(text, &phoenixmldb_xdm::ParseOptions::default()).unwrap();
+                parse_xml(text, &ParseOptions::default()).unwrap();
             }
             all.push(document.map_or_else(|why| why, |text| String::from_utf8_lossy(&text).into_owned()));
             ControlFlow::Continue(())
         });
         assert!(ended.is_continue());
         all
+    }
+
+    #[test]
+    fn a_step_may_name_its_namespace() {
+        let text = b"<!DOCTYPE r [<!ENTITY v 'http://v/'>]><r xmlns='u' xmlns:p='&v;'><e/><p:e/><e xmlns=''/></r>";
+        for (path, count) in [
+            ("/r/e", 3),
+            ("/*:r/*:e", 3),
+            ("/r/p:e", 1),
+            ("/Q{u}r/Q{http://v/}e", 1),
+            ("/r/Q{u}e", 1),
+            ("/r/Q{}e", 1),
+            ("/Q{}r/e", 0),
+        ] {
+            assert_eq!(split(path, text).len(), count, "{path}");
+        }
     }
 
     #[test]
