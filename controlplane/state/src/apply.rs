@@ -17,8 +17,8 @@ use crate::{
 use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
-/// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets its first
-/// outcome.
+/// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets
+/// its first outcome.
 pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
     let call_id = command.call_id();
     if let Some((_, outcome)) = call_id.and_then(|id| state.calls.iter().find(|(known, _)| *known == id)) {

@@ -23,7 +23,7 @@ async fn assert_orders(client: &Client, container: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() {
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(&folder.path().join("node")).await;
+    let (node, client) = single(folder.path()).await;
     let at = [node.client.clone()];
     let [full, changes] = ["full.tar", "changes.tar"].map(|name| folder.path().join(name).display().to_string());
     for (name, path) in [("plain", ""), ("keyed", "/order/customer")] {
@@ -55,7 +55,8 @@ async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() 
     assert_eq!(client.original_container_name("keyed").await.unwrap(), "plain");
     drop(ok(&cli(&at, &["backup", "--to", &changes, "--since", &full])));
 
-    let (empty, restored) = single(&folder.path().join("restored")).await;
+    let other_folder = tempfile::tempdir().unwrap();
+    let (empty, restored) = single(other_folder.path()).await;
     drop(ok(&cli(std::slice::from_ref(&empty.client), &["restore", "--from", &changes, "--base", &full])));
     for client in [&client, &restored] {
         assert_orders(client, "plain").await;

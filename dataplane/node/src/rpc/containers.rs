@@ -1,4 +1,5 @@
-//! `ContainerService`. The control plane creates, renames and deletes containers; this node's cluster map answers the rest.
+//! `ContainerService`. The control plane creates, renames and deletes containers; this node's cluster map
+//! answers the rest.
 
 use super::wire::{for_caller, invalid};
 use crate::error::status;
