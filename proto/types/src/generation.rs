@@ -34,6 +34,8 @@ pub enum Feature {
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
     AnchorLastCommits,
+    /// Containers whose documents are placed by an earlier name.
+    ContainerRenames,
 }
 
 impl Feature {
@@ -46,6 +48,7 @@ impl Feature {
             Self::AutomaticIndexes | Self::NodeFragments => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
+            Self::ContainerRenames => 11,
         }
     }
 
@@ -63,6 +66,7 @@ impl Feature {
             Self::CsvSerialization => "the serialization method csv",
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
+            Self::ContainerRenames => "renaming a container",
         }
     }
 }
