@@ -289,6 +289,7 @@ impl Client {
             name: document.name,
             content: document.content,
             metadata: document.metadata.map(|values| Metadata { values }),
+            media_type: String::new(),
         };
         let documents_sent = documents.into_iter().map(document).collect();
         let message =

@@ -119,6 +119,7 @@ fn get_request(container: &str, name: &str, options: ReadOptions) -> GetDocument
         at_timestamp: options.at_timestamp,
         shard_key: options.shard_key,
         format: options.format.into(),
+        range: None,
     }
 }
 

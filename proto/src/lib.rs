@@ -14,6 +14,7 @@
 //! | [`call_outcome`] | whether a failed call may have been carried out |
 //! | [`deadline`] | how long a caller waits |
 //! | [`multiplex`] | the calls that can share a stream |
+//! | `byte_range` | which bytes of a binary document a request means |
 //! | `json` | 64-bit timestamps in JSON |
 
 /// `phoenixmldb.v1`: the interface for applications.
@@ -43,6 +44,7 @@ pub const ERROR_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
 /// The metadata in which a client says who asks for a change of the cluster.
 pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 
+mod byte_range;
 pub mod call_outcome;
 pub mod deadline;
 mod json;

@@ -61,6 +61,7 @@ impl Transaction {
             if_version: options.if_version,
             write_id: None,
             metadata: options.metadata.map(|values| Metadata { values }),
+            media_type: String::new(),
         };
         self.client
             .run(self.node(), |channel| {

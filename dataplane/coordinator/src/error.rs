@@ -28,6 +28,9 @@ pub enum CoordinatorError {
     },
     #[error("{container}/{document} has {found} values at the shard key path {path} of its container")]
     ShardKeyAmbiguous { container: String, document: String, path: String, found: u64 },
+    /// A query has asked for the tree of a binary document.
+    #[error("{container}/{document} is a binary document ({media_type}), not XML or JSON")]
+    BinaryDocument { container: String, document: String, media_type: String },
     /// Another field of the request breaks a rule.
     #[error("{field}: {rule}")]
     Field {
@@ -301,6 +304,7 @@ impl CoordinatorError {
     pub fn code(&self) -> Code {
         match self {
             Self::Name(_) | Self::KeyPath(_) | Self::Field { .. } => Code::InvalidArgument,
+            Self::BinaryDocument { .. } => Code::InvalidArgument,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
             Self::Malformed { .. } => Code::MalformedDocument,
@@ -390,6 +394,7 @@ impl CoordinatorError {
             Self::ShardKeyAmbiguous { path, .. } => {
                 return format!("keep exactly one value at {path}: it determines the document's shard");
             }
+            Self::BinaryDocument { .. } => "read it with dbxml:binary-doc() or unparsed-text()",
             Self::DocumentExists { .. } => "to replace it, enable overwrite (omit --no-overwrite)",
             Self::VersionConflict { .. } => "read the current version of the document, then retry",
             Self::OutcomeForgotten => "read the document to check whether the write was applied",

@@ -197,6 +197,7 @@ impl ShardTransport for Shards {
                 nodes: document.nodes,
                 content_hash: document.content_hash,
                 placed_by: None,
+                media_type: None,
             };
             Ok(Some((stored, document.clone())))
         });

@@ -17,7 +17,9 @@ pub(crate) fn is_accepted(headers: &HeaderMap) -> bool {
 /// Compresses a successful response that is long enough. Each chunk is flushed, so a streamed result is not delayed.
 pub(crate) fn encode(mut response: Response, is_accepted: bool) -> Response {
     let is_short = response.body().size_hint().upper().is_some_and(|bytes| bytes < COMPRESSED_BYTES_MIN);
-    if response.status() != StatusCode::OK || is_short {
+    // Ranges refer to the bytes as they are sent, and most binary documents are compressed already.
+    let has_ranges = response.headers().contains_key(header::ACCEPT_RANGES);
+    if response.status() != StatusCode::OK || is_short || has_ranges {
         return response;
     }
     let headers = response.headers_mut();

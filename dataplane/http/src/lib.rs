@@ -15,12 +15,14 @@
 //! | `console` | the embedded files of the console |
 //! | `context`, `parameters`, `media`, `conditions`, `write_id` | the head of a request |
 //! | `body`, `document_text`, `json`, `variables` | the body of a request |
+//! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
 //! | `views`, `results`, `gzip` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
 mod auto_commit;
+mod binary;
 mod body;
 mod conditions;
 mod console;

@@ -20,6 +20,7 @@ pub(crate) fn document(info: &DocumentInfo) -> Value {
         "modifiedMs": info.modified_ms,
         "bytes": info.bytes,
         "nodes": info.nodes,
+        "mediaType": non_empty(&info.media_type),
         "contentHash": format!("{:016x}", info.content_hash),
         "shard": info.shard,
     }))

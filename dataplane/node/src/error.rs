@@ -92,6 +92,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ContainerDropped { .. }
         | CoordinatorError::DocumentNotFound { .. }
         | CoordinatorError::DocumentExists { .. }
+        | CoordinatorError::BinaryDocument { .. }
         | CoordinatorError::OutcomeForgotten
         | CoordinatorError::WriteIdReused
         | CoordinatorError::Forming { .. }

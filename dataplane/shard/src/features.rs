@@ -9,9 +9,10 @@ fn of_name(name: &DocumentName) -> Option<Feature> {
     (!name.is_plain()).then_some(Feature::ExtendedNames)
 }
 
-fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 2] {
+fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 3] {
     let shares_blocks = matches!(change, Change::Put(document) if document.references.is_some());
-    [of_name(name), shares_blocks.then_some(Feature::BlockStorage)]
+    let is_binary = matches!(change, Change::Put(document) if document.media_type.is_some());
+    [of_name(name), shares_blocks.then_some(Feature::BlockStorage), is_binary.then_some(Feature::BinaryDocuments)]
 }
 
 fn of_intents(intents: &[Intent]) -> impl Iterator<Item = Option<Feature>> {
@@ -71,6 +72,14 @@ mod tests {
     use super::*;
     use crate::txn::ReadSet;
     use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp, TxnId};
+
+    #[test]
+    fn a_binary_document_needs_the_feature() {
+        let media_type = phoenixmldb_types::MediaType::parse("image/png").unwrap();
+        let change = Change::Put(phoenixmldb_store::EncodedDocument::from_binary(b"", media_type));
+        let features = of_change(&DocumentName::parse("a b.png").unwrap(), &change);
+        assert_eq!(newest(features.into_iter()), Some(Feature::BinaryDocuments));
+    }
 
     #[test]
     fn a_name_that_a_transaction_only_reads_needs_the_feature() {

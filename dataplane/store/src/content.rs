@@ -79,5 +79,16 @@ pub fn load(
     let VersionInfo { text_bytes, nodes, content_hash, created_ts, placed_by, .. } = *info;
     let placement = placed_by.map(|hash| Placement { hash, created_ts });
     let (metadata, postings) = (metadata.transpose()?, Postings::default());
-    Ok(EncodedDocument { text_bytes, nodes, content_hash, blocks, references, placement, metadata, postings })
+    let media_type = info.media_type.clone();
+    Ok(EncodedDocument {
+        text_bytes,
+        nodes,
+        content_hash,
+        blocks,
+        references,
+        placement,
+        metadata,
+        postings,
+        media_type,
+    })
 }

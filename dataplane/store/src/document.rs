@@ -10,7 +10,8 @@ use crate::kv::KvError;
 use crate::metadata;
 use crate::posting::{self, Posting, Postings};
 use crate::references::{BlockReferences, BlockSource};
-use phoenixmldb_types::{Metadata, Timestamp};
+use crate::version::read_media_type;
+use phoenixmldb_types::{MediaType, Metadata, Timestamp};
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
 use phoenixmldb_xdm::parse::{ParseError, ParseOptions, parse_into};
 use phoenixmldb_xdm::pieces::PieceParser;
@@ -46,6 +47,8 @@ pub struct EncodedDocument {
     pub metadata: Option<Metadata>,
     /// The entries that this version adds to the container's indexes. Only a write has them, a read leaves them empty.
     pub postings: Postings,
+    /// Present exactly for a [binary](crate::binary) document.
+    pub media_type: Option<MediaType>,
 }
 
 /// Marks a metadata block that stands before the document.
@@ -54,12 +57,24 @@ const WITH_METADATA: u8 = 2;
 const WITH_POSTINGS: u8 = 3;
 /// Marks references to blocks, which stand before the document.
 const WITH_REFERENCES: u8 = 4;
+/// Marks the media type of a binary document, which stands before the document.
+const WITH_MEDIA_TYPE: u8 = 20;
 
 impl EncodedDocument {
-    fn new(content: EncodedContent, text_bytes: u64) -> Self {
+    pub(crate) fn new(content: EncodedContent, text_bytes: u64) -> Self {
         let EncodedContent { nodes, content_hash, blocks } = content;
         let postings = Postings::default();
-        Self { text_bytes, nodes, content_hash, blocks, references: None, placement: None, metadata: None, postings }
+        Self {
+            text_bytes,
+            nodes,
+            content_hash,
+            blocks,
+            references: None,
+            placement: None,
+            metadata: None,
+            postings,
+            media_type: None,
+        }
     }
 
     /// Parses and encodes a document in one pass. Text that begins with an object or an array is JSON, all other is
@@ -166,6 +181,9 @@ impl EncodedDocument {
     }
 
     pub fn replay(&self, sink: &mut dyn EventSink) -> Result<(), DecodeError> {
+        if let Some(media_type) = &self.media_type {
+            return Err(SinkError::Other(format!("the document is binary ({media_type}), not XML or JSON")).into());
+        }
         if !self.is_whole() {
             return Err(SinkError::Other("the document is too large to be read at once".to_owned()).into());
         }
@@ -233,6 +251,9 @@ impl EncodedDocument {
         if let Some(references) = &self.references {
             writer = references.write(writer.u8(WITH_REFERENCES));
         }
+        if let Some(media_type) = &self.media_type {
+            writer = writer.u8(WITH_MEDIA_TYPE).bytes(media_type.as_str().as_bytes());
+        }
         let mut writer = writer
             .u8(FORMAT)
             .varint(self.text_bytes)
@@ -252,12 +273,14 @@ impl EncodedDocument {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KvError> {
         let mut reader = Reader::new("encoded document", bytes);
         let (mut metadata, mut postings, mut references) = (None, Postings::default(), None);
+        let mut media_type = None;
         loop {
             match reader.u8()? {
                 FORMAT => break,
                 WITH_METADATA => metadata = Some(metadata::decode(reader.bytes()?)?),
                 WITH_POSTINGS => postings = posting::decode(reader.bytes()?)?,
                 WITH_REFERENCES => references = Some(BlockReferences::read(&mut reader)?),
+                WITH_MEDIA_TYPE => media_type = Some(read_media_type(&mut reader)?),
                 other => return Err(KvError::damaged("encoded document", format!("unknown format {other}"))),
             }
         }
@@ -277,7 +300,7 @@ impl EncodedDocument {
         if references.as_ref().is_some_and(|references| references.places.len() != blocks.len()) {
             return Err(KvError::damaged("encoded document", "the block references do not match the blocks"));
         }
-        Ok(Self { text_bytes, nodes, content_hash, blocks, references, placement, metadata, postings })
+        Ok(Self { text_bytes, nodes, content_hash, blocks, references, placement, metadata, postings, media_type })
     }
 }
 

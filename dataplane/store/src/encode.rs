@@ -43,6 +43,8 @@ pub(crate) enum Tag {
     ProcessingInstruction = 10,
     /// As `StartDocument`, for a document whose text is JSON.
     StartJson = 11,
+    /// Content of a [binary](crate::binary) document.
+    Bytes = 12,
 }
 
 impl Tag {
@@ -60,6 +62,7 @@ impl Tag {
             Comment,
             ProcessingInstruction,
             StartJson,
+            Bytes,
         ];
         all.into_iter().find(|tag| *tag as u8 == byte)
     }
@@ -76,7 +79,7 @@ pub(crate) fn read_event<'a, 'n, N>(
         Tag::StartDocument | Tag::StartJson | Tag::EndDocument | Tag::EndElement => (false, 0),
         Tag::StartElement => (true, 0),
         Tag::Attribute | Tag::IdAttribute => (true, 1),
-        Tag::Text | Tag::Comment => (false, 1),
+        Tag::Text | Tag::Comment | Tag::Bytes => (false, 1),
         Tag::Namespace | Tag::ProcessingInstruction => (false, 2),
     };
     let name = if has_name { Some(names.get(reader.varint()? as usize).ok_or_else(damaged)?) } else { None };
@@ -357,6 +360,7 @@ pub fn decode_block(encoded: &[u8], sink: &mut dyn EventSink) -> Result<(), Deco
             Tag::IdAttribute => sink.attribute(&name(reader.varint()?)?.0, reader.text()?, true)?,
             Tag::EndElement => sink.end_element()?,
             Tag::Text => sink.text(reader.text()?)?,
+            Tag::Bytes => reader.bytes().map(drop)?,
             Tag::Comment => sink.comment(reader.text()?)?,
             Tag::ProcessingInstruction => sink.processing_instruction(reader.text()?, reader.text()?)?,
         }

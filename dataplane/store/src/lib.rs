@@ -13,6 +13,7 @@
 //! | [`version_gc`] | removes versions that nobody can read any more |
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
 //! | [`encode`] | parsed XML and JSON to blocks, and back |
+//! | [`binary`] | the bytes of binary documents to blocks, and back |
 //! | [`content`] | reads the blocks of a version, and checks each |
 //! | [`outline`] | tells whether a reader needs a block, and stands in for it otherwise |
 //! | [`references`] | blocks of a write that the shard has already |
@@ -34,6 +35,7 @@
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
 pub mod apply_cache;
+pub mod binary;
 mod block;
 pub mod codec;
 pub mod content;

@@ -1,7 +1,7 @@
 //! Bounds of the store, each with its unit and reason.
 
 /// Size at which the encoder ends a block, in bytes: large enough to scan fast, small enough to check and read one
-/// alone.
+/// alone. Offsets in stored binary documents depend on it, so it cannot change.
 pub const BLOCK_BYTES: usize = 16 * 1024;
 
 /// Longest piece of text in one event of a block, in bytes. A longer text is cut into pieces, so that no block grows

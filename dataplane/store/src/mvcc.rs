@@ -118,6 +118,31 @@ pub fn list_folders(
     }
 }
 
+/// Numbers of documents, each with the size of their content in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Tally {
+    pub all: (u64, u64),
+    /// The XML and JSON documents among them, which make up a collection in queries.
+    pub parsed: (u64, u64),
+}
+
+impl Tally {
+    pub fn add(&mut self, bytes: u64, is_binary: bool) {
+        self.change(is_binary, |sum| (sum.0 + 1, sum.1.saturating_add(bytes)));
+    }
+
+    pub fn remove(&mut self, bytes: u64, is_binary: bool) {
+        self.change(is_binary, |sum| (sum.0.saturating_sub(1), sum.1.saturating_sub(bytes)));
+    }
+
+    fn change(&mut self, is_binary: bool, change: impl Fn((u64, u64)) -> (u64, u64)) {
+        self.all = change(self.all);
+        if !is_binary {
+            self.parsed = change(self.parsed);
+        }
+    }
+}
+
 /// The number of documents that a reader at `at` sees in a container on this shard, and the size of their texts in
 /// bytes.
 pub fn count(
@@ -126,7 +151,12 @@ pub fn count(
     container: ContainerId,
     at: Timestamp,
 ) -> Result<(u64, u64), KvError> {
-    let (mut documents, mut bytes) = (0, 0u64);
+    Ok(tally(snapshot, shard, container, at)?.all)
+}
+
+/// As [`count`], with separate figures for the documents that are not binary.
+pub fn tally(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId, at: Timestamp) -> Result<Tally, KvError> {
+    let mut tally = Tally::default();
     // The document whose visible version has been found: its older versions follow and are passed over.
     let mut decided: Option<Bytes> = None;
     for pair in snapshot.scan(Cf::Write, keyspace::container_range(shard, container)) {
@@ -135,13 +165,12 @@ pub fn count(
         if commit_ts > at || decided.as_deref() == Some(document) {
             continue;
         }
-        if let Some(text_bytes) = Record::text_bytes(&value)? {
-            documents += 1;
-            bytes = text_bytes.saturating_add(bytes);
+        if let Some((bytes, is_binary)) = Record::size(&value)? {
+            tally.add(bytes, is_binary);
         }
         decided = Some(key.slice(..document.len()));
     }
-    Ok((documents, bytes))
+    Ok(tally)
 }
 
 /// The documents of a container on this shard with a commit above `from` and not above `to`.
@@ -259,7 +288,8 @@ pub fn stage(
     let EncodedDocument { text_bytes, nodes, content_hash, placement, .. } = *content;
     let (placed_by, created_ts) = placement.map(|placement| (placement.hash, placement.created_ts)).unzip();
     let (commit_ts, created_ts) = (Timestamp::ZERO, created_ts.unwrap_or_default());
-    Ok(VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by })
+    let media_type = content.media_type.clone();
+    Ok(VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by, media_type })
 }
 
 /// Makes a staged version visible from `commit_ts` on, and returns its record. A version without metadata of its own

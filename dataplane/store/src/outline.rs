@@ -52,6 +52,7 @@ impl Outline {
                 },
                 Tag::StartDocument | Tag::StartJson | Tag::EndDocument | Tag::Namespace => {}
                 Tag::Attribute | Tag::IdAttribute | Tag::Text | Tag::Comment | Tag::ProcessingInstruction => continue,
+                Tag::Bytes => continue,
             }
             events.push(event);
         }

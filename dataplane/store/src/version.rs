@@ -7,7 +7,10 @@ use crate::codec::{Reader, Writer};
 use crate::keyspace::FORMAT;
 use crate::kv::KvError;
 use crate::posting;
-use phoenixmldb_types::Timestamp;
+use phoenixmldb_types::{MediaType, Timestamp};
+
+/// Marks the media type of a binary document, which stands before the kind of the record.
+const WITH_MEDIA_TYPE: u8 = 20;
 
 /// A version that has content.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub struct VersionInfo {
     /// The hash that decides the shard. `None` in a container without a shard key path: there, the document's name
     /// decides.
     pub placed_by: Option<u64>,
+    /// Present exactly for a [binary](crate::binary) document.
+    pub media_type: Option<MediaType>,
 }
 
 impl VersionInfo {
@@ -80,7 +85,10 @@ impl Record {
             Self::Delete { writer: Timestamp::ZERO, .. } => Writer::new().u8(FORMAT).u8(0).finish(),
             Self::Delete { writer, .. } => Writer::new().u8(FORMAT).u8(0).u64(writer.0).finish(),
             Self::Put(info) => {
-                let writer = Writer::new().u8(FORMAT);
+                let mut writer = Writer::new().u8(FORMAT);
+                if let Some(media_type) = &info.media_type {
+                    writer = writer.u8(WITH_MEDIA_TYPE).bytes(media_type.as_str().as_bytes());
+                }
                 let writer = match info.placed_by {
                     None => writer.u8(1),
                     Some(hash) => writer.u8(2).u64(hash),
@@ -99,11 +107,13 @@ impl Record {
         }
     }
 
-    /// The size of the text in an encoded record, in bytes; `None` for a deletion. Reads no more than that.
-    pub fn text_bytes(bytes: &[u8]) -> Result<Option<u64>, KvError> {
+    /// The size of the content in an encoded record, in bytes, and whether it is binary; `None` for a deletion. Reads no more
+    /// than that.
+    pub(crate) fn size(bytes: &[u8]) -> Result<Option<(u64, bool)>, KvError> {
         let mut reader = Reader::new("version", bytes);
         reader.version(FORMAT)?;
-        match reader.u8()? {
+        let (kind, media_type) = read_kind(&mut reader)?;
+        match kind {
             0 => return Ok(None),
             1 => {}
             2 => {
@@ -112,14 +122,15 @@ impl Record {
             kind => return Err(unknown_kind(kind)),
         }
         reader.u64()?;
-        reader.varint().map(Some)
+        Ok(Some((reader.varint()?, media_type.is_some())))
     }
 
     /// Reads what [`Record::encode`] wrote; `commit_ts` comes from the key.
     pub fn decode(bytes: &[u8], commit_ts: Timestamp) -> Result<Self, KvError> {
         let mut reader = Reader::new("version", bytes);
         reader.version(FORMAT)?;
-        match reader.u8()? {
+        let (kind, media_type) = read_kind(&mut reader)?;
+        match kind {
             0 => {
                 let writer = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
                 Ok(Self::Delete { writer, commit_ts })
@@ -135,11 +146,34 @@ impl Record {
                     let label = label.map_err(|_| KvError::damaged("version", "a block label is too large"))?;
                     blocks.push((label, Timestamp(reader.u64()?)));
                 }
-                Ok(Self::Put(VersionInfo { commit_ts, created_ts, text_bytes, nodes, content_hash, blocks, placed_by }))
+                Ok(Self::Put(VersionInfo {
+                    commit_ts,
+                    created_ts,
+                    text_bytes,
+                    nodes,
+                    content_hash,
+                    blocks,
+                    placed_by,
+                    media_type,
+                }))
             }
             kind => Err(unknown_kind(kind)),
         }
     }
+}
+
+fn read_kind(reader: &mut Reader<'_>) -> Result<(u8, Option<MediaType>), KvError> {
+    match reader.u8()? {
+        WITH_MEDIA_TYPE => {
+            let media_type = read_media_type(reader)?;
+            Ok((reader.u8()?, Some(media_type)))
+        }
+        kind => Ok((kind, None)),
+    }
+}
+
+pub(crate) fn read_media_type(reader: &mut Reader<'_>) -> Result<MediaType, KvError> {
+    MediaType::parse(reader.text()?).map_err(|error| KvError::damaged("media type", error.to_string()))
 }
 
 fn unknown_kind(kind: u8) -> KvError {

@@ -238,6 +238,10 @@ pub trait Resolver: Send + Sync {
         let _ = encoding;
         Err(fail("FOUT1170", format!("text resource {uri} does not exist")))
     }
+    /// The bytes at an absolute URI, for `dbxml:binary-doc`. Error: FODC0002.
+    fn binary(&self, uri: &str) -> Result<Vec<u8>> {
+        Err(fail("FODC0002", format!("document {uri} does not exist")))
+    }
     /// Receives a line of `fn:trace`. The line is only made when it is asked for, which the default implementation does
     /// not.
     fn trace(&self, line: &dyn Fn() -> String) {

@@ -32,6 +32,8 @@ pub enum Feature {
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
     AnchorLastCommits,
+    /// Documents that are stored byte for byte with a media type.
+    BinaryDocuments,
 }
 
 impl Feature {
@@ -43,6 +45,7 @@ impl Feature {
             Self::AutomaticIndexes | Self::NodeFragments => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
+            Self::BinaryDocuments => 11,
         }
     }
 
@@ -59,6 +62,7 @@ impl Feature {
             Self::AutoSerialization => "the serialization method auto",
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
+            Self::BinaryDocuments => "a binary document",
         }
     }
 }

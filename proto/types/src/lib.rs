@@ -33,6 +33,7 @@ pub mod index_path;
 pub mod intent;
 pub mod key_path;
 pub mod limits;
+pub mod media_type;
 pub mod metadata;
 pub mod name;
 pub mod planted;
@@ -68,6 +69,7 @@ pub use ids::{CallId, ClusterId, ContainerId, GroupId, NodeName, RaftId, Session
 pub use index::{Index, IndexKey};
 pub use index_path::IndexPath;
 pub use key_path::{KeyName, KeyPathError, ShardKeyPath};
+pub use media_type::MediaType;
 pub use metadata::Metadata;
 pub use name::{ContainerName, DocumentName, NameError};
 pub use security::{Security, SecurityLevel};

@@ -36,6 +36,9 @@ pub const METADATA_KEY_BYTES_MAX: usize = 1024;
 /// Most metadata of one document, in bytes of keys and values: all of it is read with the document.
 pub const METADATA_BYTES_MAX: usize = 1024 * 1024;
 
+/// Longest media type of a binary document, in bytes, including parameters. It is stored in every version record.
+pub const MEDIA_TYPE_BYTES_MAX: usize = 255;
+
 /// Longest shard key path, in bytes: enough for a dozen names. Every node holds the path, in the cluster map.
 pub const SHARD_KEY_PATH_BYTES_MAX: usize = 1024;
 

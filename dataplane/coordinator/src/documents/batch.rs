@@ -2,7 +2,7 @@
 //! key, the batch is one transaction, which also changes the name directory.
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::encode_document_with;
+use crate::documents::encode::{encode_binary, encode_document_with};
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTION_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId, Timestamp, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,8 +22,10 @@ use tokio::time::Instant;
 #[derive(Clone, Debug)]
 pub struct NewDocument<'a> {
     pub name: &'a str,
-    /// The document's text, XML or JSON.
+    /// The document's text, XML or JSON, or the bytes of a binary document.
     pub content: &'a [u8],
+    /// Makes it a binary document.
+    pub media_type: Option<MediaType>,
     /// `None` keeps the document's metadata.
     pub metadata: Option<Metadata>,
 }
@@ -44,6 +46,9 @@ fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
     fingerprint.field(container);
     for document in documents {
         fingerprint.field(document.name).metadata(document.metadata.as_ref()).field(document.content);
+        if let Some(media_type) = &document.media_type {
+            fingerprint.flag(true).field(media_type.as_str());
+        }
     }
     fingerprint.finish()
 }
@@ -106,7 +111,11 @@ impl Coordinator {
                 }
             };
             let placed = DocumentRef { container, name: &name };
-            match encode_document_with(placed, document.content, document.metadata.as_ref(), &options) {
+            let encoded = match &document.media_type {
+                Some(media_type) => encode_binary(placed, document.content, media_type, document.metadata.as_ref()),
+                None => encode_document_with(placed, document.content, document.metadata.as_ref(), &options),
+            };
+            match encoded {
                 Ok(encoded) => {
                     encoded_bytes += encoded.encoded_bytes();
                     if encoded_bytes > bytes_max {
@@ -152,6 +161,7 @@ impl Coordinator {
                 nodes: encoded.nodes,
                 content_hash: encoded.content_hash,
                 placed_by: encoded.placement.map(|placement| placement.hash),
+                media_type: encoded.media_type.clone(),
             };
             infos.push((place, DocumentInfo { container: container.name.clone(), stored, shard }));
             documents.push((name, encoded));

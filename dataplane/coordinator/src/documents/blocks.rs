@@ -82,7 +82,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<EncodedDocument, CoordinatorError> {
         let (mut values, mut from) = (ValueCollector::new(container, document.metadata.as_ref()), 0);
-        while values.has_indexes() && from < document.blocks.len() {
+        while values.has_indexes() && document.media_type.is_none() && from < document.blocks.len() {
             let blocks = self.blocks_from(info, &document, from, deadline).await?;
             from += blocks.len();
             let bytes = blocks.iter().map(Vec::len).sum();

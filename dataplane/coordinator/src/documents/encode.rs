@@ -10,7 +10,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{
     DOCUMENT_BYTES_MAX, METADATA_BYTES_MAX, RESTORED_DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX,
 };
-use phoenixmldb_types::{MapContainer, Metadata};
+use phoenixmldb_types::{MapContainer, MediaType, Metadata};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::is_json;
 
@@ -83,6 +83,25 @@ pub(crate) fn encode_document_with(
     let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
     let encoded = EncodedDocument { metadata, ..encoded };
     run_blocking(text.len(), || with_placement(document, with_postings(document.container, encoded)?))
+}
+
+/// Encodes the content of a binary document. Error: [`CoordinatorError::TooLarge`].
+pub(crate) fn encode_binary(
+    document: DocumentRef<'_>,
+    content: &[u8],
+    media_type: &MediaType,
+    metadata: Option<&Metadata>,
+) -> Result<EncodedDocument, CoordinatorError> {
+    let too_large = |what, bytes| CoordinatorError::TooLarge { what, bytes, max: DOCUMENT_BYTES_MAX };
+    if content.len() > DOCUMENT_BYTES_MAX {
+        return Err(too_large("the document", content.len()));
+    }
+    let encoded = run_blocking(content.len(), || EncodedDocument::from_binary(content, media_type.clone()));
+    if encoded.encoded_bytes() > DOCUMENT_BYTES_MAX {
+        return Err(too_large("the encoded document", encoded.encoded_bytes()));
+    }
+    let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
+    with_placement(document, with_postings(document.container, EncodedDocument { metadata, ..encoded })?)
 }
 
 #[cfg(test)]

@@ -38,7 +38,8 @@ pub(crate) fn with_postings(
 /// The entries of a document in the indexes of its container.
 fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
     let mut collector = ValueCollector::new(container, document.metadata.as_ref());
-    if collector.has_indexes() {
+    // A binary document has entries for its metadata, because an XML document that replaces it inherits them.
+    if collector.has_indexes() && document.media_type.is_none() {
         document.replay(&mut collector).map_err(unreadable)?;
     }
     Ok(collector.finish())

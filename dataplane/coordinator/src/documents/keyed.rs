@@ -100,6 +100,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
+        let media_type = encoded.media_type.clone();
         let document = write.document;
         let container = &document.container.name;
         let change = Write { container: container.clone(), change: Change::Put(encoded) };
@@ -122,7 +123,7 @@ impl Coordinator {
         };
         let (version, written) = write.answer(self.retry_conflicts(write, place, deadline, attempt).await?)?;
         let (name, created, placed_by) = (document.name.clone(), written.created_ts, Some(to.hash));
-        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by };
+        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
         Ok(DocumentInfo { container: container.clone(), stored, shard: self.router().locate_hash(to.hash)?.id })
     }
 

@@ -41,7 +41,7 @@ pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswe
 pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::encode_document_with;
+use crate::documents::encode::{encode_binary, encode_document_with};
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
@@ -78,7 +78,10 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
         let options = self.parse_options(document.container);
-        let encoded = encode_document_with(document, request.content, request.metadata.as_ref(), &options)?;
+        let encoded = match &request.media_type {
+            Some(media_type) => encode_binary(document, request.content, media_type, request.metadata.as_ref())?,
+            None => encode_document_with(document, request.content, request.metadata.as_ref(), &options)?,
+        };
         self.put_encoded(document, encoded, request, deadline).await
     }
 

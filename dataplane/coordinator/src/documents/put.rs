@@ -28,11 +28,12 @@ impl Coordinator {
             return self.put_keyed(write, encoded, to, deadline).await;
         }
         let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
+        let media_type = encoded.media_type.clone();
         let (version, written) = self.write_document(write, Change::Put(encoded), deadline).await?;
         let (container, name) = (document.container.name.clone(), document.name.clone());
         let shard = self.router().locate(&container, &name)?.id;
         let (created, placed_by) = (written.created_ts, None);
-        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by };
+        let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
         Ok(DocumentInfo { container, stored, shard })
     }
 }

@@ -13,7 +13,7 @@ use crate::error::CoordinatorError;
 use crate::shards::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,9 +41,31 @@ impl Coordinator {
         request: GetRequest<'a>,
         limit: Duration,
     ) -> Result<ReadAnswer, CoordinatorError> {
+        self.get_content(request, ContentWanted::whole_if(request.with_content), limit).await
+    }
+
+    /// As [`Coordinator::get_document_with`], for a caller that needs only some blocks, and fetches them with
+    /// [`Coordinator::blocks_from`].
+    #[boxed]
+    pub async fn get_document_beginning<'a>(
+        &'a self,
+        request: GetRequest<'a>,
+        limit: Duration,
+    ) -> Result<ReadAnswer, CoordinatorError> {
+        let is_supported = self.router().map()?.supports(Feature::BinaryDocuments);
+        self.get_content(request, if is_supported { ContentWanted::Beginning } else { ContentWanted::Whole }, limit)
+            .await
+    }
+
+    async fn get_content(
+        &self,
+        request: GetRequest<'_>,
+        content: ContentWanted,
+        limit: Duration,
+    ) -> Result<ReadAnswer, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let GetRequest { mut consistency, at, with_content, .. } = request;
-        let (this, content) = (&self.for_reads(consistency), ContentWanted::whole_if(with_content));
+        let GetRequest { mut consistency, at, .. } = request;
+        let this = &self.for_reads(consistency);
         let (container, name) = (&ContainerName::parse(request.container)?, &DocumentName::parse(request.name)?);
         // The first releases stored some names as they were typed, later ones compose the letters.
         let composed = &name.in_normal_form();

@@ -6,7 +6,7 @@ use crate::shards::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::document_hash;
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Metadata, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId};
 
 #[derive(Clone, Debug)]
 pub struct PutRequest<'a> {
@@ -14,8 +14,10 @@ pub struct PutRequest<'a> {
     pub container: &'a str,
     /// Name of the document.
     pub name: &'a str,
-    /// The document's text, XML or JSON.
+    /// The document's text, XML or JSON, or the bytes of a binary document.
     pub content: &'a [u8],
+    /// Makes it a binary document.
+    pub media_type: Option<MediaType>,
     /// The document may exist, and is replaced then.
     pub overwrite: bool,
     /// The version that the document must have; 0: the document must not exist.
@@ -29,7 +31,10 @@ pub struct PutRequest<'a> {
 impl PutRequest<'_> {
     /// The fingerprint of everything but the content, which the caller appends.
     pub(crate) fn fingerprint(&self) -> Fingerprint {
-        let mut fingerprint = Fingerprint::of("put");
+        let mut fingerprint = Fingerprint::of(if self.media_type.is_some() { "put binary" } else { "put" });
+        if let Some(media_type) = &self.media_type {
+            fingerprint.field(media_type.as_str());
+        }
         fingerprint.field(self.container).field(self.name).flag(self.overwrite).number(self.if_version);
         fingerprint.metadata(self.metadata.as_ref());
         fingerprint

@@ -14,7 +14,7 @@ use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{KeyName, ShardKeyPath, Timestamp};
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
-/// Adds the hash of the shard key, if the container has a shard key path.
+/// Adds the hash of the shard key, if the container has a shard key path. A binary document is placed by its name.
 ///
 /// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`].
 pub(crate) fn with_placement(
@@ -22,11 +22,19 @@ pub(crate) fn with_placement(
     encoded: EncodedDocument,
 ) -> Result<EncodedDocument, CoordinatorError> {
     let Some(path) = &document.container.shard_key_path else { return Ok(encoded) };
+    if encoded.media_type.is_some() {
+        return Ok(EncodedDocument { placement: placement_by_name(document), ..encoded });
+    }
     let mut finder = KeyFinder::new(path);
     encoded
         .replay(&mut finder)
         .map_err(|error| CoordinatorError::Internal { what: "looking up a shard key", reason: error.to_string() })?;
     Ok(EncodedDocument { placement: Some(finder.placement(document)?), ..encoded })
+}
+
+/// The placement of a document that has no shard key; `None` unless the container has a shard key path.
+pub(crate) fn placement_by_name(document: DocumentRef<'_>) -> Option<Placement> {
+    document.container.is_keyed().then(|| Placement { hash: document.name_hash(), created_ts: Timestamp::ZERO })
 }
 
 /// Follows the path through the events of a document. Keeps the first value, and counts all of them.

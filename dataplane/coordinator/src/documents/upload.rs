@@ -13,7 +13,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::encode::bounded_metadata;
 use crate::documents::index_values::{ValueCollector, unreadable};
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
-use crate::documents::shard_key::KeyFinder;
+use crate::documents::shard_key::{KeyFinder, placement_by_name};
 use crate::error::CoordinatorError;
 use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
 use futures::stream::BoxStream;
@@ -25,7 +25,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, Metadata, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, MediaType, Metadata, ShardId, Timestamp, boxed};
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -57,6 +57,10 @@ impl Coordinator {
         self.check_names([&DocumentName::parse(request.name)?]).await?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let metadata = request.metadata.clone().map(bounded_metadata).transpose()?;
+        let media_type = request.media_type.clone();
+        if media_type.is_some() {
+            self.require(Feature::BinaryDocuments).await?;
+        }
         let fingerprint = Arc::new(Mutex::new(request.fingerprint()));
         let pieces = pieces.inspect_ok({
             let fingerprint = fingerprint.clone();
@@ -72,7 +76,8 @@ impl Coordinator {
             let document = DocumentRef { container: &owned.0, name: &owned.1 };
             let mut upload = Upload::new(&this, &runtime, document, metadata.as_ref(), deadline);
             let encoded =
-                run_at_process_priority(|| catch_panic(UPLOADING, || upload.encode(pieces, metadata))).flatten();
+                run_at_process_priority(|| catch_panic(UPLOADING, || upload.encode(pieces, media_type, metadata)))
+                    .flatten();
             if let (Err(_), Some(begun)) = (&encoded, upload.begun) {
                 runtime.block_on(this.cancel_upload(begun));
             }
@@ -153,7 +158,15 @@ impl<'a> Upload<'a> {
     }
 
     /// Parses the text, and sends most of its blocks. Returns what the last write has to carry.
-    fn encode(&mut self, mut pieces: Pieces, metadata: Option<Metadata>) -> Result<EncodedDocument, CoordinatorError> {
+    fn encode(
+        &mut self,
+        mut pieces: Pieces,
+        media_type: Option<MediaType>,
+        metadata: Option<Metadata>,
+    ) -> Result<EncodedDocument, CoordinatorError> {
+        if media_type.is_some() {
+            self.key = None;
+        }
         // After a failure the text ends, and so does the parser. Its own error is only a consequence then.
         let (failure, runtime, mut text_bytes) = (OnceCell::new(), self.runtime, 0);
         let fail = |error| drop(failure.set(error));
@@ -166,20 +179,26 @@ impl<'a> Upload<'a> {
             Some(piece)
         };
         let mut json = false;
-        let parsed = PieceParser::open(&mut next, &options).and_then(|parser| {
-            json = parser.is_json();
-            let mut take = |block| {
-                if failure.get().is_none() {
-                    self.take(block).unwrap_or_else(fail);
-                }
-            };
-            EncodedDocument::from_pieces(parser, &mut take)
-        });
+        let mut take = |block: Vec<u8>| {
+            if failure.get().is_none() {
+                self.take(block).unwrap_or_else(fail);
+            }
+        };
+        let parsed = match media_type {
+            Some(media_type) => {
+                Ok(EncodedDocument::from_binary_pieces(std::iter::from_fn(next), media_type, &mut take))
+            }
+            None => PieceParser::open(&mut next, &options).and_then(|parser| {
+                json = parser.is_json();
+                EncodedDocument::from_pieces(parser, &mut take)
+            }),
+        };
         let sent = self.wait_for_shard();
         failure.into_inner().map_or(sent, Err)?;
         let (container, document) = self.document.names();
         let parsed = parsed.map_err(|error| CoordinatorError::Malformed { container, document, json, error })?;
         let placement = self.key.as_ref().map(|key| key.placement(self.document)).transpose()?;
+        let placement = placement.or_else(|| placement_by_name(self.document));
         let postings = self.values.take().map(ValueCollector::finish).unwrap_or_default();
         let referred = std::iter::repeat_n(Vec::new(), self.sent as usize);
         let blocks: Vec<Vec<u8>> =

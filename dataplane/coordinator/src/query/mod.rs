@@ -11,6 +11,7 @@
 //! | `here`, `evaluate` | evaluates the plan on this node |
 //! | `resolver`, `shards` | what the engine asks for: documents, collections, and the requests of its operators |
 //! | `reader`, `held_documents` | reads single documents; keeps track of those that a query holds |
+//! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
@@ -24,6 +25,7 @@
 //! | `running` | operators list and end the queries of all nodes |
 
 pub(crate) mod batch;
+mod binary;
 pub(crate) mod compiled;
 mod document_parts;
 pub(crate) mod evaluate;

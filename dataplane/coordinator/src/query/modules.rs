@@ -56,6 +56,12 @@ impl StoredModules {
                 content
             }),
         };
+        if let Some(media_type) = content.as_ref().and_then(|content| content.media_type.as_ref()) {
+            let rule = format!(
+                "{MODULES_CONTAINER}/{document} is a binary document ({media_type}); store the module with: phoenixmldb-cluster module put FILE"
+            );
+            return Err(CoordinatorError::Field { field: "module", rule });
+        }
         let tree = content.map(|content| content.to_tree(None)).transpose();
         let damaged = |error: phoenixmldb_store::DecodeError| CoordinatorError::Internal {
             what: "reading a stored module",

@@ -9,6 +9,7 @@ use crate::documents::request::DocumentRef;
 use crate::error::{CoordinatorError, byte_offset};
 use crate::kept_trees::{KeptTree, KeptTrees};
 use crate::limits::{FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
+use crate::query::binary::{Found, refuse_binary};
 use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
 use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
@@ -131,6 +132,9 @@ impl ClusterReader {
     /// The query's own error for an error of the cluster, which is remembered as the query's failure unless the query
     /// is to blame.
     pub(crate) fn query_error(&self, error: CoordinatorError) -> Box<Error> {
+        if matches!(error, CoordinatorError::BinaryDocument { .. }) {
+            return fail("FODC0002", format!("{error}; {}", error.help()));
+        }
         let shown = fail("FODC0002", error.to_string());
         // A wrong name is the query's mistake. But if the client has restricted the query by a key, the container has
         // to exist, or the key names no shard.
@@ -200,6 +204,7 @@ impl ClusterReader {
         if self.restricted_shard(document.container)?.is_some_and(|only| only != info.shard) {
             return Ok(None);
         }
+        refuse_binary(&info)?;
         if let Some(known) = self.held.get(&key) {
             return Ok(Some(known));
         }
@@ -239,6 +244,7 @@ impl ClusterReader {
             if is_excluded(info.shard) {
                 return Ok(None);
             }
+            refuse_binary(&info)?;
             let text_bytes = info.stored.bytes;
             let Some(content) = content else {
                 let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
@@ -314,7 +320,7 @@ impl ClusterReader {
     pub(crate) async fn place(&self, uri: &str) -> Fetched<Option<(String, String)>> {
         let Some((container, name)) = self.split_uri(uri) else { return Ok(None) };
         let may_be_relative = is_absolute(uri) && container == MODULES_CONTAINER && namespace_of(&name).is_none();
-        if may_be_relative && self.fetch_document(&container, &name).await?.is_none() {
+        if may_be_relative && matches!(self.fetch_any(&container, &name).await?, Found::Nothing) {
             return Ok(self.split_uri(&name));
         }
         Ok(Some((container, name)))

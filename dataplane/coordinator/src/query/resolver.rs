@@ -10,8 +10,9 @@ use crate::query::shards::ClusterShards;
 use crate::query::uris::document_uri;
 use crate::shards::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use parking_lot::Mutex;
-use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::{ContainerName, MediaType};
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::{Item, Node, Sequence, Str, Tree};
@@ -134,20 +135,36 @@ impl Resolver for ClusterResolver {
                         .collect::<Result<_>>()?
                 }
             };
+        let uris = reader.with_binary_uris(&name, "", uris)?;
         reader.has_fetched.store(true, Ordering::Relaxed);
         self.uris.lock().insert(name, uris.clone());
         Ok(uris)
     }
 
     /// The text of a document, as it was put. `json-doc()` makes maps and arrays of the text of a JSON document.
-    fn text(&self, uri: &str, _: Option<&str>) -> Result<String> {
+    fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
         let wrong = |error: &dyn std::fmt::Display| fail("FOUT1170", error.to_string());
+        if let Some(binary) = self.reader().binary_at(uri).map_err(|error| wrong(&error.message))? {
+            // The encoding that is known for a resource takes precedence over the argument (F&O 3.1, 14.6.5).
+            return decode_text(&binary.bytes, binary.media_type.as_ref().and_then(MediaType::charset).or(encoding));
+        }
         let node = self.document(uri).map_err(|error| wrong(&error.message))?;
         if !node.tree.facts().is_some_and(|facts| facts.is_json) {
             return Ok(document_to_xml(&node));
         }
         let mut writer = JsonWriter::default();
         node.send(&mut writer).and_then(|()| writer.into_text()).map_err(|error| wrong(&error))
+    }
+
+    /// For an XML or JSON document: its text in UTF-8.
+    fn binary(&self, uri: &str) -> Result<Vec<u8>> {
+        match self.reader().binary_at(uri)? {
+            Some(binary) => Ok(binary.bytes),
+            None => self
+                .text(uri, None)
+                .map(String::into_bytes)
+                .map_err(|error| fail("FODC0002", error.message.to_string())),
+        }
     }
 
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {

@@ -159,11 +159,9 @@ impl ClusterReader {
         if let Some(known) = self.written.lock().get(&container.id) {
             return Ok(known.clone());
         }
-        let puts = self
-            .scope
-            .writes
-            .iter()
-            .filter(|(key, write)| key.container == container.id && matches!(write.change, Change::Put(_)));
+        let puts = self.scope.writes.iter().filter(|(key, write)| {
+            key.container == container.id && matches!(&write.change, Change::Put(put) if put.media_type.is_none())
+        });
         let names: Vec<DocumentName> = puts.map(|(key, _)| key.name.clone()).collect();
         let roots = futures::stream::iter(names).map(|name| async move {
             let root = self.written_document(DocumentRef { container, name: &name }).await?;

@@ -341,6 +341,8 @@ pub struct Stored {
     pub content_hash: u64,
     /// The hash of the document's shard key; `None` if the document's name decides its shard.
     pub placed_by: Option<u64>,
+    /// Present exactly for a binary document.
+    pub media_type: Option<phoenixmldb_types::MediaType>,
 }
 
 /// A page of documents of one shard.

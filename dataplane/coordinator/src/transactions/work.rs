@@ -2,7 +2,7 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
-use crate::documents::encode::{bounded_metadata, encode_document};
+use crate::documents::encode::{bounded_metadata, encode_binary, encode_document};
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::error::CoordinatorError;
 use crate::fingerprint::{Fingerprint, stamped};
@@ -14,7 +14,7 @@ use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -179,6 +179,7 @@ impl Coordinator {
             nodes: written.nodes,
             content_hash: written.content_hash,
             placed_by: written.placement.map(|placement| placement.hash),
+            media_type: written.media_type.clone(),
         };
         Ok(DocumentInfo { container: container.clone(), stored, shard })
     }
@@ -224,7 +225,13 @@ impl Coordinator {
         let container = self.find_container_in(Some(&transaction), &container).await?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
-        let encoded = encode_document(document, request.content, request.metadata.as_ref())?;
+        let encoded = match &request.media_type {
+            Some(media_type) => {
+                self.require(Feature::BinaryDocuments).await?;
+                encode_binary(document, request.content, media_type, request.metadata.as_ref())?
+            }
+            None => encode_document(document, request.content, request.metadata.as_ref())?,
+        };
         let info = self.uncommitted_info(document, &encoded)?;
         let stamp = stamped(request.stamp, || request.fingerprint().content(request.content).finish());
         let mut guard = lock_for_write(&transaction).await?;

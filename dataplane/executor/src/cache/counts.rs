@@ -10,6 +10,7 @@ use crate::replica::recent_commits::RecentCommits;
 use crate::replica::state::InstallGuard;
 use phoenixmldb_shard::{meta, read, safe_point};
 use phoenixmldb_store::keyspace::MetaTag;
+use phoenixmldb_store::mvcc::Tally;
 use phoenixmldb_store::{KvError, Snapshot, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use std::sync::Arc;
 /// Number of documents, and bytes of their texts.
 pub(crate) type DocumentsAndBytes = (u64, u64);
 
-impl HeapSize for DocumentsAndBytes {
+impl HeapSize for Tally {
     fn heap_bytes(&self) -> usize {
         0
     }
 }
 
 /// The last count of each container, by shard.
-pub struct Counts(ContainerCache<(), DocumentsAndBytes>);
+pub struct Counts(ContainerCache<(), Tally>);
 
 impl Default for Counts {
     fn default() -> Self {
@@ -42,6 +43,17 @@ impl Counts {
         place: (ShardId, ContainerId),
         at: Timestamp,
     ) -> Result<DocumentsAndBytes, KvError> {
+        Ok(self.tally(view, guard, place, at)?.all)
+    }
+
+    /// As [`Self::count`], with separate figures for the documents that are not binary.
+    pub(crate) fn tally(
+        &self,
+        view: &dyn Snapshot,
+        guard: &InstallGuard,
+        place: (ShardId, ContainerId),
+        at: Timestamp,
+    ) -> Result<Tally, KvError> {
         let last_commit = meta::timestamp(view, place.0, MetaTag::LastCommit)?;
         // Other writes can still commit below the end of time.
         let is_settled = at != Timestamp::MAX;
@@ -50,7 +62,7 @@ impl Counts {
             Some(entry) if is_settled => corrected(view, guard.commits(), last_commit, place, &entry, at)?,
             Some(_) | None => None,
         };
-        let counted = corrected.map_or_else(|| mvcc::count(view, place.0, place.1, at), Ok)?;
+        let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
         if is_settled {
             self.0.put(place, &(), CacheEntry { state: guard.state(), at, value: Arc::new(counted) });
         }
@@ -64,24 +76,24 @@ fn corrected(
     commits: &RecentCommits,
     last_commit: Timestamp,
     (shard, container): (ShardId, ContainerId),
-    kept: &CacheEntry<DocumentsAndBytes>,
+    kept: &CacheEntry<Tally>,
     at: Timestamp,
-) -> Result<Option<DocumentsAndBytes>, KvError> {
+) -> Result<Option<Tally>, KvError> {
     let changed = commits.listed(last_commit, (shard, container), (kept.at, at))?;
     let Some(changed) = changed.filter(|changed| changed.len() <= COUNT_CORRECTED_MAX) else { return Ok(None) };
     if safe_point::get(view, shard)? > kept.at {
         return Ok(None);
     }
-    let (mut documents, mut bytes) = *kept.value;
+    let mut tally = *kept.value;
     for name in changed {
         if let Some(before) = read::info(view, shard, container, &name, kept.at)? {
-            (documents, bytes) = (documents.saturating_sub(1), bytes.saturating_sub(before.text_bytes));
+            tally.remove(before.text_bytes, before.media_type.is_some());
         }
         if let Some(now) = read::info(view, shard, container, &name, at)? {
-            (documents, bytes) = (documents + 1, bytes.saturating_add(now.text_bytes));
+            tally.add(now.text_bytes, now.media_type.is_some());
         }
     }
-    Ok(Some((documents, bytes)))
+    Ok(Some(tally))
 }
 
 #[cfg(test)]

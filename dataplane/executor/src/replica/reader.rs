@@ -1,4 +1,5 @@
-//! Reads the documents of a container in one replica at a timestamp, through the caches.
+//! Reads the documents of a container in one replica at a timestamp, through the caches. Binary documents are not part
+//! of a collection, so they are left out here, and no access path or cache ever sees one.
 
 use super::repair::StoredVersion;
 use super::state::{InstallGuard, check_view};
@@ -37,6 +38,7 @@ pub fn stored(name: DocumentName, info: &VersionInfo) -> Stored {
         nodes: info.nodes,
         content_hash: info.content_hash,
         placed_by: info.placed_by,
+        media_type: info.media_type.clone(),
     }
 }
 
@@ -130,6 +132,15 @@ impl ShardReader {
         self.view()?.count()
     }
 
+    /// As [`Self::count`], including binary documents.
+    pub fn count_all(&self) -> Result<DocumentsAndBytes> {
+        let view = self.view()?;
+        self.caches
+            .counts
+            .count(&*view.snapshot, &self.replica.guard, self.place(), self.replica.read_ts)
+            .map_err(failed)
+    }
+
     /// Calls `visit` in name order until it returns false: for every document, or for those of the sorted `names` that
     /// exist. Returns whether all were visited.
     pub(crate) fn for_each(
@@ -165,9 +176,10 @@ impl ShardReader {
                     (&loaded[..], has_more)
                 }
                 (None, None) => {
-                    let has_more;
-                    (loaded, has_more) = view.list(after.as_ref())?;
-                    after = loaded.last().map(|last| last.name.clone());
+                    let (mut listed, has_more) = view.list(after.as_ref())?;
+                    after = listed.last().map(|last| last.name.clone());
+                    listed.retain(|version| version.info.media_type.is_none());
+                    loaded = listed;
                     (&loaded[..], has_more)
                 }
             };
@@ -236,7 +248,8 @@ impl<'a> View<'a> {
 
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {
         let ShardReader { replica, caches, .. } = self.reader;
-        caches.counts.count(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts).map_err(failed)
+        let tally = caches.counts.tally(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts);
+        Ok(tally.map_err(failed)?.parsed)
     }
 
     /// The version that the reader sees; `None` if the document does not exist.
@@ -247,10 +260,11 @@ impl<'a> View<'a> {
     pub(crate) fn version_at(&self, name: &DocumentName, at: Timestamp) -> Result<Option<Arc<DocumentVersion>>> {
         let (shard, container) = self.reader.place();
         let info = read::info(&*self.snapshot, shard, container, name, at).map_err(failed)?;
+        let info = info.filter(|info| info.media_type.is_none());
         Ok(info.map(|info| Arc::new(DocumentVersion { name: name.clone(), info })))
     }
 
-    /// A page of documents, and whether more follow.
+    /// A page of documents, including binary ones, and whether more follow.
     fn list(&self, after: Option<&DocumentName>) -> Result<(Vec<Arc<DocumentVersion>>, bool)> {
         let (shard, container) = self.reader.place();
         let after = after.map(DocumentName::as_str);

@@ -1,9 +1,10 @@
 //! `POST /v1/batch`: puts, deletes and updates in one transaction.
 
 use crate::auto_commit::{AutoCommit, Statement};
+use crate::binary::checked_media_type;
 use crate::body::{RequestBody, decode_text};
 use crate::context::Context;
-use crate::document_text::declare_utf8;
+use crate::document_text::content_of_members;
 use crate::limits::{BATCH_BODY_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUES_MAX};
 use crate::media::{ContentType, JSON};
 use crate::parameters::{isolation, number, wrong_value};
@@ -66,7 +67,9 @@ struct Put<'a> {
     _op: IgnoredAny,
     container: String,
     name: String,
-    content: String,
+    content: Option<String>,
+    content_base64: Option<String>,
+    media_type: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
     if_version: Option<String>,
@@ -99,10 +102,12 @@ fn statement(text: &str, what: &str) -> Result<Statement, Problem> {
     Ok(match json::parse::<Tag>(text, what)?.op.as_str() {
         "put" => {
             let put: Put<'_> = json::parse(text, what)?;
+            let content = content_of_members(put.content, put.content_base64, put.media_type.is_some(), what)?;
             Statement::Put(TransactionPutRequest {
                 container: put.container,
                 name: put.name,
-                content: declare_utf8(put.content.into_bytes()).into(),
+                content: content.into(),
+                media_type: checked_media_type(put.media_type, what)?,
                 metadata: json::parse_member(put.metadata, "metadata")?.map(|values| Metadata { values }),
                 if_version: version(put.if_version)?,
                 ..TransactionPutRequest::default()

@@ -1,15 +1,15 @@
 //! `POST /v1/containers/{container}/documents`: loads NDJSON lines in groups, in memory that does not grow with the body.
 
+use crate::binary::checked_media_type;
 use crate::body::{RequestBody, too_large};
 use crate::context::Context;
-use crate::document_text::declare_utf8;
+use crate::document_text::content_of_members;
 use crate::json::{self, without_nulls};
 use crate::limits::{BULK_ERRORS_MAX, BULK_LINE_BYTES_MAX};
 use crate::media::{ContentType, NDJSON};
 use crate::views::non_empty;
 use crate::write_id;
 use axum::response::Response;
-use base64::Engine;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::problem::{DETAIL_BYTES_MAX, Problem};
 use phoenixmldb_proto::v1::{Metadata, NewDocument, PutDocumentRequest, PutDocumentsRequest, PutResult, WriteId};
@@ -26,6 +26,7 @@ struct Line<'a> {
     name: String,
     content: Option<String>,
     content_base64: Option<String>,
+    media_type: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
 }
@@ -42,15 +43,11 @@ fn parse_line(bytes: &[u8], number: u64) -> Result<Option<NewDocument>, Problem>
         return Ok(None);
     }
     let line: Line<'_> = json::parse(text, &what)?;
-    let content = match (line.content, line.content_base64) {
-        (Some(content), None) => declare_utf8(content.into_bytes()),
-        (None, Some(encoded)) => base64::engine::general_purpose::STANDARD
-            .decode(encoded)
-            .map_err(|error| Problem::invalid(format!("contentBase64 of {what} is not valid: {error}")))?,
-        _ => return Err(Problem::invalid(format!("{what} must have exactly one of content and contentBase64"))),
-    };
+    let content = content_of_members(line.content, line.content_base64, line.media_type.is_some(), &what)?;
     let metadata = json::parse_member(line.metadata, &format!("the metadata of {what}"))?;
+    let media_type = checked_media_type(line.media_type, &what)?;
     Ok(Some(NewDocument {
+        media_type,
         name: line.name,
         content: content.into(),
         metadata: metadata.map(|values| Metadata { values }),
@@ -101,12 +98,17 @@ impl Loader<'_> {
     async fn send(&self, documents: Vec<NewDocument>, write_id: Option<WriteId>) -> Result<Vec<PutResult>, Problem> {
         let container = self.context.container();
         let mut client = self.context.services.documents();
-        if let [NewDocument { name, content, metadata }] = &documents[..]
+        if let [NewDocument { name, content, metadata, media_type }] = &documents[..]
             && content.len() > BATCH_BYTES_MAX
         {
             let request =
                 PutDocumentRequest { container, write_id, name: name.clone(), ..PutDocumentRequest::default() };
-            let request = PutDocumentRequest { content: content.clone(), metadata: metadata.clone(), ..request };
+            let request = PutDocumentRequest {
+                content: content.clone(),
+                metadata: metadata.clone(),
+                media_type: media_type.clone(),
+                ..request
+            };
             return match client.put_document(request).await.map_err(Problem::from) {
                 Ok(put) => Ok(vec![PutResult { document: put.into_inner().document, ..PutResult::default() }]),
                 Err(problem) if problem.error.code.concerns_one_document() => Ok(vec![rejection(problem.error)]),

@@ -7,9 +7,9 @@ use crate::context::Context;
 use crate::document_text::DocumentText;
 use crate::json::{self, without_nulls};
 use crate::limits::{HELD_BACK_BYTES, METADATA_HEADER_BYTES_MAX, SMALL_BODY_BYTES_MAX};
-use crate::media::{ContentType, JSON, XML};
+use crate::media::{JSON, XML};
 use crate::parameters::{encode, wrong_value};
-use crate::{views, write_id};
+use crate::{binary, views, write_id};
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -20,8 +20,8 @@ use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    DeleteDocumentRequest, DocumentFormat, DocumentInfo, GetDocumentPiece, GetDocumentRequest, GetDocumentResponse,
-    ListDocumentsRequest, Metadata, PutDocumentPiece, PutDocumentRequest, PutDocumentResponse,
+    ByteRange, DeleteDocumentRequest, DocumentFormat, DocumentInfo, GetDocumentPiece, GetDocumentRequest,
+    GetDocumentResponse, ListDocumentsRequest, Metadata, PutDocumentPiece, PutDocumentRequest, PutDocumentResponse,
     TransactionDeleteRequest, TransactionGetRequest, TransactionPutRequest,
 };
 use phoenixmldb_types::Code;
@@ -80,6 +80,11 @@ pub(super) struct Download {
 impl Download {
     /// Starts to read the document that the request names.
     pub(super) async fn open(context: &Context, format: DocumentFormat) -> Result<Self, Problem> {
+        Self::open_range(context, format, None).await
+    }
+
+    /// As [`Self::open`], for a part of a binary document. In a transaction, the content is whole all the same.
+    async fn open_range(context: &Context, format: DocumentFormat, range: Option<ByteRange>) -> Result<Self, Problem> {
         let container = context.container();
         let name = context.name();
         if let Some(transaction_id) = context.transaction()? {
@@ -101,6 +106,7 @@ impl Download {
             at_timestamp: context.parameters.number("at")?,
             shard_key: context.parameters.string("shardKey"),
             format: format.into(),
+            range,
         };
         let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
         // The service enforces an explicit timeout. Without one, only the transfer gets the long deadline.
@@ -124,7 +130,7 @@ impl Download {
         set_etag(response, self.version(), etag_suffix);
         views::set_read_headers(response, self.head.read.as_ref());
         if let Some(info) = &self.head.document {
-            let unnamed = DocumentInfo { container: String::new(), name: String::new(), ..*info };
+            let unnamed = DocumentInfo { container: String::new(), name: String::new(), ..info.clone() };
             response.headers_mut().insert("phoenixml-document", json::header_value(&views::document(&unnamed)));
         }
     }
@@ -163,7 +169,12 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
         Some("xml") => (DocumentFormat::Xml, "-xml"),
         Some(other) => return Err(wrong_value("format", other, "xml")),
     };
-    let download = Download::open(&context, format).await?;
+    let mut range = binary::requested_range(&context);
+    let mut download = Download::open_range(&context, format, range).await?;
+    if range.is_some() && !binary::range_applies(&context.headers, download.version()) {
+        range = None;
+        download = Box::pin(Download::open(&context, format)).await?;
+    }
     if let Some(not_modified) = check_read(&context, download.version(), etag_suffix)? {
         return Ok(not_modified);
     }
@@ -177,6 +188,12 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
             value if value.len() <= METADATA_HEADER_BYTES_MAX => headers.insert("phoenixml-metadata", value),
             _ => headers.insert("phoenixml-metadata-omitted", HeaderValue::from_static("true")),
         };
+    }
+    if let Some(info) = download.head.document.as_ref().filter(|info| !info.media_type.is_empty()) {
+        let part = binary::describe(&mut response, info, range);
+        if download.rest.is_none() {
+            download.head.content = download.head.content.slice(part.start as usize..part.end as usize);
+        }
     }
     *response.body_mut() = download.into_body().await?;
     Ok(response)
@@ -215,10 +232,19 @@ async fn put_in_transaction(
         text.body.reserve(content.len() + chunk.len(), &context.services).await?;
         content.extend_from_slice(&chunk);
     }
-    let PutDocumentRequest { container, name, overwrite, if_version, write_id, metadata, .. } = put;
+    let PutDocumentRequest { container, name, overwrite, if_version, write_id, metadata, media_type, .. } = put;
     let content = content.into();
-    let request =
-        TransactionPutRequest { transaction_id, container, name, content, overwrite, if_version, write_id, metadata };
+    let request = TransactionPutRequest {
+        transaction_id,
+        container,
+        name,
+        content,
+        overwrite,
+        if_version,
+        write_id,
+        metadata,
+        media_type,
+    };
     let outcome = context.services.transactions().transaction_put(request).await?.into_inner();
     Ok(PutDocumentResponse { document: outcome.document, created: false })
 }
@@ -276,10 +302,15 @@ async fn put_directly(
 }
 
 pub(crate) async fn put(context: Context, body: RequestBody) -> Result<Response, Problem> {
-    let text = DocumentText::new(body, ContentType::of(&context.headers))?;
+    let text = Box::pin(DocumentText::open(&context, body)).await?;
+    let media_type = text.media_type.as_ref().map(ToString::to_string).unwrap_or_default();
     let metadata = context.header("Phoenixml-Metadata")?.map(|text| json::parse(text, "the header Phoenixml-Metadata"));
     let metadata = metadata.transpose()?.map(|values| Metadata { values });
-    let put = PutDocumentRequest { metadata, ..put_request(&context, context.container(), context.name()).await? };
+    let put = PutDocumentRequest {
+        metadata,
+        media_type,
+        ..put_request(&context, context.container(), context.name()).await?
+    };
     let outcome = match context.transaction()? {
         Some(transaction_id) => Box::pin(put_in_transaction(&context, transaction_id, put, text)).await,
         None => put_directly(&context, put, text).await,

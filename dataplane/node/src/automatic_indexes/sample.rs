@@ -37,7 +37,7 @@ impl Sample {
             (page, has_more) = mvcc::list(view, shard, container.id, "", from, usize::MAX, Timestamp::MAX)?;
             after = page.last().map(|(name, _)| name.clone());
             has_more &= after.is_some();
-            for (name, info) in page {
+            for (name, info) in page.into_iter().filter(|(_, info)| info.media_type.is_none()) {
                 sample.documents += 1;
                 sample.text_bytes += info.text_bytes;
                 by_hash.insert(BuildHasherDefault::<DefaultHasher>::new().hash_one(name.as_str()), (name, info));

@@ -38,6 +38,9 @@ pub(crate) fn postings_of(
 ) -> Result<(Postings, usize), DamagedBlock> {
     let head = content::load(view, document, info, INDEXED_PAGE_BYTES)?;
     let (mut values, mut bytes) = (ValueCollector::new(container, head.metadata.as_ref()), 0);
+    if info.media_type.is_some() {
+        return Ok((values.finish(), head.encoded_bytes()));
+    }
     for (place, mut block) in head.blocks.into_iter().enumerate() {
         if block.is_empty() {
             block = content::block(view, document, info, place)?;

@@ -304,7 +304,7 @@ impl Replicas {
         let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
         let reader = self.executor.reader(self.ready_replica(shard, ready), container);
         // May read all keys of the container.
-        blocking(|| reader.count())
+        blocking(|| reader.count_all())
     }
 
     /// Scans a container for its sizes. The scan ends after `limit`, because a timeout cannot cancel blocking work.

@@ -8,9 +8,9 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::documents::{DocumentInfo, Pieces};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError, run_blocking};
-use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentPiece, GetDocumentResponse, PutDocumentPiece};
-use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_proto::v1::{ByteRange, DocumentFormat, GetDocumentPiece, GetDocumentResponse, PutDocumentPiece};
 use phoenixmldb_store::text::TextWriter;
+use phoenixmldb_store::{EncodedDocument, binary};
 use phoenixmldb_types::limits::PIECE_BYTES;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -77,10 +77,43 @@ pub(super) fn pieces_of(
         let text = run_blocking(blocks.iter().map(Vec::len).sum(), || writer.write(&blocks)).map_err(unwritable)?;
         Ok(Some((futures::stream::iter(cut(text).into_iter().map(Ok::<_, Status>)), download)))
     });
+    Ok(framed(head, texts.try_flatten().boxed()))
+}
+
+/// The messages of a get of a binary document. Only the blocks within the range are fetched.
+pub(super) fn binary_pieces_of(
+    coordinator: Coordinator,
+    head: GetDocumentResponse,
+    (info, mut content): (DocumentInfo, EncodedDocument),
+    range: ByteRange,
+    deadline: Instant,
+) -> BoxStream<'static, Result<GetDocumentPiece, Status>> {
+    let range = range.within(content.text_bytes);
+    let first = binary::place_of(range.start);
+    content.blocks.truncate(if range.is_empty() { 0 } else { binary::place_of(range.end - 1) + 1 });
+    let state = (coordinator, info, content, range, first);
+    let pieces = futures::stream::try_unfold(state, move |(coordinator, info, content, range, place)| async move {
+        if place >= content.blocks.len() {
+            return Ok::<_, Status>(None);
+        }
+        let blocks = coordinator.blocks_from(&info, &content, place, deadline).await.map_err(status)?;
+        let bytes = run_blocking(blocks.iter().map(Vec::len).sum(), || binary::read(&blocks, place, &range));
+        let bytes = Bytes::from(bytes.map_err(|error| unwritable(error.into()))?);
+        let piece = |chunk: &[u8]| GetDocumentPiece { content: bytes.slice_ref(chunk), ..GetDocumentPiece::default() };
+        let pieces: Vec<Result<GetDocumentPiece, Status>> = bytes.chunks(PIECE_BYTES).map(piece).map(Ok).collect();
+        Ok(Some((futures::stream::iter(pieces), (coordinator, info, content, range, place + blocks.len()))))
+    });
+    framed(head, pieces.try_flatten().boxed())
+}
+
+fn framed(
+    head: GetDocumentResponse,
+    content: BoxStream<'static, Result<GetDocumentPiece, Status>>,
+) -> BoxStream<'static, Result<GetDocumentPiece, Status>> {
     let first = GetDocumentPiece { head: Some(head), ..GetDocumentPiece::default() };
     let last = GetDocumentPiece { is_last: true, ..GetDocumentPiece::default() };
     // An error ends the call, so that the last piece is not sent after one.
-    Ok(futures::stream::iter([Ok(first)]).chain(texts.try_flatten()).chain(futures::stream::iter([Ok(last)])).boxed())
+    futures::stream::iter([Ok(first)]).chain(content).chain(futures::stream::iter([Ok(last)])).boxed()
 }
 
 fn cut(text: String) -> Vec<GetDocumentPiece> {

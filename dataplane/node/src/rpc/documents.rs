@@ -1,10 +1,10 @@
 //! `DocumentService`, through this node's coordinator.
 
-use super::document_streams::{next_piece, pieces_of, text_of};
+use super::document_streams::{binary_pieces_of, next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
-    consistency_from_wire, document_to_wire, for_caller, format_from_wire, invalid, metadata_from_wire,
-    metadata_to_wire, note_document, read_info, session_stamp, text_as, text_format,
+    consistency_from_wire, document_to_wire, for_caller, format_from_wire, invalid, media_type_from_wire,
+    metadata_from_wire, metadata_to_wire, note_document, read_info, session_stamp, text_as, text_format,
 };
 use crate::error::{public_error, status};
 use crate::limits::{UPLOAD_MEMORY_BYTES, UPLOADS_MAX, WHOLE_PUTS_MIN};
@@ -48,6 +48,7 @@ fn put_from_wire(request: &PutDocumentRequest) -> Result<PutRequest<'_>, Status>
         container: &request.container,
         name: &request.name,
         content: &request.content,
+        media_type: media_type_from_wire(&request.media_type)?,
         overwrite: request.overwrite.unwrap_or(true),
         if_version: request.if_version,
         stamp: session_stamp(request.write_id.clone())?,
@@ -141,9 +142,9 @@ impl DocumentRpc {
         let _reservation =
             self.counters.reserve_put(request.documents.iter().map(|document| document.content.len()).sum())?;
         let mut documents = Vec::with_capacity(request.documents.len());
-        for v1::NewDocument { name, content, metadata } in &request.documents {
+        for v1::NewDocument { name, content, metadata, media_type } in &request.documents {
             let metadata = metadata.clone().map(metadata_from_wire).transpose()?;
-            documents.push(NewDocument { name, content, metadata });
+            documents.push(NewDocument { name, content, media_type: media_type_from_wire(media_type)?, metadata });
         }
         let stamp = session_stamp(request.write_id.clone())?;
         let results =
@@ -159,6 +160,9 @@ impl DocumentRpc {
     }
 
     async fn get(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
+        if request.get_ref().range.is_some() {
+            return Err(invalid("range", "is not supported by GetDocument; use GetDocumentStream"));
+        }
         let (head, (info, content)) = self.find(request).await?;
         let text = text_as(&content, &format!("{}/{}", info.container, info.stored.name), head.format())?;
         Ok(Response::new(GetDocumentResponse { content: text.into(), ..head }))
@@ -166,7 +170,11 @@ impl DocumentRpc {
 
     async fn get_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
         let (deadline, coordinator) = (Instant::now() + limit(&request), for_caller(&self.coordinator, &request)?);
+        let range = request.get_ref().range.unwrap_or_default();
         let (head, document) = self.find(request).await?;
+        if head.format() == v1::DocumentFormat::Binary {
+            return Ok(Response::new(binary_pieces_of(coordinator, head, document, range, deadline)));
+        }
         pieces_of(coordinator, head, document, deadline).map(Response::new)
     }
 
@@ -187,7 +195,11 @@ impl DocumentRpc {
             at: request.at_timestamp,
             with_content: true,
         };
-        let answer = coordinator.get_document_with(asked, limit).await.map_err(status)?;
+        let answer = match request.range {
+            Some(_) => coordinator.get_document_beginning(asked, limit).await,
+            None => coordinator.get_document_with(asked, limit).await,
+        };
+        let answer = answer.map_err(status)?;
         let Some((info, Some(content))) = answer.document else {
             let (container, document) = (request.container, request.name);
             let refusal = public_error(&CoordinatorError::DocumentNotFound { container, document });

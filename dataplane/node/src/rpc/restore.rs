@@ -1,6 +1,6 @@
 //! `RestoreService` on the client port: stages a backup for the new replicas of this node.
 
-use super::wire::for_caller;
+use super::wire::{for_caller, media_type_from_wire};
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
 use crate::replicas::Replicas;
@@ -64,6 +64,7 @@ fn stage(replicas: &Replicas, mut pieces: Pieces) -> Result<u64, Status> {
     let staging = replicas.seeds().begin_staging().map_err(cannot_stage)?;
     let mut documents = 0;
     while let Some(first) = pieces.next()? {
+        let media_type = media_type_from_wire(&first.media_type)?;
         let mut ready = Some(first);
         let mut has_ended = false;
         let mut failure: Option<Status> = None;
@@ -80,7 +81,7 @@ fn stage(replicas: &Replicas, mut pieces: Pieces) -> Result<u64, Status> {
             has_ended = piece.as_ref().is_none_or(|piece| piece.ends_document);
             piece.map(|piece| Vec::from(piece.text))
         };
-        staging.blocks.add_document(&mut next_text).map_err(cannot_stage)?;
+        staging.blocks.add_document(media_type, &mut next_text).map_err(cannot_stage)?;
         // The parser stops early at a malformed document.
         while next_text().is_some() {}
         failure.map_or(Ok(()), Err)?;

@@ -204,6 +204,7 @@ impl TransactionRpc {
             container: &request.container,
             name: &request.name,
             content: &request.content,
+            media_type: super::wire::media_type_from_wire(&request.media_type)?,
             overwrite: request.overwrite.unwrap_or(true),
             if_version: request.if_version,
             stamp: session_stamp(request.write_id)?,

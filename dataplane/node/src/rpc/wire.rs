@@ -11,7 +11,7 @@ use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::REPEATED_AFTER_MS_MAX;
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Code, Metadata, SessionId};
+use phoenixmldb_types::{Code, MediaType, Metadata, SessionId};
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 
@@ -83,6 +83,11 @@ pub(super) fn metadata_from_wire(wire: v1::Metadata) -> Result<Metadata, Status>
     Metadata::new(wire.values).map_err(|error| invalid("metadata", error))
 }
 
+/// `None` for an XML or JSON document.
+pub(super) fn media_type_from_wire(wire: &str) -> Result<Option<MediaType>, Status> {
+    MediaType::parse_optional(wire).map_err(|error| invalid("media_type", error))
+}
+
 pub(super) fn metadata_to_wire(document: &EncodedDocument) -> v1::Metadata {
     let values = document.metadata.as_ref().map(Metadata::shown);
     v1::Metadata { values: values.unwrap_or_default() }
@@ -109,19 +114,23 @@ pub(super) fn document_text(
     document: &EncodedDocument,
     name: &str,
     wanted: DocumentFormat,
-) -> Result<(String, DocumentFormat), Status> {
+) -> Result<(Vec<u8>, DocumentFormat), Status> {
     let format = text_format(document, name, wanted)?;
     Ok((text_as(document, name, format)?, format))
 }
 
 /// The text of a document in the format that [`text_format`] has chosen.
-pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFormat) -> Result<String, Status> {
+pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFormat) -> Result<Vec<u8>, Status> {
     if !document.is_whole() {
         let message = format!("{name} is {} bytes, which is too large for a single message", document.text_bytes);
         let help = "read it outside a transaction, as a stream: GetDocumentStream";
         return Err(PublicError::new(Code::TooLarge, message).help(help).into());
     }
-    let write = || if format == DocumentFormat::Json { document.to_text() } else { document.to_xml() };
+    let write = || match format {
+        DocumentFormat::Binary => document.to_binary().map_err(DecodeError::from),
+        DocumentFormat::Json => document.to_text().map(String::into_bytes),
+        DocumentFormat::Xml | DocumentFormat::Unspecified => document.to_xml().map(String::into_bytes),
+    };
     run_blocking(document.encoded_bytes(), write).map_err(unwritable)
 }
 
@@ -135,19 +144,21 @@ pub(super) fn text_format(
     name: &str,
     wanted: DocumentFormat,
 ) -> Result<DocumentFormat, Status> {
-    let is_json = document.is_json().map_err(unwritable)?;
-    let as_json = match wanted {
-        DocumentFormat::Unspecified => is_json,
-        DocumentFormat::Xml => false,
-        DocumentFormat::Json if is_json => true,
-        DocumentFormat::Json => {
-            let message = format!("{name} is XML, not JSON");
-            let error = PublicError::new(Code::InvalidArgument, message)
-                .help("request the document in its stored format, or query it");
-            return Err(error.into());
-        }
+    let (stored, described) = match &document.media_type {
+        Some(media_type) => (DocumentFormat::Binary, format!("binary ({media_type})")),
+        None if document.is_json().map_err(unwritable)? => (DocumentFormat::Json, "JSON".to_owned()),
+        None => (DocumentFormat::Xml, "XML".to_owned()),
     };
-    Ok(if as_json { DocumentFormat::Json } else { DocumentFormat::Xml })
+    let refused = match wanted {
+        DocumentFormat::Unspecified => return Ok(stored),
+        _ if wanted == stored => return Ok(stored),
+        DocumentFormat::Xml if stored == DocumentFormat::Json => return Ok(wanted),
+        DocumentFormat::Xml => "XML",
+        DocumentFormat::Json => "JSON",
+        DocumentFormat::Binary => "binary",
+    };
+    let error = PublicError::new(Code::InvalidArgument, format!("{name} is {described}, not {refused}"));
+    Err(error.help("request the document in its stored format, or query it").into())
 }
 
 pub(super) fn document_to_wire(info: DocumentInfo) -> v1::DocumentInfo {
@@ -162,6 +173,7 @@ pub(super) fn document_to_wire(info: DocumentInfo) -> v1::DocumentInfo {
         content_hash: info.stored.content_hash,
         shard: info.shard.0,
         placed_by: info.stored.placed_by,
+        media_type: info.stored.media_type.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
 }
 

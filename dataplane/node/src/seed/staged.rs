@@ -4,6 +4,7 @@ use super::outline::digest;
 use bytes::Bytes;
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_store::{Batch, Cf, EncodedDocument, Kv, KvError};
+use phoenixmldb_types::MediaType;
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::path::Path;
@@ -29,7 +30,11 @@ impl StagedBlocks {
 
     /// Encodes a document as a put does, and stores its blocks. Of a document that does not parse, some blocks may be
     /// stored; the leader sends whatever is missing.
-    pub(crate) fn add_document(&self, pieces: &mut dyn FnMut() -> Option<Vec<u8>>) -> Result<(), KvError> {
+    pub(crate) fn add_document(
+        &self,
+        media_type: Option<MediaType>,
+        pieces: &mut dyn FnMut() -> Option<Vec<u8>>,
+    ) -> Result<(), KvError> {
         let mut stored = Ok(());
         let mut store = |block: Vec<u8>| {
             if stored.is_ok() {
@@ -38,6 +43,10 @@ impl StagedBlocks {
                 stored = self.kv.write(batch);
             }
         };
+        if let Some(media_type) = media_type {
+            EncodedDocument::from_binary_pieces(std::iter::from_fn(pieces), media_type, &mut store);
+            return stored;
+        }
         let options = ParseOptions::default();
         let parsed =
             PieceParser::open(pieces, &options).and_then(|parser| EncodedDocument::from_pieces(parser, &mut store));

@@ -197,7 +197,7 @@ mod tests {
         let staged = Arc::new(StagedBlocks::create(&folder.path().join("staged")).unwrap());
         for number in backed_up {
             let mut text = Some(document(number));
-            staged.add_document(&mut || text.take()).unwrap();
+            staged.add_document(None, &mut || text.take()).unwrap();
         }
         let (to_follower, parts) = channel();
         let (requests, from_follower) = channel();

@@ -207,6 +207,7 @@ mod tests {
             nodes: 2,
             content_hash: 7,
             placed_by: None,
+            media_type: None,
         };
         let content = DocumentContent::Encoded(EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap());
         let part = FragmentPart {

@@ -94,6 +94,7 @@ pub(crate) fn stored_to_wire(stored: &Stored) -> StoredInfo {
         nodes: stored.nodes,
         content_hash: stored.content_hash,
         placed_by: stored.placed_by,
+        media_type: stored.media_type.as_ref().map(ToString::to_string).unwrap_or_default(),
     }
 }
 
@@ -107,6 +108,7 @@ pub(super) fn stored_from_wire(info: StoredInfo) -> Result<Stored, TransportErro
         nodes: info.nodes,
         content_hash: info.content_hash,
         placed_by: info.placed_by,
+        media_type: phoenixmldb_types::MediaType::parse_optional(&info.media_type).map_err(|error| failed(&error))?,
     })
 }
 

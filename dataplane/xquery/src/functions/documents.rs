@@ -1,8 +1,9 @@
 //! Documents, collections, texts and the environment — F&O 3.1 §14.6, §14.8.
 
 use super::args::{Args, boolean, strings};
-use super::signature::{Depends, FunctionEntry, fun};
+use super::signature::{Depends, FunctionEntry, fun, function};
 use super::uri;
+use crate::context::DATABASE_NAMESPACE;
 use crate::eval::CallContext;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::names::is_xml_char;
@@ -12,6 +13,8 @@ use phoenixmldb_xdm::{Atomic, Item, NodeKind, Sequence, Str};
 pub(super) const TABLE: &[FunctionEntry] = &[
     fun("doc", &["xs:string?"], "document-node()?", doc).depends(Depends::Documents),
     fun("doc-available", &["xs:string?"], "xs:boolean", doc_available).depends(Depends::Documents),
+    function(DATABASE_NAMESPACE, "binary-doc", &["xs:string?"], "xs:base64Binary?", binary_doc)
+        .depends(Depends::Documents),
     fun("collection", &["xs:string?"], "item()*", collection).required(0).depends(Depends::Documents),
     fun("uri-collection", &["xs:string?"], "xs:anyURI*", uri_collection).required(0).depends(Depends::Documents),
     fun("unparsed-text", &["xs:string?", "xs:string"], "xs:string?", unparsed_text)
@@ -78,6 +81,12 @@ fn doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         ));
     }
     Ok(Sequence::from(ctx.dynamic().resolver.document(&uri)?))
+}
+
+fn binary_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let Some(text) = Args::new(args).text(0)? else { return Ok(Sequence::Empty) };
+    let uri = absolute(ctx, &text, "FODC0005")?;
+    Ok(Atomic::Base64Binary(ctx.dynamic().resolver.binary(&uri)?.into()).into())
 }
 
 fn doc_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

@@ -60,6 +60,7 @@ impl Clients {
                 container: CONTAINER,
                 name,
                 content: content.as_bytes(),
+                media_type: None,
                 overwrite: true,
                 if_version,
                 metadata: metadata_for(value),

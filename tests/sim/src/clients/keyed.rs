@@ -91,6 +91,7 @@ impl Clients {
                     container: KEYED_CONTAINER,
                     name,
                     content: xml.as_bytes(),
+                    media_type: None,
                     overwrite: true,
                     if_version: None,
                     metadata: content.and_then(|(_, value)| metadata_for(value)),

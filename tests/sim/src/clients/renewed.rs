@@ -88,6 +88,7 @@ impl Clients {
                         container: CONTAINER,
                         name: &name,
                         content: content.as_bytes(),
+                        media_type: None,
                         overwrite: true,
                         if_version: None,
                         metadata: None,

@@ -90,7 +90,16 @@ impl ClientTransaction<'_> {
         let text: Vec<String> = numbers.iter().map(i64::to_string).collect();
         let content = format!("<v>{}</v>", text.join(" "));
         let (content, overwrite) = (content.as_bytes(), true);
-        let request = PutRequest { container, name, content, overwrite, if_version: None, metadata: None, stamp: None };
+        let request = PutRequest {
+            container,
+            name,
+            content,
+            media_type: None,
+            overwrite,
+            if_version: None,
+            metadata: None,
+            stamp: None,
+        };
         step(self.coordinator.put_in(self.handle, request, Duration::from_millis(STEP_MS))).await.map(drop)
     }
 }

@@ -45,6 +45,7 @@ fn put<'a>(container: &'a str, name: &'a str, content: &'a str, overwrite: bool)
         container,
         name,
         content: content.as_bytes(),
+        media_type: None,
         overwrite,
         if_version: None,
         metadata: None,

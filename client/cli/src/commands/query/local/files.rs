@@ -203,6 +203,11 @@ impl Resolver for Files {
         input::decode_text(&bytes, encoding)
     }
 
+    fn binary(&self, uri: &str) -> Result<Vec<u8>> {
+        let path = self.allowed(uri, "FODC0002")?;
+        std::fs::read(&path).map_err(|error| fail("FODC0002", format!("{}: {error}", path.display())))
+    }
+
     fn trace(&self, line: &dyn Fn() -> String) {
         report(&line());
     }

@@ -1,0 +1,160 @@
+//! Binary documents in queries. They have no tree, so they are read as bytes, and listed apart from the collection.
+
+use crate::documents::request::{DocumentInfo, DocumentRef};
+use crate::error::CoordinatorError;
+use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_MAX};
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::trees::unreadable;
+use crate::query::uris::{document_uri, path_of};
+use crate::shards::transport::{ContentWanted, PageRequest};
+use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_shard::Change;
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, MediaType, ShardId};
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Node, Str};
+use std::sync::atomic::Ordering;
+
+/// What a name stands for.
+pub(crate) enum Found {
+    Nothing,
+    Tree(Node),
+    Binary,
+}
+
+/// The content of a binary document.
+pub(crate) struct BinaryContent {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) media_type: Option<MediaType>,
+}
+
+/// Error: the document is binary, and so has no tree.
+pub(crate) fn refuse_binary(info: &DocumentInfo) -> Fetched<()> {
+    let Some(media_type) = &info.stored.media_type else { return Ok(()) };
+    Err(CoordinatorError::BinaryDocument {
+        container: info.container.to_string(),
+        document: info.stored.name.to_string(),
+        media_type: media_type.to_string(),
+    })
+}
+
+impl ClusterReader {
+    /// As [`Self::fetch_document`], for a document that may be binary.
+    pub(crate) async fn fetch_any(&self, container: &str, name: &str) -> Fetched<Found> {
+        match self.fetch_document(container, name).await {
+            Err(CoordinatorError::BinaryDocument { .. }) => Ok(Found::Binary),
+            found => Ok(found?.map_or(Found::Nothing, Found::Tree)),
+        }
+    }
+
+    /// The content of the binary document at a URI; `None` if there is none. An XML or JSON document stays in memory
+    /// for the read that follows. Blocks the thread.
+    pub(crate) fn binary_at(&self, uri: &str) -> Result<Option<BinaryContent>> {
+        let fetch = Box::pin(async {
+            let Some((container, name)) = self.place(uri).await? else { return Fetched::Ok(None) };
+            match self.fetch_any(&container, &name).await? {
+                Found::Nothing => Ok(None),
+                Found::Tree(root) => {
+                    self.held.pin(&root);
+                    Ok(None)
+                }
+                Found::Binary => self.fetch_binary(&container, &name).await,
+            }
+        });
+        let Some(content) = self.runtime.block_on(fetch).map_err(|error| self.query_error(error))? else {
+            return Ok(None);
+        };
+        self.has_fetched.store(true, Ordering::Relaxed);
+        let bytes = content.to_binary().map_err(|error| self.query_error(unreadable(error)))?;
+        Ok(Some(BinaryContent { bytes, media_type: content.media_type }))
+    }
+
+    /// All blocks of a document that [`Self::fetch_any`] has found, and has recorded as read.
+    async fn fetch_binary(&self, container: &str, name: &str) -> Fetched<Option<EncodedDocument>> {
+        let deadline = self.scope.deadline;
+        let container = self.find_container(&ContainerName::parse(container)?).await?;
+        let name = self.coordinator.meant_name(&container, name, deadline).await?;
+        let document = DocumentRef { container: &container, name: &name };
+        let found = match self.scope.writes.get(&document.key()).map(|write| &write.change) {
+            Some(Change::Put(put)) => Some((self.coordinator.uncommitted_info(document, put)?, Some(put.clone()))),
+            Some(Change::Delete) => None,
+            None => {
+                self.coordinator
+                    .read_document(document, self.scope.read, ContentWanted::Whole, deadline)
+                    .await?
+                    .document
+            }
+        };
+        let Some((info, Some(content))) = found.filter(|(info, _)| info.stored.media_type.is_some()) else {
+            return Ok(None);
+        };
+        let charge = self.held.new_charge();
+        self.held.charge(&charge, info.stored.bytes, &|| format!("{}/{name}", container.name))?;
+        self.coordinator.whole(&info, content, deadline).await.map(Some)
+    }
+
+    /// Adds the binary documents whose names start with `prefix` to the URIs of a collection, which are in name order.
+    /// Blocks the thread.
+    pub(crate) fn with_binary_uris(&self, container: &str, prefix: &str, mut uris: Vec<Str>) -> Result<Vec<Str>> {
+        let names = self.runtime.block_on(Box::pin(self.binary_names(container, prefix)));
+        let names = names.map_err(|error| self.query_error(error))?;
+        if !names.is_empty() {
+            uris.extend(names.iter().map(|name| Str::from(document_uri(container, name.as_str()))));
+            uris.sort_by_cached_key(|uri| path_of(uri).map(|path| path.into_owned()));
+        }
+        Ok(uris)
+    }
+
+    async fn binary_names(&self, container: &str, prefix: &str) -> Fetched<Vec<DocumentName>> {
+        if !self.coordinator.router().map()?.supports(Feature::BinaryDocuments) {
+            return Ok(Vec::new());
+        }
+        let container = &self.find_container(&ContainerName::parse(container)?).await?;
+        let mut shards = match self.restricted_shard(container)? {
+            Some(only) => vec![only],
+            None => self.coordinator.router().shards()?,
+        };
+        shards.retain(|shard| !self.statistics.lock().missing.contains(shard));
+        let lists = futures::stream::iter(shards.clone()).map(|shard| self.binary_names_on(shard, container, prefix));
+        let mut names: Vec<DocumentName> = lists.buffer_unordered(FAN_OUT_MAX).try_concat().await?;
+        names.retain(|name| !self.scope.writes.contains_key(&DocumentRef { container, name }.key()));
+        for (key, write) in self.scope.writes.iter().filter(|(key, _)| key.container == container.id) {
+            let Change::Put(put) = &write.change else { continue };
+            let shard = self.coordinator.router().locate_document(&container.name, &key.name, put)?.id;
+            if put.media_type.is_some() && key.name.as_str().starts_with(prefix) && shards.contains(&shard) {
+                names.push(key.name.clone());
+            }
+        }
+        Ok(names)
+    }
+
+    async fn binary_names_on(
+        &self,
+        shard: ShardId,
+        container: &MapContainer,
+        prefix: &str,
+    ) -> Fetched<Vec<DocumentName>> {
+        let transport = self.coordinator.transport();
+        let read = self.scope.read;
+        let mut names = Vec::new();
+        let mut last: Option<DocumentName> = None;
+        loop {
+            let after = last.as_ref().map(DocumentName::as_str);
+            let request =
+                PageRequest { container: container.id, prefix, delimiter: "", after, count: PAGE_ENTRIES_MAX, read };
+            let page = self
+                .coordinator
+                .ask_reader(shard, self.scope.deadline, read, |node, left| async move {
+                    transport.list(&node, shard, request, left).await
+                })
+                .await?;
+            last = page.documents.last().filter(|_| page.more).map(|stored| stored.name.clone());
+            names.extend(
+                page.documents.into_iter().filter(|stored| stored.media_type.is_some()).map(|stored| stored.name),
+            );
+            if last.is_none() {
+                return Ok(names);
+            }
+        }
+    }
+}
