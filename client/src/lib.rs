@@ -49,6 +49,7 @@
 pub mod access;
 pub mod admin;
 mod attempt;
+pub mod binary;
 mod client;
 mod confirmed;
 mod connection_string;

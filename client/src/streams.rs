@@ -55,7 +55,7 @@ impl DocumentReader {
         GetDocumentResponse { content: Bytes::new(), ..self.head.clone() }
     }
 
-    /// Returns the next chunk of content, or `None` at the end. Each chunk is valid UTF-8.
+    /// Returns the next chunk of content, or `None` at the end. Each chunk of an XML or JSON document is valid UTF-8.
     ///
     /// An error means that the content returned so far is incomplete. To read the same content again, pass the
     /// document's version as the timestamp.
@@ -111,7 +111,7 @@ impl DocumentReader {
     }
 }
 
-fn get_request(container: &str, name: &str, options: ReadOptions) -> GetDocumentRequest {
+pub(crate) fn get_request(container: &str, name: &str, options: ReadOptions) -> GetDocumentRequest {
     GetDocumentRequest {
         container: container.to_owned(),
         name: name.to_owned(),
@@ -236,7 +236,10 @@ impl Client {
         name: &str,
         options: ReadOptions,
     ) -> Result<DocumentReader, ClientError> {
-        let message = get_request(container, name, options);
+        self.open_stream(get_request(container, name, options)).await
+    }
+
+    pub(crate) async fn open_stream(&self, message: GetDocumentRequest) -> Result<DocumentReader, ClientError> {
         let timeout = self.options().request_timeout;
         let begun = self.run_on(|channel| {
             let request = long_request(message.clone());

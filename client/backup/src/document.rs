@@ -1,6 +1,8 @@
 //! A document in an archive: a JSON object in a line of its own.
 
 use crate::manifest::as_text;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use phoenixmldb_types::DocumentName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +21,10 @@ pub struct Document {
     pub modified_ms: u64,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata: BTreeMap<String, String>,
-    /// XML or JSON, as a read returns it.
+    /// Present exactly for a binary document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub media_type: Option<String>,
+    /// XML or JSON, as a read returns it, or the bytes of a binary document in Base64.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub content: String,
     /// The document was deleted after an earlier layer was written. Only layers have such lines: whoever reads a
@@ -38,6 +43,13 @@ impl Document {
     #[must_use]
     pub fn deletion(name: DocumentName) -> Self {
         let (metadata, content) = (BTreeMap::new(), String::new());
-        Self { name, version: 0, created_ms: 0, modified_ms: 0, metadata, content, deleted: true }
+        Self { name, version: 0, created_ms: 0, modified_ms: 0, metadata, media_type: None, content, deleted: true }
+    }
+
+    /// Sets the content to what a read has returned. `None`: the content of an XML or JSON document is not UTF-8.
+    #[must_use]
+    pub fn with_content(self, bytes: Vec<u8>) -> Option<Self> {
+        let content = if self.media_type.is_some() { STANDARD.encode(bytes) } else { String::from_utf8(bytes).ok()? };
+        Some(Self { content, ..self })
     }
 }

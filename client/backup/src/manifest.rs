@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
 /// Version of the format. A reader refuses an archive with a higher one.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
+
+/// The version of an archive without binary documents, which earlier releases can read.
+pub const FORMAT_WITHOUT_BINARY: u32 = 1;
 
 pub const MANIFEST: &str = "manifest.json";
 pub const MANIFEST_SUM: &str = "manifest.json.sha256";

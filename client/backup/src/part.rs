@@ -1,6 +1,6 @@
 //! Reads the lines of one file of documents. Nothing of it is used before its SHA-256 checksum has been verified.
 
-use crate::content::{Content, Entry, LargeContent, Lines, begins_json, lines};
+use crate::content::{Content, Entry, LargeContent, Lines, begins_json, from_base64, lines};
 use crate::error::BackupError;
 use crate::files::Section;
 use crate::limits::LINE_BYTES_MAX;
@@ -48,7 +48,7 @@ impl<R: Read + Seek> PartReader<R> {
         let entry = if read == LINE_BYTES_MAX && !line.ends_with(b"\n") {
             self.long_entry(&line, begin)
         } else {
-            serde_json::from_slice(&line).map(Entry::new).map_err(io::Error::from)
+            serde_json::from_slice(&line).map_err(io::Error::from).and_then(Entry::new)
         };
         self.documents += 1;
         if read == 0 || self.position() > self.part.line_bytes || self.documents > self.part.documents {
@@ -65,11 +65,16 @@ impl<R: Read + Seek> PartReader<R> {
     fn long_entry(&mut self, head: &[u8], begin: u64) -> io::Result<Entry<R>> {
         let missing = || io::Error::other(format!("its content does not begin within {LINE_BYTES_MAX} bytes"));
         let fields_end = find_content(head).ok_or_else(missing)?;
-        let entry = Entry::<R>::new(serde_json::from_slice(&[&head[..fields_end], b"}".as_slice()].concat())?);
+        let entry = Entry::<R>::new(serde_json::from_slice(&[&head[..fields_end], b"}".as_slice()].concat())?)?;
         let (before, content) = head.split_at(fields_end + CONTENT_BEGIN.len());
-        let bytes = io::copy(&mut Unescaped::new(content.chain(&mut self.lines)), &mut io::sink())?;
+        let is_binary = entry.media_type.is_some();
+        let mut text = Unescaped::new(content.chain(&mut self.lines));
+        let bytes = match is_binary {
+            true => io::copy(&mut from_base64(&mut text), &mut io::sink())?,
+            false => io::copy(&mut text, &mut io::sink())?,
+        };
         let at = begin + before.len() as u64;
-        let large = LargeContent { file: self.file.clone(), at, bytes, is_json: begins_json(content) };
+        let large = LargeContent { file: self.file.clone(), at, bytes, is_json: begins_json(content), is_binary };
         Ok(Entry { content: Content::Large(large), ..entry })
     }
 }

@@ -8,9 +8,13 @@ use crate::error::BackupError;
 use crate::files::Scratch;
 use crate::limits::PART_BYTES;
 use crate::long_line::{CONTENT_BEGIN, CONTENT_END};
-use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source};
+use crate::manifest::{
+    Container, FORMAT, FORMAT_WITHOUT_BINARY, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source,
+};
 use crate::secrets::Secrets;
 use crate::{sha256, sha256_of};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use phoenixmldb_types::DocumentName;
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
@@ -33,6 +37,7 @@ pub struct Writer<W: Write> {
     /// The file of documents that is being filled.
     open: Option<OpenFile>,
     secrets: Option<Secrets>,
+    has_binary: bool,
 }
 
 struct OpenFile {
@@ -62,6 +67,8 @@ pub struct StreamedDocument<'a, W: Write> {
     writer: &'a mut Writer<W>,
     name: DocumentName,
     file: OpenFile,
+    /// Bytes of a binary document that do not fill a group of Base64 yet.
+    unencoded: Vec<u8>,
 }
 
 impl<W: Write> StreamedDocument<'_, W> {
@@ -71,10 +78,19 @@ impl<W: Write> StreamedDocument<'_, W> {
         Ok(self.file.append(&quoted[1..quoted.len() - 1])?)
     }
 
+    /// Appends to the content of a binary document.
+    pub fn append_binary(&mut self, bytes: &[u8]) -> Result<(), BackupError> {
+        self.unencoded.extend_from_slice(bytes);
+        let rest = self.unencoded.split_off(self.unencoded.len() / 3 * 3);
+        let groups = std::mem::replace(&mut self.unencoded, rest);
+        Ok(self.file.append(STANDARD.encode(groups).as_bytes())?)
+    }
+
     /// Adds the document to the layer. Errors: as for [`Writer::add`].
     pub fn finish(self) -> Result<(), BackupError> {
-        let Self { writer, name, mut file } = self;
+        let Self { writer, name, mut file, unencoded } = self;
         writer.advance_to(&name)?;
+        file.append(STANDARD.encode(unencoded).as_bytes())?;
         file.append(CONTENT_END)?;
         file.end_line()?;
         writer.open = Some(file);
@@ -93,6 +109,7 @@ impl<W: Write> Writer<W> {
             layer: None,
             open: None,
             secrets: None,
+            has_binary: false,
         }
     }
 
@@ -123,6 +140,7 @@ impl<W: Write> Writer<W> {
     /// Adds a document to the layer that was begun last. Error: its name does not come after that of the one before.
     pub fn add(&mut self, document: &Document) -> Result<(), BackupError> {
         self.advance_to(&document.name)?;
+        self.has_binary |= document.media_type.is_some();
         let file = match &mut self.open {
             Some(file) => file,
             None => self.open.insert(OpenFile::new(&self.scratch_folder)?),
@@ -143,13 +161,14 @@ impl<W: Write> Writer<W> {
     pub fn add_streamed(&mut self, head: Document) -> Result<StreamedDocument<'_, W>, BackupError> {
         // In a file of its own, the document can be discarded if its stream fails.
         self.end_file()?;
+        self.has_binary |= head.media_type.is_some();
         let head = Document { content: String::new(), ..head };
         let mut fields = serde_json::to_vec(&head).map_err(io::Error::from)?;
         fields.pop();
         fields.extend_from_slice(CONTENT_BEGIN);
         let mut file = OpenFile::new(&self.scratch_folder)?;
         file.append(&fields)?;
-        Ok(StreamedDocument { writer: self, name: head.name, file })
+        Ok(StreamedDocument { writer: self, name: head.name, file, unencoded: Vec::new() })
     }
 
     fn advance_to(&mut self, name: &DocumentName) -> Result<(), BackupError> {
@@ -200,8 +219,9 @@ impl<W: Write> Writer<W> {
         containers: Vec<Container>,
     ) -> Result<(W, Manifest), BackupError> {
         self.end_file()?;
+        let format = if self.has_binary { FORMAT } else { FORMAT_WITHOUT_BINARY };
         let mut manifest =
-            Manifest { format: FORMAT, source, since, containers, unused: Vec::new(), secrets: self.secrets.take() };
+            Manifest { format, source, since, containers, unused: Vec::new(), secrets: self.secrets.take() };
         for (id, layers) in std::mem::take(&mut self.containers) {
             let layers = layers.into_iter().filter(|files| !files.is_empty());
             match manifest.containers.iter_mut().find(|container| container.id == id) {

@@ -45,6 +45,7 @@ fn document(name: &str, content: &str) -> Document {
         created_ms: 1_767_225_400_000,
         modified_ms: 1_767_225_500_000,
         metadata: BTreeMap::from([("billing:note".into(), "line\n\t\"é\"".into())]),
+        media_type: None,
         content: content.into(),
         deleted: false,
     }
@@ -331,7 +332,7 @@ fn with_manifest(change: impl FnOnce(String) -> String) -> Vec<u8> {
 fn manifests_that_no_backup_writes_are_refused() {
     assert!(read(&with_manifest(|text| text.replacen('{', "{\"later\": 1,", 1))).is_ok(), "unknown fields are skipped");
     for (from, to, words) in [
-        ("\"format\": 1", "\"format\": 2", ["format 2", "release 0.1.0"]),
+        ("\"format\": 1", "\"format\": 3", ["format 3", "release 0.1.0"]),
         ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "corrupt"]),
         ("\"name\": \"empty\"", "\"name\": \"orders\"", ["orders", "twice"]),
         ("\"name\": \"empty\"", "\"name\": \"../x\"", [MANIFEST, "../x"]),
@@ -356,6 +357,39 @@ fn other_files_are_called_what_they_are() {
     assert_refused(&packed(&[("a.txt".into(), b"a".into())], |_| ()), &["not a backup", MANIFEST]);
     assert_refused(&[b"<order>".repeat(200), vec![]].concat(), &["not a backup", "tar"]);
     assert_refused(&[&[0x1f, 0x8b, 8, 0][..], &[0; 600]].concat(), &["compressed"]);
+}
+
+#[test]
+fn only_binary_documents_raise_the_format() {
+    let head = |name: &str| Document { media_type: Some("image/png".into()), ..document(name, "") };
+    let large: Vec<u8> = (0..=LINE_BYTES_MAX).map(|at| (at % 251) as u8).collect();
+    let contents = [Vec::new(), b"{\0\xFF\n".to_vec(), large];
+    let names = ["a", "b", "c"];
+    let documents: Vec<Document> =
+        names.iter().zip(&contents).map(|(name, bytes)| head(name).with_content(bytes.clone()).unwrap()).collect();
+    let mut writer = Writer::new(Vec::new(), 0);
+    writer.begin(container("c", 1, &documents)).unwrap();
+    for (name, bytes) in names.iter().zip(&contents) {
+        let mut streamed = writer.add_streamed(head(name)).unwrap();
+        bytes.chunks(65_537).for_each(|chunk| streamed.append_binary(chunk).unwrap());
+        streamed.finish().unwrap();
+    }
+    let streamed = writer.finish(source(), None, vec![container("c", 1, &documents)]).unwrap().0;
+    for bytes in [streamed, written(&[("c", documents)])] {
+        let archive = Archive::open(Cursor::new(bytes)).unwrap();
+        assert_eq!((archive.manifest().format, archive.documents(0).count()), (2, 3));
+        for (entry, expected) in archive.documents(0).map(Result::unwrap).zip(&contents) {
+            assert_eq!(
+                (entry.media_type.as_deref(), entry.content.bytes()),
+                (Some("image/png"), expected.len() as u64)
+            );
+            assert!(entry.content.into_bytes().unwrap() == *expected);
+        }
+    }
+    let plain = written(&[("c", vec![document("a", "<a/>")])]);
+    assert_eq!(Archive::open(Cursor::new(plain)).unwrap().manifest().format, 1);
+    let damaged = written(&[("c", vec![Document { content: "not Base64".into(), ..head("a") }])]);
+    assert!(Archive::open(Cursor::new(damaged)).unwrap().documents(0).next().unwrap().is_err());
 }
 
 /// Archives of earlier releases are read for ever. A new format adds its own files, and leaves those that are there.

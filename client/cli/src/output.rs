@@ -99,14 +99,23 @@ impl Out {
         Self::write(&self.shown(text))
     }
 
+    /// Prints a binary document unchanged. A terminal gets it as text, with control characters escaped.
+    pub fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
+        if self.is_terminal { self.text(&String::from_utf8_lossy(bytes)) } else { Self::write_bytes(bytes) }
+    }
+
     fn shown<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.is_terminal { shown_result(text) } else { Cow::from(text) }
     }
 
     /// Writes without escaping. When the reader has closed its end of the pipe, the program ends with code 0.
     fn write(text: &str) -> Result<(), CliError> {
+        Self::write_bytes(text.as_bytes())
+    }
+
+    fn write_bytes(bytes: &[u8]) -> Result<(), CliError> {
         let mut out = std::io::stdout().lock();
-        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        match out.write_all(bytes).and_then(|()| out.flush()) {
             Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
             other => other.map_err(|error| CliError::io(&error)),
         }

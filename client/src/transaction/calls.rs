@@ -2,6 +2,7 @@
 
 use super::{Transaction, transactions};
 use crate::ClientError;
+use crate::binary::{check_is_binary, checked_media_type};
 use crate::documents::{MetadataChange, PutOptions, within_bound};
 use crate::query::QueryResult;
 use bytes::Bytes;
@@ -51,6 +52,30 @@ impl Transaction {
         content: impl Into<Bytes>,
         options: PutOptions,
     ) -> Result<DocumentInfo, ClientError> {
+        self.put_as(container, name, String::new(), content.into(), options).await
+    }
+
+    /// Like [`Transaction::put_with`], for a binary document as in [`crate::Client::put_binary`].
+    pub async fn put_binary(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: &str,
+        content: impl Into<Bytes>,
+        options: PutOptions,
+    ) -> Result<DocumentInfo, ClientError> {
+        let stored = self.put_as(container, name, checked_media_type(media_type)?, content.into(), options).await?;
+        check_is_binary(&stored).map(|()| stored)
+    }
+
+    async fn put_as(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: String,
+        content: Bytes,
+        options: PutOptions,
+    ) -> Result<DocumentInfo, ClientError> {
         let ticket = self.session.begin();
         let message = TransactionPutRequest {
             transaction_id: self.info.transaction_id.clone(),
@@ -61,7 +86,7 @@ impl Transaction {
             if_version: options.if_version,
             write_id: None,
             metadata: options.metadata.map(|values| Metadata { values }),
-            media_type: String::new(),
+            media_type,
         };
         self.client
             .run(self.node(), |channel| {

@@ -366,7 +366,7 @@ impl CoordinatorError {
             // The message contains the rule, or is shown with the place of the error in the query.
             Self::Field { .. } | Self::Query { .. } => "",
             Self::Malformed { error, .. } if error.is_no_document => {
-                "provide XML, which begins with <, or JSON, which begins with { or ["
+                "provide XML, which begins with <, or JSON, which begins with { or [; to store other content, use put --binary, or ?binary=true in HTTP"
             }
             Self::Malformed { error, .. } if error.needs_other_files => {
                 "declare the entity in the internal subset (between [ and ]> of the <!DOCTYPE), or replace the \

@@ -13,7 +13,7 @@ use std::ops::Range;
 pub(crate) enum Upload {
     Parsed,
     Binary(MediaType),
-    /// Tools also send this type with XML and JSON, so the body is binary only if it does not begin like those.
+    /// Tools also send `text/plain` with XML and JSON, so the body is binary only if it does not begin like those.
     BinaryUnlessMarkup(MediaType),
 }
 
@@ -29,7 +29,7 @@ impl Upload {
             return named().map(Self::Binary);
         }
         Ok(match kind.essence.as_str() {
-            TEXT | MediaType::UNKNOWN => named().map_or(Self::Parsed, Self::BinaryUnlessMarkup),
+            TEXT => named().map_or(Self::Parsed, Self::BinaryUnlessMarkup),
             "multipart/form-data" => {
                 let problem = unsupported("a document cannot be uploaded as multipart/form-data".to_owned());
                 return Err(problem.help("send the file itself as the body, as curl -T does"));

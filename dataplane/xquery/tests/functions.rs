@@ -163,6 +163,9 @@ impl Resolver for Host {
     fn text(&self, _: &str, _: Option<&str>) -> phoenixmldb_xdm::error::Result<String> {
         self.answer("[]".to_owned())
     }
+    fn binary(&self, _: &str) -> phoenixmldb_xdm::error::Result<Vec<u8>> {
+        self.answer(vec![0])
+    }
     fn environment(&self, _: &str) -> Option<String> {
         Some(self.number.to_string())
     }
@@ -282,7 +285,7 @@ fn the_table_says_what_results_depend_on() {
     let reached: Vec<&str> = readers.into_iter().collect();
     assert_eq!(
         reached.join(" "),
-        "collection doc doc-available json-doc load-xquery-module put unparsed-text unparsed-text-available \
-         unparsed-text-lines uri-collection"
+        "binary-doc collection doc doc-available json-doc load-xquery-module put unparsed-text \
+         unparsed-text-available unparsed-text-lines uri-collection"
     );
 }

@@ -170,7 +170,7 @@ async fn reused_write_ids_are_rejected(client: &Client, [first, second, _]: &[No
         ..Default::default()
     };
     assert_eq!(error(first.documents().delete_document(delete).await).code, Code::WriteIdReused);
-    let documents = vec![NewDocument { name: "a.xml".into(), content: "<b/>".into(), metadata: None }];
+    let documents = vec![NewDocument { name: "a.xml".into(), content: "<b/>".into(), ..Default::default() }];
     let batch = PutDocumentsRequest { container: "c".into(), documents, write_id: write_id(1) };
     assert_eq!(first.documents().put_documents(batch).await.unwrap().into_inner().results[0].code, "WRITE_ID_REUSED");
 }
@@ -180,7 +180,7 @@ async fn listings_group_names_into_folders(client: &Client, node: &Node) {
     let names = (0..60)
         .map(|number| format!("b/{}/{number}", number % 2))
         .chain(["a", "b.x", "b/z", "b0", "c/é"].map(String::from));
-    let documents = names.map(|name| NewDocument { name, content: "<a/>".into(), metadata: None }).collect();
+    let documents = names.map(|name| NewDocument { name, content: "<a/>".into(), ..Default::default() }).collect();
     node.documents()
         .put_documents(PutDocumentsRequest { container: "tree".into(), documents, write_id: None })
         .await

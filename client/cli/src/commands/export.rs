@@ -178,9 +178,10 @@ impl Done {
             }
             got => got?,
         };
+        let media_type = got.document.as_ref().map(|info| info.media_type.as_str()).filter(|text| !text.is_empty());
         // The name becomes a path, and comes from a server: it is checked again here.
         let written = match DocumentName::parse(&name) {
-            Ok(name) => self.folder.write(&name, &got.content, &got.metadata.unwrap_or_default().values),
+            Ok(name) => self.folder.write(&name, &got.content, &got.metadata.unwrap_or_default().values, media_type),
             Err(error) => Err(std::io::Error::other(error)),
         };
         match written {

@@ -6,9 +6,11 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::values::moment;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use phoenixmldb_client::documents::ReadOptions;
-use phoenixmldb_client::v1::{Consistency, DocumentFormat};
-use serde_json::json;
+use phoenixmldb_client::v1::{Consistency, DocumentFormat, DocumentInfo};
+use serde_json::{Value, json};
 
 /// Print a document
 #[derive(clap::Parser)]
@@ -16,6 +18,7 @@ use serde_json::json;
 Examples:
   phoenixmldb-cluster get orders o1.xml
   phoenixmldb-cluster get users u1.json --format xml
+  phoenixmldb-cluster get site logo.png > logo.png
   phoenixmldb-cluster get orders o1.xml --json | jq -r .version
   phoenixmldb-cluster get orders o1.xml --consistency stale")]
 pub(crate) struct Get {
@@ -45,6 +48,23 @@ enum Format {
     Json,
 }
 
+/// Adds the media type of a binary document to its JSON form.
+pub(crate) fn with_media_type(mut value: Value, info: &DocumentInfo) -> Value {
+    if !info.media_type.is_empty() {
+        value["mediaType"] = json!(info.media_type);
+    }
+    value
+}
+
+/// Completes the JSON form of a document. A binary document has `contentBase64` in place of `content`.
+pub(crate) fn with_binary_content(mut value: Value, info: &DocumentInfo, content: &[u8]) -> Value {
+    if let Some(members) = value.as_object_mut().filter(|_| !info.media_type.is_empty()) {
+        members.remove("content");
+        members.insert("contentBase64".to_owned(), json!(STANDARD.encode(content)));
+    }
+    with_media_type(value, info)
+}
+
 impl Command for Get {
     fn aim(&self) -> String {
         format!("read {}/{}", self.container, self.name)
@@ -63,21 +83,26 @@ impl Command for Get {
         if !out.json() {
             tell_age(&out, &document.head().read.unwrap_or_default());
             while let Some(piece) = document.next().await? {
-                out.text(&String::from_utf8_lossy(&piece))?;
+                out.bytes(&piece)?;
             }
-            out.line("")?;
+            if document.head().format() != DocumentFormat::Binary {
+                out.line("")?;
+            }
             return Ok(Exit::Ok);
         }
         let answer = document.whole().await?;
-        let is_json = answer.format() == DocumentFormat::Json;
+        let format = match answer.format() {
+            DocumentFormat::Json => "json",
+            DocumentFormat::Binary => "binary",
+            DocumentFormat::Xml | DocumentFormat::Unspecified => "xml",
+        };
         let text = String::from_utf8_lossy(&answer.content).into_owned();
         let (info, read) = (answer.document.unwrap_or_default(), answer.read.unwrap_or_default());
         let metadata = answer.metadata.unwrap_or_default().values;
         let stale = read.consistency() == Consistency::Stale;
-        let format = if is_json { "json" } else { "xml" };
         out.value(
             "Document",
-            &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "format": format, "content": text, "metadata": metadata, "stale": stale, "ageMs": read.age_ms, "node": read.node }),
+            &with_binary_content(json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "format": format, "content": text, "metadata": metadata, "stale": stale, "ageMs": read.age_ms, "node": read.node }), &info, &answer.content),
         )?;
         Ok(Exit::Ok)
     }

@@ -1,6 +1,7 @@
 //! `ls`: lists the documents of a container, or all containers.
 
 use crate::command::Command;
+use crate::commands::get::with_media_type;
 use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -63,7 +64,7 @@ async fn list_documents(
             if out.json() {
                 out.value(
                     "Document",
-                    &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "bytes": info.bytes }),
+                    &with_media_type(json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "bytes": info.bytes }), info),
                 )?;
             } else {
                 out.line(&info.name)?;

@@ -1,8 +1,10 @@
 //! `put`: stores a document.
 
 use crate::command::Command;
+use crate::commands::get::with_media_type;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::files::binary::by_extension;
 use crate::files::content::has_values;
 use crate::files::read_input;
 use crate::global::Global;
@@ -11,6 +13,7 @@ use crate::values::{pair, version};
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::PutDocumentResponse;
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
+use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
 use serde_json::json;
 use std::io::{IsTerminal, Read};
@@ -23,14 +26,21 @@ Examples:
   phoenixmldb-cluster put orders o1.xml order.xml
   echo '<order/>' | phoenixmldb-cluster put orders o2.xml
   phoenixmldb-cluster put users u1.json user.json
+  phoenixmldb-cluster put site logo.png logo.png --binary
   phoenixmldb-cluster put orders o1.xml order.xml --if-version 470718909188407299")]
 pub(crate) struct Put {
     /// Container name
     pub(crate) container: String,
     /// Document name
     pub(crate) name: String,
-    /// XML or JSON file, or - for standard input [default: standard input]
+    /// File with the content, or - for standard input [default: standard input]
     file: Option<PathBuf>,
+    /// Store the content byte for byte, instead of parsing it as XML or JSON
+    #[arg(long)]
+    binary: bool,
+    /// Media type of a binary document; implies --binary [default: by the extension of the name or file]
+    #[arg(long, value_name = "TYPE", value_parser = MediaType::parse)]
+    media_type: Option<MediaType>,
     /// Fail if the document already exists
     #[arg(long)]
     no_overwrite: bool,
@@ -57,6 +67,13 @@ impl Put {
             return Err(CliError::usage("no file was specified, and standard input is a terminal").next(again));
         }
         Ok(self.file.as_deref().unwrap_or(Path::new("-")))
+    }
+
+    /// The media type, if the document is to be binary.
+    pub(crate) fn media_type(&self) -> Option<&str> {
+        let by_file = || by_extension(self.file.as_ref()?.to_str()?);
+        let guessed = || by_extension(&self.name).or_else(by_file).unwrap_or(MediaType::UNKNOWN);
+        self.media_type.as_ref().map(MediaType::as_str).or_else(|| self.binary.then(guessed))
     }
 
     /// The condition under which the document is stored, and its metadata.
@@ -114,12 +131,17 @@ impl Put {
             let message = format!("the document exceeds the limit of {STREAMED_DOCUMENT_BYTES_MAX} bytes");
             let import =
                 format!("phoenixmldb-cluster import {} FILE --split /ELEMENT/ELEMENT", quoted(&self.container));
-            let error =
-                PublicError::new(Code::TooLarge, message).help(format!("split it into smaller documents: {import}"));
+            let how = if self.media_type().is_some() { String::new() } else { format!(": {import}") };
+            let error = PublicError::new(Code::TooLarge, message).help(format!("split it into smaller documents{how}"));
             return Err(ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 });
         }
         let open = || fs_err::File::open(file).map(|file| tokio::fs::File::from_std(file.into()));
-        client.put_document_from(&self.container, &self.name, open, self.options()).await
+        match self.media_type() {
+            Some(media_type) => {
+                client.put_binary_from(&self.container, &self.name, media_type, open, self.options()).await
+            }
+            None => client.put_document_from(&self.container, &self.name, open, self.options()).await,
+        }
     }
 }
 
@@ -132,9 +154,12 @@ impl Command for Put {
         let (out, client) = (global.out()?, global.client()?);
         let text = Text::read(self.input("put")?).map_err(|error| CliError::io(&error))?;
         let answer = match &text {
-            Text::InMemory(text) => {
-                client.put_document_with(&self.container, &self.name, text.clone(), self.options()).await
-            }
+            Text::InMemory(text) => match self.media_type() {
+                Some(media_type) => {
+                    client.put_binary(&self.container, &self.name, media_type, text.clone(), self.options()).await
+                }
+                None => client.put_document_with(&self.container, &self.name, text.clone(), self.options()).await,
+            },
             Text::File(file) => self.put_file(&client, file).await,
             Text::Spooled(file) => self.put_file(&client, file).await,
         };
@@ -153,7 +178,7 @@ impl Command for Put {
         if out.json() {
             out.value(
                 "Document",
-                &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "nodes": info.nodes, "bytes": info.bytes }),
+                &with_media_type(json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "shard": info.shard, "nodes": info.nodes, "bytes": info.bytes }), &info),
             )?;
         }
         Ok(Exit::Ok)

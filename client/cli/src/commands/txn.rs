@@ -4,6 +4,7 @@
 //! the shards abort the transaction for good, so that it can tell the operator to begin again.
 
 use crate::command::Command;
+use crate::commands::get::with_binary_content;
 use crate::commands::put::Put;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -227,13 +228,17 @@ async fn get(out: &Out, client: &Client, id: &str, container: &str, name: &str) 
     let info = answer.document.unwrap_or_default();
     out.value(
         "Document",
-        &json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "content": text, "metadata": answer.metadata.unwrap_or_default().values }),
+        &with_binary_content(json!({ "container": info.container, "name": info.name, "version": info.version.to_string(), "content": text, "metadata": answer.metadata.unwrap_or_default().values }), &info, &answer.content),
     )
 }
 
 async fn store(out: &Out, client: &Client, id: &str, put: &Put) -> Result<(), CliError> {
     let content = put.text(&format!("txn put {id}"))?;
-    let info = client.resume(id).put_with(&put.container, &put.name, content, put.options()).await;
+    let txn = client.resume(id);
+    let info = match put.media_type() {
+        Some(media_type) => txn.put_binary(&put.container, &put.name, media_type, content, put.options()).await,
+        None => txn.put_with(&put.container, &put.name, content, put.options()).await,
+    };
     let info = in_transaction(client, id, info).await?;
     if out.json() {
         out.value(

@@ -23,6 +23,8 @@ pub struct Source {
     pub what: String,
     pub name: String,
     pub content: Bytes,
+    /// Present for a binary document.
+    pub media_type: Option<String>,
     /// `None` leaves the metadata of an existing document as it is.
     pub metadata: Option<Metadata>,
     /// The name is the document's position in standard input, and so identifies nothing.
@@ -58,11 +60,13 @@ pub fn documents(
     let is_numbered_input = found.is_numbered_input() && !has_template;
     let mut made = |name: String, content: Result<(Vec<u8>, Option<Metadata>), String>| {
         let named = content.and_then(|(content, metadata)| {
-            let name = naming.by_content(&content)?.unwrap_or_else(|| name.clone());
+            let by_content = if found.media_type.is_some() { None } else { naming.by_content(&content)? };
+            let name = by_content.unwrap_or_else(|| name.clone());
             Ok(Source {
                 what: format!("{} as {name}", found.path),
                 name,
                 content: content.into(),
+                media_type: found.media_type.clone(),
                 metadata,
                 is_numbered_input,
             })

@@ -1,7 +1,7 @@
 //! Writes documents to files below one folder. Their names come from a server that may be hostile: nothing is written
 //! outside the folder, and no symbolic link is followed.
 
-use crate::files::names::{self, CONTAINER, MARKED, METADATA, PARTIAL, Spellings};
+use crate::files::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings};
 use crate::files::settings::Settings;
 use crate::files::{extended, listing, replace};
 use phoenixmldb_types::DocumentName;
@@ -65,9 +65,11 @@ impl Folder {
             let found = fs_err::symlink_metadata(&path).map_err(|_| error)?;
             if found.is_file() {
                 let marked = extended(&path, MARKED);
-                let (metadata, moved) = (extended(&path, METADATA), extended(&marked, METADATA));
-                if metadata.exists() {
-                    fs_err::rename(metadata, moved)?;
+                for suffix in [METADATA, MEDIA_TYPE] {
+                    let beside = extended(&path, suffix);
+                    if beside.exists() {
+                        fs_err::rename(beside, extended(&marked, suffix))?;
+                    }
                 }
                 fs_err::rename(&path, marked)?;
                 fs_err::create_dir(&path)?;
@@ -79,8 +81,14 @@ impl Folder {
         Ok(())
     }
 
-    /// Writes a document and its metadata.
-    pub fn write(&mut self, name: &DocumentName, content: &[u8], metadata: &BTreeMap<String, String>) -> Result<()> {
+    /// Writes a document and its metadata. Only a binary document has a media type.
+    pub fn write(
+        &mut self,
+        name: &DocumentName,
+        content: &[u8],
+        metadata: &BTreeMap<String, String>,
+        media_type: Option<&str>,
+    ) -> Result<()> {
         let parts = names::path(name, self.spellings.as_mut());
         let mut relative = PathBuf::new();
         for (number, part) in (1..).zip(&parts) {
@@ -101,10 +109,16 @@ impl Folder {
         } else if !self.is_new {
             remove(&beside)?;
         }
+        match media_type {
+            Some(text) => replace(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes(), false)?,
+            None if !self.is_new => remove(&extended(&file, MEDIA_TYPE))?,
+            None => {}
+        }
         if !self.is_new {
             // An earlier export may have written this document under its other name.
             remove(&other)?;
             remove(&extended(&other, METADATA))?;
+            remove(&extended(&other, MEDIA_TYPE))?;
         }
         Ok(())
     }

@@ -1,11 +1,12 @@
 //! Finds documents in files, folders and archives, by their content, and gives a reason for each file that is none.
 
 use crate::files::archive::{Archive, Entry, spool};
+use crate::files::binary;
 use crate::files::content::{Content, begins_with_array, declares_xml, has_values, whole};
 use crate::files::extended;
 use crate::files::limits::{HEAD_BYTES, XZ_KIB_MAX};
 use crate::files::members;
-use crate::files::names::{self, CONTAINER, METADATA};
+use crate::files::names::{self, CONTAINER, MEDIA_TYPE, METADATA};
 use crate::files::naming::Naming;
 use crate::files::place::{Counter, Place, Unpacked};
 use crate::files::settings::Settings;
@@ -22,7 +23,7 @@ use std::sync::{Arc, Mutex};
 
 /// Endings of files that are meant to be documents: the cluster reports those that are not well-formed. All other files
 /// are documents if they are well-formed.
-const DOCUMENTS: [&str; 31] = [
+pub(super) const DOCUMENTS: [&str; 31] = [
     "xml", "json", "atom", "collada", "dae", "dita", "ditamap", "docbook", "fo", "geojson", "gml", "gpx", "jsonld",
     "kml", "mathml", "mei", "musicxml", "owl", "rdf", "rng", "rss", "sch", "svg", "tei", "wsdl", "xhtml", "xlf",
     "xliff", "xsd", "xsl", "xslt",
@@ -56,6 +57,8 @@ pub struct Found {
     /// The name of the document; if there are several, the prefix of their names.
     pub name: String,
     pub kind: Kind,
+    /// Present if the file is a binary document.
+    pub media_type: Option<String>,
     pub bytes: u64,
 }
 
@@ -105,10 +108,12 @@ pub struct Looking<'a> {
     pub naming: &'a Naming,
     /// Whether the files are split.
     pub splits: bool,
+    /// Whether files that are not XML or JSON become binary documents.
+    pub takes_all: bool,
     pub counter: &'a Counter,
 }
 
-fn ends_in(name: &str, endings: &[&str]) -> bool {
+pub(super) fn ends_in(name: &str, endings: &[&str]) -> bool {
     let ending = name.rsplit('/').next().and_then(|file| file.rsplit_once('.'));
     ending.is_some_and(|(_, own)| endings.iter().any(|known| own.eq_ignore_ascii_case(known)))
 }
@@ -131,7 +136,7 @@ fn kind_to_split(name: &str, head: &[u8], has_values: bool) -> Kind {
 }
 
 /// How documents lie in a file of a folder or an archive. Error: why the file is none.
-fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
+pub(super) fn kind_of(place: &Place, path: &str, splits: bool) -> Result<Kind, String> {
     // What cannot be read is reported when its turn comes.
     let Ok(head) = place.head() else { return Ok(Kind::Whole) };
     let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head);
@@ -193,6 +198,14 @@ impl Listing {
         // What cannot be read is reported when its turn comes.
         let content = head.as_ref().map_or(Content::Other, |head| Content::of(head));
         let bytes = fs_err::metadata(path).map_or(0, |found| found.len());
+        // An archive that is named explicitly is opened, unless it is an exported document.
+        let is_archive = matches!(
+            content,
+            Content::Zip | Content::Tar | Content::Gzip | Content::Zstd | Content::Bzip2 | Content::Xz
+        );
+        if self.add_binary_file(path, &name, Looking { takes_all: looking.takes_all && !is_archive, ..looking }) {
+            return Ok(());
+        }
         match content {
             Content::Empty => self.pass_over(shown, EMPTY),
             Content::Packed(name, unpack) => {
@@ -220,7 +233,10 @@ impl Listing {
                     self.arrays.extend(read.is_ok_and(|(_, has_values)| !has_values).then(|| shown.to_owned()));
                 }
                 let beside = Some(Place::Disk(extended(path, METADATA)));
-                self.add(Found { path: shown.to_owned(), place, beside, name, kind, bytes }, looking.naming);
+                self.add(
+                    Found { path: shown.to_owned(), place, beside, name, kind, media_type: None, bytes },
+                    looking.naming,
+                );
             }
         }
         Ok(())
@@ -309,7 +325,7 @@ impl Listing {
             return Ok(());
         }
         let (path, name, place) = (shown.to_owned(), name.to_owned(), Place::once(from));
-        self.add(Found { path, place, beside: None, name, kind, bytes: 0 }, looking.naming);
+        self.add(Found { path, place, beside: None, name, kind, media_type: None, bytes: 0 }, looking.naming);
         Ok(())
     }
 
@@ -352,16 +368,57 @@ impl Listing {
         for (parts, entry) in files.iter().filter(|(parts, _)| parts.last().is_some_and(|file| !names::is_beside(file)))
         {
             let (path, name) = (format!("{shown}/{}", entry.path), parts.join("/"));
+            let beside = |suffix: &str| besides.get(&format!("{name}{suffix}")).map(|number| place(*number));
+            let file = Found {
+                path: path.clone(),
+                place: place(entry.number),
+                beside: beside(METADATA),
+                name: name.clone(),
+                kind: Kind::Whole,
+                media_type: None,
+                bytes: entry.bytes,
+            };
+            if self.add_binary(file, beside(MEDIA_TYPE).as_ref(), looking) {
+                continue;
+            }
             match kind_of(&place(entry.number), &name, looking.splits) {
                 Ok(kind) => {
                     let beside = besides.get(&format!("{name}{METADATA}")).map(|number| place(*number));
                     let (place, bytes) = (place(entry.number), entry.bytes);
-                    self.add(Found { path, place, beside, name, kind, bytes }, looking.naming);
+                    self.add(Found { path, place, beside, name, kind, media_type: None, bytes }, looking.naming);
                 }
                 Err(why) => self.pass_over(&path, &why),
             }
         }
         Ok(())
+    }
+
+    /// Adds or refuses a file if it is to be a binary document, and returns whether it is.
+    fn add_binary(&mut self, found: Found, media_type_file: Option<&Place>, looking: Looking<'_>) -> bool {
+        match binary::media_type_of(&found.place, &found.name, media_type_file, looking) {
+            Ok(None) => return false,
+            Ok(media_type) => self.add(Found { media_type, ..found }, looking.naming),
+            Err(why) => self.refuse(&found.path, why),
+        }
+        true
+    }
+
+    /// As [`Self::add_binary`], for a file on disk.
+    fn add_binary_file(&mut self, path: &Path, name: &str, looking: Looking<'_>) -> bool {
+        let media_type_file = Some(extended(path, MEDIA_TYPE)).filter(|file| file.exists()).map(Place::Disk);
+        if media_type_file.is_none() && !looking.takes_all {
+            return false;
+        }
+        let found = Found {
+            path: path.display().to_string(),
+            place: Place::Disk(path.to_owned()),
+            beside: Some(Place::Disk(extended(path, METADATA))),
+            name: name.to_owned(),
+            kind: Kind::Whole,
+            media_type: None,
+            bytes: path.metadata().map_or(0, |found| found.len()),
+        };
+        self.add_binary(found, media_type_file.as_ref(), looking)
     }
 
     /// Adds a file whose name is still a path.
@@ -374,7 +431,7 @@ impl Listing {
         let first = if is_one { path } else { stem(&path) + FIRST };
         let accepted = match DocumentName::parse(&first) {
             // The template names documents by their content.
-            _ if naming.template.is_some() => Ok(first.clone()),
+            _ if naming.template.is_some() && found.media_type.is_none() => Ok(first.clone()),
             Ok(name) if is_exact => Ok(name.into()),
             Ok(_) | Err(_) => naming.accept(&first).map(String::from),
         };
@@ -426,12 +483,18 @@ impl Listing {
                 let relative = path.strip_prefix(base).unwrap_or(&path);
                 let parts: Vec<_> = relative.iter().map(|part| part.to_string_lossy()).collect();
                 let name = parts.join("/");
+                if self.add_binary_file(&path, &name, looking) {
+                    continue;
+                }
                 let place = Place::Disk(path.clone());
                 match kind_of(&place, &name, looking.splits) {
                     Ok(kind) => {
                         let beside = Some(Place::Disk(extended(&path, METADATA)));
                         let bytes = entry.metadata().map_or(0, |found| found.len());
-                        self.add(Found { path: shown, place, beside, name, kind, bytes }, looking.naming);
+                        self.add(
+                            Found { path: shown, place, beside, name, kind, media_type: None, bytes },
+                            looking.naming,
+                        );
                     }
                     Err(why) => self.pass_over(&shown, &why),
                 }

@@ -21,7 +21,8 @@ fn write(home: &Path, files: &[(&str, &[u8])]) {
 }
 
 fn listed(paths: &[PathBuf], naming: &Naming, split: Option<&SplitPath>) -> Listing {
-    Listing::of(paths, Looking { naming, splits: split.is_some(), counter: &Counter::default() }).unwrap()
+    Listing::of(paths, Looking { naming, splits: split.is_some(), takes_all: false, counter: &Counter::default() })
+        .unwrap()
 }
 
 fn list(path: &Path) -> Listing {
@@ -319,7 +320,7 @@ proptest! {
         for documents in [&first, &second] {
             let mut folder = Folder::open(&root).unwrap();
             for (name, (text, metadata)) in documents {
-                folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata).unwrap();
+                folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata, None).unwrap();
             }
         }
         let mut expected = first;

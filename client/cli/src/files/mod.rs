@@ -7,6 +7,7 @@
 //! | [`settings`] | the file that holds a container's settings |
 //! | [`listing`] | finds the files with documents, and says why others have none |
 //! | [`documents`] | reads the documents in a file |
+//! | [`binary`] | which files are binary documents, and their media types |
 //! | [`clashes`] | finds files that would become the same document |
 //! | [`content`] | what a file holds, by its first bytes |
 //! | [`place`], [`archive`] | files on disk, on standard input, and in zip and tar archives |
@@ -18,10 +19,12 @@
 //!  orders/%container               how the container was created, unless that is the default
 //!  orders/2026/o1.xml              document 2026/o1.xml
 //!  orders/2026/o1.xml%metadata     its metadata, as a JSON object, if it has any
+//!  orders/logo.png%media-type      the media type of the binary document logo.png
 //!  orders/2026%                    document 2026, because the folder has its name
 //! ```
 
 pub mod archive;
+pub mod binary;
 pub mod clashes;
 pub mod content;
 pub mod documents;

@@ -26,6 +26,9 @@ const CONTINUED: &str = "%-";
 /// Follows the name of a document's file in the name of the file with its metadata.
 pub const METADATA: &str = "%metadata";
 
+/// Follows the name of a binary document's file in the name of the file with its media type.
+pub const MEDIA_TYPE: &str = "%media-type";
+
 /// The file with the settings of the container.
 pub const CONTAINER: &str = "%container";
 
@@ -38,7 +41,7 @@ const PART_BYTES_MAX: usize = 240;
 /// Whether a file of this name holds settings, metadata, or a part of a document, and is no document itself.
 #[must_use]
 pub fn is_beside(file: &str) -> bool {
-    file == CONTAINER || file.starts_with(PARTIAL) || file.ends_with(METADATA)
+    file == CONTAINER || file.starts_with(PARTIAL) || file.ends_with(METADATA) || file.ends_with(MEDIA_TYPE)
 }
 
 /// Replaces characters by their bytes in hexadecimal: `%61`.

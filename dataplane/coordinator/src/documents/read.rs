@@ -13,7 +13,7 @@ use crate::error::CoordinatorError;
 use crate::shards::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -52,9 +52,7 @@ impl Coordinator {
         request: GetRequest<'a>,
         limit: Duration,
     ) -> Result<ReadAnswer, CoordinatorError> {
-        let is_supported = self.router().map()?.supports(Feature::BinaryDocuments);
-        self.get_content(request, if is_supported { ContentWanted::Beginning } else { ContentWanted::Whole }, limit)
-            .await
+        self.get_content(request, ContentWanted::Beginning, limit).await
     }
 
     async fn get_content(

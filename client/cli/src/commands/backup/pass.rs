@@ -258,11 +258,17 @@ impl<W: Write> Pass<'_, '_, W> {
         let failed = |error| unread(error, &path(info));
         let opened = in_chunks(self.client, &info.container, &info.name, self.read_options()).await;
         let mut reader = opened.map_err(failed)?;
-        let mut document = self.writer.add_streamed(line(info, reader.head())?)?;
+        let head = line(info, reader.head())?;
+        let is_binary = head.media_type.is_some();
+        let mut document = self.writer.add_streamed(head)?;
         let mut bytes = 0;
         while let Some(chunk) = reader.next().await.map_err(failed)? {
             bytes += chunk.len() as u64;
-            document.append(std::str::from_utf8(&chunk).map_err(|_| invalid_text(info))?)?;
+            if is_binary {
+                document.append_binary(&chunk)?;
+            } else {
+                document.append(std::str::from_utf8(&chunk).map_err(|_| invalid_text(info))?)?;
+            }
         }
         document.finish()?;
         self.progress.add(bytes);
@@ -299,15 +305,18 @@ async fn fetch(client: &Client, change: Change, options: ReadOptions) -> Result<
 }
 
 fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, CliError> {
-    Ok(Document {
+    let head = Document {
         name: parse(&info.name)?,
         version: info.version,
         created_ms: info.created_ms,
         modified_ms: info.modified_ms,
         metadata: got.metadata.unwrap_or_default().values,
-        content: String::from_utf8(got.content.into()).map_err(|_| invalid_text(info))?,
+        // Not that of the listing: a pass that mixes snapshots may have read a later version.
+        media_type: got.document.map(|read| read.media_type).filter(|media_type| !media_type.is_empty()),
+        content: String::new(),
         deleted: false,
-    })
+    };
+    head.with_content(got.content.into()).ok_or_else(|| invalid_text(info))
 }
 
 /// Classifies the failure to read `what`, a container or a document.

@@ -53,6 +53,9 @@ pub(crate) struct Import {
     /// Store each element at this path, such as /feed/entry, as a document; /array/_ selects the items of a JSON array
     #[arg(long, value_name = "PATH")]
     split: Option<SplitPath>,
+    /// Also store files that are not XML or JSON, such as images and stylesheets, as binary documents
+    #[arg(long)]
+    all: bool,
     /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
     rename: bool,
@@ -114,13 +117,14 @@ impl Command for Import {
 impl Import {
     /// Finds the documents. Errors: there are none, or two files would become the same document.
     fn listing(&self, naming: &Naming, counter: &Counter) -> Result<Listing, CliError> {
-        let looking = Looking { naming, splits: self.split.is_some(), counter };
+        let looking = Looking { naming, splits: self.split.is_some(), takes_all: self.all, counter };
         let mut listing = Listing::of(&self.paths, looking).map_err(|why| CliError::new(Exit::Failed, why))?;
         // An empty file, or a container without documents, is no error.
         let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
         if is_none && !listing.has_empty() {
             let error = CliError::usage("no XML or JSON files were found");
-            return Err(error.next("to import other files, list them explicitly"));
+            return Err(error
+                .next("to import other files, list them explicitly, or add --all to store them as binary documents"));
         }
         let clashes = if self.name.is_some() { Vec::new() } else { listing.clashes(self.split.as_ref()) };
         if clashes.is_empty() {
@@ -162,6 +166,7 @@ impl Import {
         for (flag, value) in [("--prefix", prefix), ("--name", self.name.clone()), ("--split", split)] {
             words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
+        words.extend(self.all.then(|| "--all".to_owned()));
         words.extend(self.rename.then(|| "--rename".to_owned()));
         words.push("--resume".to_owned());
         words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")

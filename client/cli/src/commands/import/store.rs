@@ -172,12 +172,18 @@ impl<'a> Store<'a> {
     }
 
     async fn one(&self, source: Source, no_overwrite: bool) -> Outcome {
-        let Source { what, name, content, metadata, .. } = source;
+        let Source { what, name, content, media_type, metadata, .. } = source;
         let bytes = content.len() as u64;
         loop {
             let before = self.accepted.get();
             let options = PutOptions { metadata: metadata.clone(), no_overwrite, ..PutOptions::default() };
-            let error = match self.client.put_document_with(self.container, &name, content.clone(), options).await {
+            let answer = match &media_type {
+                Some(media_type) => {
+                    self.client.put_binary(self.container, &name, media_type, content.clone(), options).await
+                }
+                None => self.client.put_document_with(self.container, &name, content.clone(), options).await,
+            };
+            let error = match answer {
                 Ok(answer) => {
                     self.accepted.set(before.max(self.accepted.get()) + 1);
                     return Outcome::Stored { bytes, has_replaced: answer.document.as_ref().is_some_and(has_replaced) };
@@ -237,8 +243,9 @@ impl<'a> Store<'a> {
                 Err(outcome) => outcomes.push(outcome),
             }
         }
+        let (mut left, documents): (Vec<Source>, Vec<Source>) =
+            documents.into_iter().partition(|document: &Source| document.media_type.is_some());
         let results = self.in_one_call(&documents).await;
-        let mut left = Vec::new();
         for (place, document) in documents.into_iter().enumerate() {
             match results.as_ref().and_then(|results| results.get(place)) {
                 Some(Ok(stored)) => {

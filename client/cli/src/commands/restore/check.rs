@@ -9,7 +9,7 @@ use crate::commands::backup::refused;
 use crate::error::CliError;
 use phoenixmldb_backup::{Archive, Entry};
 use phoenixmldb_client::documents::ReadOptions;
-use phoenixmldb_client::v1::Consistency;
+use phoenixmldb_client::v1::{Consistency, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
 use std::io::{self, Read, Seek};
@@ -95,8 +95,9 @@ async fn is_equal<R: Read + Seek>(
         && let Some(found) =
             client.get_document_within(container, name, options.clone(), message_bytes_max(bytes)).await?
     {
-        let has_metadata = found.metadata.unwrap_or_default().values == entry.metadata;
-        return Ok(has_metadata && found.content.len() as u64 == bytes && continues_with(&found.content)?);
+        return Ok(is_described_alike(&found, entry)
+            && found.content.len() as u64 == bytes
+            && continues_with(&found.content)?);
     }
     let mut found = in_chunks(client, container, name, options).await?;
     let mut found_bytes = 0;
@@ -106,5 +107,12 @@ async fn is_equal<R: Read + Seek>(
             return Ok(false);
         }
     }
-    Ok(found_bytes == bytes && found.head().metadata.unwrap_or_default().values == entry.metadata)
+    Ok(found_bytes == bytes && is_described_alike(&found.head(), entry))
+}
+
+/// Whether both have the same metadata and media type.
+fn is_described_alike<R>(found: &GetDocumentResponse, entry: &Entry<R>) -> bool {
+    let media_type = found.document.as_ref().map_or("", |info| info.media_type.as_str());
+    media_type == entry.media_type.as_deref().unwrap_or_default()
+        && found.metadata.clone().unwrap_or_default().values == entry.metadata
 }

@@ -95,8 +95,8 @@ impl Done {
                 progress.add(entry_bytes);
             }
             let (bytes, call) = match entry {
-                Some(entry) if entry_bytes >= BATCH_BYTES => {
-                    (entry_bytes, Either::Left(store_large(client, target, entry)))
+                Some(entry) if entry_bytes >= BATCH_BYTES || entry.media_type.is_some() => {
+                    (entry_bytes, Either::Left(store_alone(client, target, entry)))
                 }
                 None if batch.is_empty() => break,
                 entry => {
@@ -157,7 +157,7 @@ impl Done {
 }
 
 fn in_memory<R: Read + Seek>(entry: Entry<R>) -> Result<NewDocument, CliError> {
-    let content = entry.content.into_text().map_err(|error| CliError::io(&error))?.into();
+    let content = entry.content.into_bytes().map_err(|error| CliError::io(&error))?.into();
     Ok(NewDocument { name: entry.name.to_string(), content, metadata: Some(entry.metadata) })
 }
 
@@ -211,12 +211,15 @@ async fn store(client: &Client, target: &Target, document: NewDocument) -> Resul
     )
 }
 
-async fn store_large<R: Read + Seek>(
+async fn store_alone<R: Read + Seek>(
     client: &Client,
     target: &Target,
     entry: Entry<R>,
 ) -> Result<Vec<Stored>, CliError> {
     let bytes = entry.content.bytes();
+    if let Some(media_type) = entry.media_type.clone() {
+        return Ok(vec![Box::pin(store_binary(client, target, entry, &media_type)).await?]);
+    }
     // A node accepts only a few streams at a time, so one message is preferred.
     if bytes <= DOCUMENT_BYTES_MAX as u64 {
         return Ok(vec![store(client, target, in_memory(entry)?).await?]);
@@ -226,6 +229,25 @@ async fn store_large<R: Read + Seek>(
     let open = || content.reader().map(Blocking);
     let stored = Box::pin(client.restore_document_from(target.name.as_str(), name.as_str(), open, options)).await;
     Ok(vec![outcome(target, name.as_str(), bytes, stored)?])
+}
+
+async fn store_binary<R: Read + Seek>(
+    client: &Client,
+    target: &Target,
+    entry: Entry<R>,
+    media_type: &str,
+) -> Result<Stored, CliError> {
+    let Entry { name, metadata, content, .. } = entry;
+    let bytes = content.bytes();
+    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
+    let stored = if bytes <= DOCUMENT_BYTES_MAX as u64 {
+        let content = content.into_bytes().map_err(|error| CliError::io(&error))?;
+        client.put_binary(target.name.as_str(), name.as_str(), media_type, content, options).await
+    } else {
+        let open = || content.reader().map(Blocking);
+        client.put_binary_from(target.name.as_str(), name.as_str(), media_type, open, options).await
+    };
+    outcome(target, name.as_str(), bytes, stored)
 }
 
 /// A document that is already there is expected only in a container that existed before.

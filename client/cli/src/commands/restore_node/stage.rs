@@ -77,13 +77,18 @@ async fn read(
         let (_, entry) = document.map_err(refused)?;
         progress.add(entry.content.bytes());
         let mut reader = entry.content.reader().map_err(|error| CliError::io(&error))?;
+        let mut media_type = entry.media_type.clone().unwrap_or_default();
         let mut ends_document = false;
         while !ends_document {
             let mut text = Vec::new();
             reader.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut text).map_err(|error| CliError::io(&error))?;
             ends_document = text.len() < PIECE_BYTES;
-            message_bytes += text.len() + size_of::<StagedPiece>();
-            message.pieces.push(StagedPiece { text: text.into(), ends_document });
+            message_bytes += text.len() + media_type.len() + size_of::<StagedPiece>();
+            message.pieces.push(StagedPiece {
+                text: text.into(),
+                ends_document,
+                media_type: std::mem::take(&mut media_type),
+            });
             if message_bytes >= PIECE_BYTES {
                 message_bytes = 0;
                 if sender.send(std::mem::take(&mut message)).await.is_err() {

@@ -1,0 +1,101 @@
+//! Binary documents: images, stylesheets and other content that is stored byte for byte with a media type.
+//!
+//! They are read, listed and deleted like any other document. [`DocumentInfo::media_type`] identifies them.
+//!
+//! ```no_run
+//! # async fn example(client: phoenixmldb_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! use phoenixmldb_client::documents::{PutOptions, ReadOptions};
+//! use phoenixmldb_client::v1::ByteRange;
+//!
+//! client.put_binary("site", "logo.png", "image/png", std::fs::read("logo.png")?, PutOptions::default()).await?;
+//!
+//! let signature = ByteRange { offset: 0, length: Some(8) };
+//! let part = client.read_range("site", "logo.png", signature, ReadOptions::default()).await?.whole().await?;
+//! assert!(part.content.starts_with(b"\x89PNG"));
+//! # Ok(()) }
+//! ```
+
+use crate::documents::{PutOptions, ReadOptions, within_bound};
+use crate::streams::{DocumentReader, get_request};
+use crate::{Client, ClientError};
+use bytes::Bytes;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::v1::{ByteRange, DocumentInfo, GetDocumentRequest, PutDocumentRequest, PutDocumentResponse};
+use phoenixmldb_types::limits::STREAMED_DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{Code, MediaType};
+use std::io;
+use tokio::io::AsyncRead;
+
+fn refusal(error: PublicError) -> ClientError {
+    ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 }
+}
+
+/// Checked here, because a node takes an empty media type for a request to parse the content.
+pub(crate) fn checked_media_type(text: &str) -> Result<String, ClientError> {
+    match MediaType::parse(text) {
+        Ok(media_type) => Ok(media_type.to_string()),
+        Err(error) => Err(refusal(PublicError::new(Code::InvalidArgument, error.to_string()))),
+    }
+}
+
+/// Error: a node of an earlier release has ignored the media type.
+pub(crate) fn check_is_binary(stored: &DocumentInfo) -> Result<(), ClientError> {
+    if !stored.media_type.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("the node runs a release without binary documents, and has stored {} as XML or JSON", stored.name);
+    Err(refusal(PublicError::new(Code::Unsupported, message).help("upgrade all nodes, and store the document again")))
+}
+
+fn checked(response: PutDocumentResponse) -> Result<PutDocumentResponse, ClientError> {
+    response.document.iter().try_for_each(check_is_binary)?;
+    Ok(response)
+}
+
+impl Client {
+    /// Like [`Client::put_document_with`], but stores the content byte for byte, with a media type such as `image/png`.
+    ///
+    /// Additional errors: `INVALID_ARGUMENT` for an invalid media type; `REFUSED` until all nodes support binary
+    /// documents. A node of an earlier release parses the content, which results in `MALFORMED_DOCUMENT` or, after it has
+    /// stored well-formed content as XML or JSON, in `UNSUPPORTED`.
+    pub async fn put_binary(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: &str,
+        content: impl Into<Bytes>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let content = within_bound(content, STREAMED_DOCUMENT_BYTES_MAX)?;
+        let put =
+            PutDocumentRequest { media_type: checked_media_type(media_type)?, ..options.request(container, name) };
+        checked(Box::pin(self.put_content(put, content)).await?)
+    }
+
+    /// Like [`Client::put_binary`], but streams the content as in [`Client::put_document_from`].
+    pub async fn put_binary_from<R: AsyncRead + Unpin>(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: &str,
+        open: impl Fn() -> io::Result<R>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let put =
+            PutDocumentRequest { media_type: checked_media_type(media_type)?, ..options.request(container, name) };
+        checked(Box::pin(self.put_stream(put, open)).await?)
+    }
+
+    /// Like [`Client::stream_document`], but reads only a part of a binary document. An XML or JSON document is returned
+    /// whole.
+    pub async fn read_range(
+        &self,
+        container: &str,
+        name: &str,
+        range: ByteRange,
+        options: ReadOptions,
+    ) -> Result<DocumentReader, ClientError> {
+        self.open_stream(GetDocumentRequest { range: Some(range), ..get_request(container, name, options) }).await
+    }
+}
