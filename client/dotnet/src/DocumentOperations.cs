@@ -56,7 +56,7 @@ public abstract partial class DocumentOperations
         return PutAsync(container, name, new StreamBody(content), options, cancellationToken);
     }
 
-    /// <summary>Reads a document into memory.</summary>
+    /// <summary>Reads a document into memory as text. See also <see cref="GetBinaryAsync"/>.</summary>
     /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
     public Task<Document> GetDocumentAsync(
         string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default)
@@ -65,9 +65,7 @@ public abstract partial class DocumentOperations
 
         async Task<Document> ReadAsync(Response response, CancellationToken token)
         {
-            string header = response.Header("Phoenixml-Document")
-                ?? throw new JsonException("the header Phoenixml-Document is missing");
-            DocumentInfo info = DocumentInfo.From(JsonElement.Parse(header), container, name);
+            DocumentInfo info = InfoOf(response, container, name);
             TimeSpan? staleness = long.TryParse(response.Header("Phoenixml-Stale-Ms"), out long staleMs)
                 ? TimeSpan.FromMilliseconds(staleMs)
                 : null;
@@ -76,7 +74,7 @@ public abstract partial class DocumentOperations
     }
 
     /// <summary>
-    /// Opens a document as a stream of UTF-8, which the caller must dispose of within 10 minutes. If the download
+    /// Opens a document as a stream of bytes, which the caller must dispose of within 10 minutes. If the download
     /// breaks off, reading throws an <see cref="IOException"/>.
     /// </summary>
     /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
@@ -164,11 +162,27 @@ public abstract partial class DocumentOperations
             json => json.GetProperty("deleted").GetBoolean(),
             cancellationToken);
 
+    private static DocumentInfo InfoOf(Response response, string container, string name)
+    {
+        string header = response.Header("Phoenixml-Document")
+            ?? throw new JsonException("the header Phoenixml-Document is missing");
+        return DocumentInfo.From(JsonElement.Parse(header), container, name);
+    }
+
     private static Request Read(string container, string collection, string name, ReadOptions? options) =>
         new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options);
 
     private Task<DocumentInfo> PutAsync(
-        string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken)
+        string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken) =>
+        PutAsync(container, name, body, isBinary: false, options, cancellationToken);
+
+    private Task<DocumentInfo> PutAsync(
+        string container,
+        string name,
+        Body body,
+        bool isBinary,
+        PutOptions? options,
+        CancellationToken cancellationToken)
     {
         // The default encoder escapes everything outside ASCII, as a header requires.
         string? metadata = options?.Metadata is { } values ? Json.Object(values!).ToJsonString() : null;
@@ -181,6 +195,7 @@ public abstract partial class DocumentOperations
         }
 
         Request request = Write(HttpMethod.Put, PathOf(container, "documents", name))
+            .With("binary", isBinary ? "true" : null)
             .IfVersion(options?.IfVersion)
             .WithHeader("If-None-Match", options is { Overwrite: false } ? "*" : null)
             .WithHeader("Phoenixml-Metadata", metadata);

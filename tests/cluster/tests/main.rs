@@ -10,6 +10,7 @@ mod authorities;
 mod backup;
 mod backup_secrets;
 mod batch;
+mod binary_documents;
 mod client;
 mod closed;
 mod compose;

@@ -223,7 +223,8 @@ async fn get(out: &Out, client: &Client, id: &str, container: &str, name: &str) 
     let answer = in_transaction(client, id, answer).await?;
     let text = String::from_utf8_lossy(&answer.content).into_owned();
     if !out.json() {
-        return out.line(&text);
+        let is_binary = answer.format() == phoenixmldb_client::v1::DocumentFormat::Binary;
+        return if is_binary { out.bytes(&answer.content) } else { out.line(&text) };
     }
     let info = answer.document.unwrap_or_default();
     out.value(

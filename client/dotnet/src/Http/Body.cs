@@ -44,8 +44,8 @@ internal sealed class BytesBody(ReadOnlyMemory<byte> bytes, string? mediaType) :
 }
 
 /// <summary>The rest of a caller's stream. It can be sent again only if it is seekable or still unread.</summary>
-internal sealed class StreamBody(Stream source)
-    : Body("application/octet-stream", source.CanSeek ? Math.Max(0, source.Length - source.Position) : null)
+internal sealed class StreamBody(Stream source, string mediaType = "application/octet-stream")
+    : Body(mediaType, source.CanSeek ? Math.Max(0, source.Length - source.Position) : null)
 {
     private const int BufferBytes = 64 << 10;
 

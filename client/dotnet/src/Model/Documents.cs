@@ -71,6 +71,9 @@ public sealed record DocumentInfo(
     long Bytes,
     int Shard)
 {
+    /// <summary>The media type of a binary document, or null for XML and JSON.</summary>
+    public string? MediaType { get; init; }
+
     internal static DocumentInfo From(JsonElement json, string container, string name) => new(
         container,
         name,
@@ -78,7 +81,10 @@ public sealed record DocumentInfo(
         json.Time("createdMs"),
         json.Time("modifiedMs"),
         json.GetProperty("bytes").GetInt64(),
-        json.GetProperty("shard").GetInt32());
+        json.GetProperty("shard").GetInt32())
+    {
+        MediaType = json.Optional("mediaType")?.GetString(),
+    };
 }
 
 /// <summary>A document that was read.</summary>
@@ -102,6 +108,11 @@ public sealed record Document(string Content, DocumentInfo Info, TimeSpan? Stale
     /// <summary>Returns <see cref="Content"/>.</summary>
     public override string ToString() => Content;
 }
+
+/// <summary>The bytes of a document that was read.</summary>
+/// <param name="Content">The exact bytes of a binary document, or the UTF-8 text of an XML or JSON document.</param>
+/// <param name="Info">The name, version, size and media type.</param>
+public sealed record BinaryDocument(ReadOnlyMemory<byte> Content, DocumentInfo Info);
 
 /// <summary>A document for a bulk load.</summary>
 /// <param name="Name">The name of the document.</param>

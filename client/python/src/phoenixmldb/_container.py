@@ -50,11 +50,13 @@ class AsyncContainer:
         *,
         metadata: Mapping[str, str] | None = None,
         if_version: int | None = None,
+        media_type: str | None = None,
     ) -> DocumentInfo:
         """Creates or replaces a document.
 
         A ``str`` is always content; to store a file, pass a ``Path`` or a binary file, which is streamed. A ``dict`` or
-        ``list`` is stored as JSON. Existing metadata is kept unless ``metadata`` is given.
+        ``list`` is stored as JSON. Existing metadata is kept unless ``metadata`` is given. With a ``media_type``
+        such as ``"image/png"``, the content is stored byte for byte as a binary document, and a ``str`` as UTF-8.
 
         Raises:
             VersionConflict: The document's version is not ``if_version``.
@@ -62,7 +64,7 @@ class AsyncContainer:
             InvalidDocument: The content is not well-formed, or lacks the container's shard key.
         """
         body = await documents.load_body(self._connection.transport, content)
-        return await documents.put(self._connection, self.name, name, body, metadata, if_version)
+        return await documents.put(self._connection, self.name, name, body, metadata, if_version, media_type)
 
     async def put_many(self, entries: Mapping[str, Content] | Iterable[Entry]) -> builtins.list[RejectedDocument]:
         """Stores documents in concurrent batches, and returns those that were rejected. The load is not atomic.

@@ -90,7 +90,7 @@ async def get(scope: Scope, container: str, name: str, options: Mapping[str, obj
     stale_ms = response.headers.get("phoenixml-stale-ms")
     return Document(
         **vars(info),
-        format="json" if response.media_type == "application/json" else "xml",
+        format="binary" if info.media_type else "json" if response.media_type == "application/json" else "xml",
         metadata=metadata,
         stale_ms=None if stale_ms is None else int(stale_ms),
         content=content,
@@ -115,17 +115,28 @@ async def load_body(transport: Transport, content: Content) -> Body:
 
 
 async def put(
-    scope: Scope, container: str, name: str, body: Body, metadata: Mapping[str, str] | None, if_version: int | None
+    scope: Scope,
+    container: str,
+    name: str,
+    body: Body,
+    metadata: Mapping[str, str] | None,
+    if_version: int | None,
+    media_type: str | None = None,
 ) -> DocumentInfo:
     """Stores the body and closes it."""
     try:
         charset = "; charset=utf-8" if isinstance(body.data, str) else ""
         headers = {"Content-Type": f"application/octet-stream{charset}", **_condition(if_version)}
+        if media_type is not None:
+            if not (media_type.strip() and media_type.isascii() and media_type.isprintable()):
+                raise InvalidArgument("INVALID_ARGUMENT", f"{media_type!r} is not a media type", "use type/subtype")
+            headers["Content-Type"] = media_type
         if metadata is not None:
             headers["Phoenixml-Metadata"] = _metadata_header(metadata)
         data = body.data.encode() if isinstance(body.data, str) else body.data
         path = _path(container, "documents", name)
-        request = Request("PUT", path, Effect.WRITE, headers=headers, body=data, is_upload=body.is_large)
+        parameters = {"binary": media_type is not None}
+        request = Request("PUT", path, Effect.WRITE, parameters, headers, body=data, is_upload=body.is_large)
         return parse_document_info(await scope.call(request, Response.json))
     finally:
         body.close()

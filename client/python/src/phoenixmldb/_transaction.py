@@ -215,10 +215,11 @@ class AsyncTransaction:
         *,
         metadata: Mapping[str, str] | None = None,
         if_version: int | None = None,
+        media_type: str | None = None,
     ) -> None:
         """Stores a document when the transaction commits. The arguments are those of a container's ``put``."""
         body = await documents.load_body(self._open.transport, content)
-        await documents.put(self._open, container, name, body, metadata, if_version)
+        await documents.put(self._open, container, name, body, metadata, if_version, media_type)
 
     async def delete(
         self, container: str, name: str, *, if_exists: bool = False, if_version: int | None = None

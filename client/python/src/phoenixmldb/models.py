@@ -23,13 +23,15 @@ class DocumentInfo:
     size: int
     created: datetime
     modified: datetime
+    media_type: str | None = field(default=None, kw_only=True)
+    """The media type of a binary document; None for XML and JSON."""
 
 
 @dataclass(frozen=True)
 class Document(DocumentInfo):
-    """A document with its content, which is always in UTF-8."""
+    """A document with its content, which is in UTF-8 unless the document is binary."""
 
-    format: Literal["xml", "json"]
+    format: Literal["xml", "json", "binary"]
     metadata: dict[str, str]
     stale_ms: int | None
     """The age of the data if the read was stale, for example on the minority side of a partition."""
@@ -41,15 +43,21 @@ class Document(DocumentInfo):
 
     def xml(self) -> Any:
         """Parses the document and returns its root: an lxml element if lxml is installed, else an ElementTree one."""
+        self._require_parsed()
         if self.format != "xml":
             raise ValueError(f"{self.container}/{self.name} is a JSON document; use json()")
         return _xml.parse(self.content)
 
     def json(self, *, parse_float: Callable[[str], Any] = float) -> Any:
         """Parses the document. Pass ``parse_float=Decimal`` to keep all digits."""
+        self._require_parsed()
         if self.format != "json":
             raise ValueError(f"{self.container}/{self.name} is an XML document; use xml()")
         return json.loads(self.content, parse_float=parse_float)
+
+    def _require_parsed(self) -> None:
+        if self.format == "binary":
+            raise ValueError(f"{self.container}/{self.name} is a binary document ({self.media_type}); use content")
 
 
 @dataclass(frozen=True)
@@ -121,6 +129,7 @@ def parse_document_info(members: Mapping[str, Any]) -> DocumentInfo:
         size=members["bytes"],
         created=datetime.fromtimestamp(members["createdMs"] / 1000, UTC),
         modified=datetime.fromtimestamp(members["modifiedMs"] / 1000, UTC),
+        media_type=members.get("mediaType"),
     )
 
 

@@ -22,6 +22,7 @@ import {
   TabList,
   toast,
 } from "../shared/widgets.js";
+import { preview } from "./binary.js";
 import { MetadataForm } from "./metadata.js";
 
 /** @import { DocumentInfo } from "../shared/types.js" */
@@ -103,8 +104,9 @@ export class DocumentPane {
       /** @type {DocumentInfo} */
       const info = { name: this.name, ...JSON.parse(response.headers.get("Phoenixml-Document") ?? "") };
       const isTooLarge = info.bytes > EDITOR_BYTES_MAX;
-      if (isTooLarge) await response.body?.cancel();
-      const text = isTooLarge ? "" : await response.text();
+      const binaryView = info.mediaType ? await preview(info, response) : undefined;
+      if (isTooLarge && !binaryView) await response.body?.cancel();
+      const text = isTooLarge || binaryView ? "" : await response.text();
       const at = response.headers.get("Phoenixml-Read-Timestamp") ?? undefined;
       this.#metadata.load(
         response.headers.has("Phoenixml-Metadata-Omitted")
@@ -118,7 +120,8 @@ export class DocumentPane {
       const advice = `The editor opens documents of up to ${
         size(EDITOR_BYTES_MAX)
       }. Download this one, or read parts of it with a query.`;
-      this.#content = isTooLarge ? emptyState("file", "Too large to edit here", advice) : this.#editor.element;
+      this.#content = binaryView ??
+        (isTooLarge ? emptyState("file", "Too large to edit here", advice) : this.#editor.element);
       this.#renderHeader();
       this.#renderBody();
     } catch (error) {
@@ -141,7 +144,7 @@ export class DocumentPane {
         h(
           "span",
           { title: `Version ${info.version}` },
-          `${size(info.bytes)} · shard ${info.shard}`,
+          `${info.mediaType ? `${info.mediaType} · ` : ""}${size(info.bytes)} · shard ${info.shard}`,
           h("span", "wide-only", ` · modified ${time(info.modifiedMs)}`),
         ),
     );

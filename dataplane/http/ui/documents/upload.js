@@ -6,6 +6,7 @@ import { fill, h } from "../shared/dom.js";
 import { plural, size } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { appendPaged, button, checkbox, input, notice } from "../shared/widgets.js";
+import { binaryTypeOf } from "./binary.js";
 
 /** Browsers open six connections to a host. The rest stay free for the page. */
 const CONCURRENT_UPLOADS = 4;
@@ -79,7 +80,7 @@ export function showUpload({ container, folder, files, onStored }) {
     const bytes = files.reduce((sum, file) => sum + file.size, 0);
     fill(
       selection,
-      files.length > 0 ? `${plural(files.length, "file")}, ${size(bytes)}` : "Drop XML or JSON files here",
+      files.length > 0 ? `${plural(files.length, "file")}, ${size(bytes)}` : "Drop files here",
     );
     fill(outcome);
   }
@@ -87,7 +88,7 @@ export function showUpload({ container, folder, files, onStored }) {
   async function uploadAll() {
     const pending = files.toReversed();
     const progress = h("progress", { max: files.length, value: 0, "aria-label": "Upload progress" });
-    const headers = { "Content-Type": "application/octet-stream", ...!replace.checked && ifVersion(undefined) };
+    const condition = replace.checked ? {} : ifVersion(undefined);
     /** @type {{name: string, message: string}[]} */
     const failures = [];
     fill(outcome, progress);
@@ -96,8 +97,13 @@ export function showUpload({ container, folder, files, onStored }) {
       for (let file = pending.pop(); file && dialog.open; file = pending.pop()) {
         const name = folder + (file.webkitRelativePath || file.name);
         try {
+          const mediaType = await binaryTypeOf(file);
           // The raw bytes are sent, so that the server detects their encoding.
-          await request("PUT", path`/v1/containers/${container}/documents/${name}`, { body: file, headers });
+          await request("PUT", path`/v1/containers/${container}/documents/${name}`, {
+            body: file,
+            headers: { "Content-Type": mediaType ?? "application/octet-stream", ...condition },
+            parameters: { binary: mediaType ? true : undefined },
+          });
         } catch (error) {
           failures.push({ name, message: ApiError.from(error).message });
         }

@@ -3,7 +3,8 @@
 /**
  * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
  *   createdMs: number}} Container
- * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number}} DocumentInfo
+ * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
+ *   mediaType?: string}} DocumentInfo
  * @typedef {{name: string, definition: string, state: string, automatic?: boolean}} Index
  * @typedef {{kind: string, text: string, document?: string}} Item
  * @typedef {{shard: number, node: string, documents: number, items: number, bytes: number, elapsedUs: number,

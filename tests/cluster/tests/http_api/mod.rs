@@ -1,6 +1,7 @@
 //! The HTTP API. Each test shares one cluster among the checks of several files.
 
 mod bad_input;
+mod binary;
 mod browsers;
 mod documents;
 mod endpoints;
@@ -96,6 +97,7 @@ async fn bad_and_cross_site_requests_are_rejected_and_store_nothing() {
     let api = Api(node.client.clone());
     bad_input::check(&api).await;
     browsers::check(&api).await;
+    Box::pin(binary::check(&api)).await;
 }
 
 #[tokio::test]

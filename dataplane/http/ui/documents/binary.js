@@ -1,0 +1,36 @@
+// Binary documents: which uploads are binary, and how they are shown.
+
+import { h } from "../shared/dom.js";
+import { EDITOR_BYTES_MAX } from "../shared/limits.js";
+import { emptyState } from "../shared/widgets.js";
+
+/** @import { DocumentInfo } from "../shared/types.js" */
+
+const PARSED_NAME = /\.(xml|json)$/i;
+const PARSED_TYPE = /[/+](xml|json)$/;
+const IMAGE_TYPE = /^image\/(avif|bmp|gif|jpeg|png|svg\+xml|webp)(;|$)/;
+const TEXT_TYPE = /^(text\/|[^;]*[/+](javascript|json|xml|xquery|yaml)(;|$))/;
+
+/** The media type of a file that is not XML or JSON; undefined for one that is to be parsed. @param {File} file */
+export async function binaryTypeOf(file) {
+  if (PARSED_NAME.test(file.name) || PARSED_TYPE.test(file.type)) return undefined;
+  if (file.type) return file.type;
+  // Browsers do not know the many extensions of XML vocabularies. Decoding drops or replaces a byte order mark.
+  const head = (await file.slice(0, 1024).text()).replaceAll("\0", "");
+  return /^\uFFFD{0,2}\s*[<{[]/.test(head) ? undefined : "application/octet-stream";
+}
+
+/** A read-only view. Content is only ever shown as an image or as text, so it cannot run. @param {DocumentInfo} info @param {Response} response */
+export async function preview(info, response) {
+  const type = info.mediaType ?? "";
+  const isImage = IMAGE_TYPE.test(type);
+  if (info.bytes > EDITOR_BYTES_MAX || !(isImage || TEXT_TYPE.test(type))) {
+    await response.body?.cancel();
+    return emptyState("file", "Binary document", "Download it to open it, or upload a file to replace it.");
+  }
+  if (!isImage) return h("div", { class: "preview", tabindex: "0" }, h("pre", "", await response.text()));
+  // A blob URL would have the origin of the console if the user opened the image in a tab. A data URL has none.
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  const encoded = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  return h("div", "preview", h("img", { src: `data:${type.split(";")[0]};base64,${encoded}`, alt: info.name }));
+}
