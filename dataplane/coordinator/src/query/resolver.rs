@@ -3,6 +3,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::error::engine_error;
+use crate::query::binary::BinaryContent;
 use crate::query::held_documents::Origin;
 use crate::query::modules::StoredModules;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
@@ -60,6 +61,12 @@ impl ClusterResolver {
 
     pub(crate) const fn reader(&self) -> &ClusterReader {
         &self.shards.reader
+    }
+
+    /// `None` unless the URI is that of a binary document.
+    fn binary_at(&self, uri: &str) -> Result<Option<BinaryContent>> {
+        let has_tree = self.documents.lock().get(uri).is_some_and(|tree| tree.strong_count() > 0);
+        if has_tree { Ok(None) } else { self.reader().binary_at(uri) }
     }
 
     /// The URIs of all documents of a container, in name order. The shards read no document for this. `None`: they do not
@@ -144,7 +151,7 @@ impl Resolver for ClusterResolver {
     /// The text of a document, as it was put. `json-doc()` makes maps and arrays of the text of a JSON document.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
         let wrong = |error: &dyn std::fmt::Display| fail("FOUT1170", error.to_string());
-        if let Some(binary) = self.reader().binary_at(uri).map_err(|error| wrong(&error.message))? {
+        if let Some(binary) = self.binary_at(uri).map_err(|error| wrong(&error.message))? {
             // The encoding that is known for a resource takes precedence over the argument (F&O 3.1, 14.6.5).
             return decode_text(&binary.bytes, binary.media_type.as_ref().and_then(MediaType::charset).or(encoding));
         }
@@ -158,12 +165,9 @@ impl Resolver for ClusterResolver {
 
     /// For an XML or JSON document: its text in UTF-8.
     fn binary(&self, uri: &str) -> Result<Vec<u8>> {
-        match self.reader().binary_at(uri)? {
+        match self.binary_at(uri)? {
             Some(binary) => Ok(binary.bytes),
-            None => self
-                .text(uri, None)
-                .map(String::into_bytes)
-                .map_err(|error| fail("FODC0002", error.message.to_string())),
+            None => self.text(uri, None).map(String::into_bytes).map_err(|error| fail("FODC0002", error.message)),
         }
     }
 
