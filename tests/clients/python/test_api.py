@@ -71,6 +71,19 @@ def test_documents_survive_a_round_trip_through_python(container: Container) -> 
         container.get("a.json").xml()
 
 
+def test_binary_documents_keep_their_bytes(container: Container) -> None:
+    for content, media_type in [(bytes(range(256)), "image/png"), (b"{ broken", "application/json"), (b"", "text/css")]:
+        assert container.put("asset", content, media_type=media_type).media_type == media_type
+        document = container.get("asset")
+        assert (document.format, document.media_type, document.content) == ("binary", media_type, content)
+    with pytest.raises(ValueError, match="binary document"):
+        container.get("asset").json()
+    with pytest.raises(phoenixmldb.InvalidArgument, match="not a media type"):
+        container.put("asset", b"", media_type="a/b\r\nc: d")
+    with pytest.raises(phoenixmldb.InvalidDocument):
+        container.put("asset", b"neither XML nor JSON")
+
+
 def test_names_and_metadata_stay_text(container: Container) -> None:
     name = "2026/ä & ö+;=,'[x] 注文.xml"
     metadata = {"note": 'line\r\n"quoted" é 😀\x7f', "billing:status": ""}
