@@ -36,6 +36,8 @@ pub enum Feature {
     AnchorLastCommits,
     /// Containers whose documents are placed by an earlier name.
     ContainerRenames,
+    /// Documents that are stored byte for byte with a media type.
+    BinaryDocuments,
 }
 
 impl Feature {
@@ -49,6 +51,7 @@ impl Feature {
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
             Self::ContainerRenames => 11,
+            Self::BinaryDocuments => 11,
         }
     }
 
@@ -67,6 +70,7 @@ impl Feature {
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
             Self::ContainerRenames => "renaming a container",
+            Self::BinaryDocuments => "a binary document",
         }
     }
 }

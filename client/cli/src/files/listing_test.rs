@@ -21,7 +21,7 @@ fn write(home: &Path, files: &[(&str, &[u8])]) {
 }
 
 fn listed(paths: &[PathBuf], naming: &Naming, split: Option<&SplitPath>) -> Listing {
-    Listing::of(paths, Looking { naming, is_csv: false, splits: split.is_some(), counter: &Counter::default() })
+    Listing::of(paths, Looking { naming, is_csv: false, takes_all: false, splits: split.is_some(), counter: &Counter::default() })
         .unwrap()
 }
 
@@ -320,7 +320,7 @@ proptest! {
         for documents in [&first, &second] {
             let mut folder = Folder::open(&root).unwrap();
             for (name, (text, metadata)) in documents {
-                folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata).unwrap();
+                folder.write(&DocumentName::parse(name).unwrap(), text.as_bytes(), metadata, None).unwrap();
             }
         }
         let mut expected = first;
