@@ -14,7 +14,8 @@ use std::path::Path;
 fn import(file: &Path, split: Option<&SplitPath>) -> usize {
     let mut naming = Naming::default();
     let counter = Counter::default();
-    let looking = Looking { naming: &naming, is_csv: false, splits: split.is_some(), counter: &counter };
+    let looking =
+        Looking { naming: &naming, is_csv: false, takes_all: false, splits: split.is_some(), counter: &counter };
     let Ok(listing) = Listing::of(&[file.to_owned()], looking) else { return 0 };
     let mut count = 0;
     for found in &listing.found {

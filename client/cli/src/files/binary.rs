@@ -46,7 +46,9 @@ pub fn media_type_of(
     if place.head().is_ok_and(|head| Content::of(&head) == Content::AppleDouble) {
         return Ok(None);
     }
-    let is_binary = ends_in(name, &TEXTS) || ends_in(name, &XQUERY) || kind_of(place, name, false).is_err();
+    let is_binary = ends_in(name, &TEXTS)
+        || ends_in(name, &XQUERY)
+        || kind_of(place, name, Looking { splits: false, ..looking }).is_err();
     Ok(is_binary.then(|| by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()))
 }
 
@@ -73,7 +75,7 @@ mod tests {
         }
         let listed = |takes_all: bool| {
             let naming = &Naming::new("", false, None);
-            let looking = Looking { naming, splits: false, takes_all, counter: &Counter::default() };
+            let looking = Looking { naming, splits: false, is_csv: false, takes_all, counter: &Counter::default() };
             let listing = Listing::of(&[folder.path().to_owned()], looking).unwrap();
             assert!(matches!(&listing.refused[..], [only] if only.why.contains("not a media type")));
             let found = listing.found.into_iter();

@@ -243,7 +243,10 @@ impl Listing {
             },
             _ if looking.is_csv => {
                 let path = shown.to_owned();
-                self.add(Found { path, place, beside: None, name, kind: Kind::Rows, bytes }, looking.naming);
+                self.add(
+                    Found { path, place, beside: None, name, kind: Kind::Rows, media_type: None, bytes },
+                    looking.naming,
+                );
             }
             Content::Markup | Content::Json | Content::Other | Content::AppleDouble => {
                 let kind = kind_of(&place, &name, looking).unwrap_or(Kind::Whole);

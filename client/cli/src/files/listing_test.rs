@@ -21,8 +21,11 @@ fn write(home: &Path, files: &[(&str, &[u8])]) {
 }
 
 fn listed(paths: &[PathBuf], naming: &Naming, split: Option<&SplitPath>) -> Listing {
-    Listing::of(paths, Looking { naming, is_csv: false, takes_all: false, splits: split.is_some(), counter: &Counter::default() })
-        .unwrap()
+    Listing::of(
+        paths,
+        Looking { naming, is_csv: false, takes_all: false, splits: split.is_some(), counter: &Counter::default() },
+    )
+    .unwrap()
 }
 
 fn list(path: &Path) -> Listing {

@@ -120,7 +120,7 @@ impl ClusterReader {
         names.retain(|name| !self.scope.writes.contains_key(&DocumentRef { container, name }.key()));
         for (key, write) in self.scope.writes.iter().filter(|(key, _)| key.container == container.id) {
             let Change::Put(put) = &write.change else { continue };
-            let shard = self.coordinator.router().locate_document(&container.name, &key.name, put)?.id;
+            let shard = self.coordinator.router().locate_document(container, &key.name, put)?.id;
             if put.media_type.is_some() && key.name.as_str().starts_with(prefix) && shards.contains(&shard) {
                 names.push(key.name.clone());
             }

@@ -57,7 +57,7 @@ pub(crate) struct Import {
     #[arg(long, value_name = "PATH")]
     split: Option<SplitPath>,
     /// Also store files that are not XML or JSON, such as images and stylesheets, as binary documents
-    #[arg(long)]
+    #[arg(long, conflicts_with = "csv")]
     all: bool,
     /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
@@ -128,13 +128,16 @@ impl Command for Import {
 impl Import {
     /// Finds the documents. Errors: there are none, or two files would become the same document.
     fn listing(&self, naming: &Naming, counter: &Counter) -> Result<Listing, CliError> {
-        let looking = Looking { naming, is_csv: self.csv.csv, splits: self.split.is_some(), takes_all: self.all, counter };
+        let looking =
+            Looking { naming, is_csv: self.csv.csv, splits: self.split.is_some(), takes_all: self.all, counter };
         let mut listing = Listing::of(&self.paths, looking).map_err(|why| CliError::new(Exit::Failed, why))?;
         // An empty file, or a container without documents, is no error.
         let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
         if is_none && !listing.has_empty() {
             if self.csv.csv {
-                return Err(CliError::usage("no CSV files were found").next("to import other files, list them explicitly"));
+                return Err(
+                    CliError::usage("no CSV files were found").next("to import other files, list them explicitly")
+                );
             }
             let error = CliError::usage("no XML or JSON files were found");
             return Err(error

@@ -66,7 +66,7 @@ impl CsvImport {
                 let name =
                     naming.by_content(json.as_bytes())?.unwrap_or_else(|| format!("{}{number}.json", found.name));
                 let what = format!("{place}, as {name}");
-                Ok(Source { what, name, content: json.into(), metadata: None, is_numbered_input })
+                Ok(Source { what, name, content: json.into(), media_type: None, metadata: None, is_numbered_input })
             });
             take(source.map_err(|why| Refusal { what: place, why }))
         };
