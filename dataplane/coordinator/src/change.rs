@@ -21,6 +21,13 @@ pub(crate) struct DocumentKey {
     pub(crate) name: DocumentName,
 }
 
+impl DocumentKey {
+    /// Whether the document is in a folder, or anywhere in the container if `folder` is empty.
+    pub(crate) fn is_in(&self, container: ContainerId, folder: &str) -> bool {
+        self.container == container && self.name.as_str().starts_with(folder)
+    }
+}
+
 /// A change of one document that waits for its commit.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {

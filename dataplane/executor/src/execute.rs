@@ -108,6 +108,7 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, candidates: &Candidates) -> St
         AccessPath::IndexOrder => {
             run.fragment.ordering_index.iter().map(|index| format!("the index {}", index.definition.name())).collect()
         }
+        AccessPath::FullScan if run.reader.has_folder() => "folder scan".to_owned(),
         AccessPath::FullScan => "full scan".to_owned(),
     }
 }
@@ -124,7 +125,9 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
     let ordering =
         run.fragment.ordering_index.as_ref().filter(|_| path == AccessPath::IndexOrder).map(|index| index.key);
     let conditions = &run.fragment.conditions[..];
-    if conditions.is_empty() && ordering.is_none() {
+    // The scan of a folder says nothing about what an index would save in the whole container.
+    let scans_folder = run.reader.has_folder() && path != AccessPath::IndexLookup;
+    if scans_folder || conditions.is_empty() && ordering.is_none() {
         return;
     }
     let (shard, container) = run.reader.place();

@@ -214,7 +214,7 @@ impl Execution {
     pub fn add(&self, replica: ReadyReplica) -> Result<FragmentStream> {
         let shared = self.request.clone();
         let Invocation { request, deadline, .. } = &shared.invocation;
-        let reader = shared.executor.reader(replica, request.container);
+        let reader = shared.executor.reader(replica, request.container).in_folder(&request.folder);
         let schedule =
             Schedule { deadline: Some(*deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
         self.request.executor.submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender))

@@ -60,6 +60,7 @@ pub(crate) fn request(fragment: &str, output: Output) -> FragmentRequest {
     FragmentRequest {
         container: PLACE.1,
         container_name: "c".to_owned(),
+        folder: String::new(),
         read: Read::Newest,
         query,
         aggregate: plan.combine.is_some() && matches!(plan.reduction, Reduction::None),

@@ -99,7 +99,11 @@ impl BoundFragment {
             variables: request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect(),
             index_conditions: indexed_conditions(indexes, &conditions).into_iter().map(with_postings).collect(),
             value_conditions: OnceLock::new(),
-            ordering_index: order.and_then(|order| ordering_index(indexes, order)).cloned(),
+            // An index may list most of the container before the first document of a folder.
+            ordering_index: order
+                .filter(|_| request.folder.is_empty())
+                .and_then(|order| ordering_index(indexes, order))
+                .cloned(),
             // Both sides of a join within the shard have to be the same nodes.
             may_project: reads_content && !selects_documents && !request.joined.contains(&request.container_name),
             conditions,

@@ -44,6 +44,8 @@ mod execute_test;
 #[cfg(test)]
 mod fixture_test;
 #[cfg(test)]
+mod folder_test;
+#[cfg(test)]
 mod index_order_test;
 #[cfg(test)]
 mod projection_test;

@@ -42,6 +42,13 @@ pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
 /// Postings read to select documents, in postings: beyond it, evaluating all documents costs little more.
 pub const POSTINGS_READ_MAX: usize = 50_000;
 
+/// Postings of a condition that are read for a folder of any size, in postings. They cost about as much as a few documents.
+pub(crate) const FOLDER_POSTINGS_MIN: usize = 256;
+
+/// Most postings of a condition that are read for each document of a folder, in postings. Beyond that, scanning the folder
+/// is no slower.
+pub(crate) const POSTINGS_PER_FOLDER_DOCUMENT_MAX: usize = 8;
+
 /// Documents that a query looks for one by one in any container, in documents.
 pub const SELECTED_DOCUMENTS_MIN: usize = 64;
 

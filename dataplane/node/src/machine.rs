@@ -57,7 +57,7 @@ impl ShardMachine {
 fn is_slow(command: &ShardCommand) -> bool {
     match command {
         ShardCommand::Transaction(step) => match step {
-            TxnCommand::CommitOnePhase { reads, .. } => !reads.containers.is_empty(),
+            TxnCommand::CommitOnePhase { reads, .. } => reads.has_ranges(),
             TxnCommand::Forget { .. } => true,
             TxnCommand::Prepare { .. }
             | TxnCommand::CommitLast { .. }

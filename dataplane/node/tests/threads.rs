@@ -179,7 +179,7 @@ async fn reading_a_whole_container_does_not_block_other_tasks() {
         // The check scans the container only if something has committed since the transaction began.
         let other = TxnId { anchor: SHARD, start_ts: timestamps.next().await.unwrap() };
         commit(&replicas, &timestamps, other, ContainerId(2), ReadSet::default()).await;
-        let reads = ReadSet { documents: Vec::new(), containers: vec![CONTAINER] };
+        let reads = ReadSet { containers: vec![CONTAINER], ..ReadSet::default() };
         let now = timestamps.next().await.unwrap();
         assert_eq!(replicas.refresh(SHARD, txn, &reads, now, &timestamps).await.unwrap(), None);
         assert_eq!(blocking_scans(), 0, "checking what was read");

@@ -45,7 +45,8 @@ impl ShardCommand {
                 }
                 TxnCommand::CommitOnePhase { intents, reads, stamp, .. } => {
                     let names_read = reads.documents.iter().map(|(_, name)| of_name(name));
-                    newest(of_intents(intents).chain(names_read).chain([of_stamp(stamp.as_ref())]))
+                    let folders = (!reads.folders.is_empty()).then_some(Feature::Folders);
+                    newest(of_intents(intents).chain(names_read).chain([of_stamp(stamp.as_ref()), folders]))
                 }
                 TxnCommand::DecideOnce { .. } => Some(Feature::IdempotentCommits),
                 TxnCommand::CommitLast { .. } | TxnCommand::Finish { .. } => Some(Feature::AnchorLastCommits),
@@ -82,7 +83,7 @@ mod tests {
                 commit_ts: Timestamp(2),
                 deadline: Timestamp(3),
                 intents: Vec::new(),
-                reads: ReadSet { documents, containers: Vec::new() },
+                reads: ReadSet { documents, ..ReadSet::default() },
                 stamp: None,
             })
         };

@@ -156,7 +156,11 @@ fn steps_of_transactions_keep_their_bytes() {
         commit_ts: Timestamp(2),
         deadline: Timestamp(3),
         intents: intents(),
-        reads: ReadSet { documents: vec![(ContainerId(7), name())], containers: vec![ContainerId(8)] },
+        reads: ReadSet {
+            documents: vec![(ContainerId(7), name())],
+            containers: vec![ContainerId(8)],
+            folders: Vec::new(),
+        },
         stamp,
     };
     let expected = format!(

@@ -126,10 +126,21 @@ pub fn count(
     container: ContainerId,
     at: Timestamp,
 ) -> Result<(u64, u64), KvError> {
+    count_with_prefix(snapshot, shard, container, "", at)
+}
+
+/// As [`count`], for the documents whose names start with `prefix`.
+pub fn count_with_prefix(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    container: ContainerId,
+    prefix: &str,
+    at: Timestamp,
+) -> Result<(u64, u64), KvError> {
     let (mut documents, mut bytes) = (0, 0u64);
     // The document whose visible version has been found: its older versions follow and are passed over.
     let mut decided: Option<Bytes> = None;
-    for pair in snapshot.scan(Cf::Write, keyspace::container_range(shard, container)) {
+    for pair in snapshot.scan(Cf::Write, keyspace::name_range(shard, container, prefix, None)) {
         let (key, value) = pair?;
         let (document, commit_ts) = keyspace::split_version(&key)?;
         if commit_ts > at || decided.as_deref() == Some(document) {

@@ -4,6 +4,9 @@ use crate::Str;
 use crate::atomic::{Atomic, AtomicType, Moment};
 use std::collections::BTreeMap;
 
+/// The metadata key of [`Facts::version`].
+pub const VERSION_KEY: &str = "dbxml:version";
+
 /// What a database knows about a document besides its content.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
@@ -17,6 +20,8 @@ pub struct Facts {
     pub created: Option<Moment>,
     /// When this version became visible; `None` until it is committed.
     pub modified: Option<Moment>,
+    /// The version that conditional writes compare; `None` until it is committed.
+    pub version: Option<u64>,
     /// Size of the document's text, in bytes.
     pub bytes: u64,
     /// Number of nodes in the tree.
@@ -40,6 +45,7 @@ impl Facts {
             "content-type" => Some(Atomic::string(if self.is_json { "application/json" } else { "application/xml" })),
             "created" => self.created.map(time),
             "modified" => self.modified.map(time),
+            "version" => self.version.and_then(number),
             "size" => number(self.bytes),
             "node-count" => number(self.nodes),
             _ => None,

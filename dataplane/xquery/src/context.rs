@@ -223,6 +223,10 @@ pub trait Resolver: Send + Sync {
     fn uri_collection(&self, uri: Option<&str>) -> Result<Vec<Str>> {
         Err(fail("FODC0002", format!("collection not found: {}", uri.unwrap_or("the default collection"))))
     }
+    /// The names of the containers that the query may know of, in order.
+    fn containers(&self) -> Result<Vec<Str>> {
+        Ok(Vec::new())
+    }
     /// The texts of all library modules with a target namespace, each with its location. Error: XQST0059.
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
         let _ = hints;

@@ -32,6 +32,10 @@ pub enum Feature {
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
     AnchorLastCommits,
+    /// Query fragments and read sets that are restricted to a folder.
+    Folders,
+    /// The metadata key `dbxml:version` in query fragments.
+    VersionMetadata,
 }
 
 impl Feature {
@@ -41,6 +45,7 @@ impl Feature {
         match self {
             Self::ExtendedNames | Self::BlockStorage => 10,
             Self::AutomaticIndexes | Self::NodeFragments => 11,
+            Self::Folders | Self::VersionMetadata => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
         }
@@ -54,6 +59,8 @@ impl Feature {
             Self::BlockStorage => "a streamed document",
             Self::AutomaticIndexes => "an automatic index",
             Self::NodeFragments => "a query request for several shards",
+            Self::Folders => "a query over a folder",
+            Self::VersionMetadata => "the metadata key dbxml:version",
             Self::WriteFingerprints => "detection of reused write ids",
             Self::IdempotentCommits => "a transaction with a write id or idempotency key",
             Self::AutoSerialization => "the serialization method auto",

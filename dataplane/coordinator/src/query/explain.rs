@@ -103,6 +103,9 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         target => target?,
     };
     let mut details = Vec::new();
+    if !target.folder.is_empty() {
+        details.push(format!("restricted to the folder {}", target.folder));
+    }
     let restriction = match (&reader.scope.shard_key, target.keys.as_deref()) {
         (Some(key), _) => Some(format!("the shard of key {key}")),
         (None, Some([key])) => Some(format!("the shard of key {key}, derived from the query")),
@@ -120,6 +123,7 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         details.extend(
             plan.projected
                 .iter()
+                .filter(|_| target.folder.is_empty())
                 .map(|projected| format!("projection cached on the shards: {}", list_parts(&projected.parts))),
         );
         details.extend(describe_indexes(

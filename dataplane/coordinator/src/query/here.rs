@@ -137,7 +137,7 @@ impl QueryRun<'_> {
             // Before the client learns of anything, also of a failure, on which it may rely.
             if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.is_serializable()) {
                 if let Some(Handover::Result { target, .. }) = &handover {
-                    guard.buffer().reads.containers.insert(target.container.id);
+                    guard.buffer().reads.add_collection(target.container.id, &target.folder);
                 }
                 reader.report_reads(&mut guard.buffer().reads);
             }

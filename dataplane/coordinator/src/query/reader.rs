@@ -20,10 +20,11 @@ use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
 use parking_lot::Mutex;
 use phoenixmldb_shard::Change;
+use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::{Node, Tree};
@@ -76,7 +77,7 @@ impl ReadScope {
     }
 }
 
-/// The roots of the documents that a transaction has put into a container, in name order.
+/// The roots of the documents that a transaction has put into a container or folder, in name order.
 pub(crate) type WrittenDocuments = Arc<[(DocumentName, Node)]>;
 
 pub(crate) struct ClusterReader {
@@ -84,7 +85,7 @@ pub(crate) struct ClusterReader {
     pub(crate) scope: ReadScope,
     pub(crate) runtime: Handle,
     pub(crate) held: HeldDocuments,
-    pub(crate) written: Mutex<HashMap<ContainerId, WrittenDocuments>>,
+    pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
     /// What a serializable transaction has to check when it commits.
     pub(crate) reads: Mutex<Reads>,
@@ -126,6 +127,7 @@ impl ClusterReader {
         let mut own = self.reads.lock();
         reads.documents.append(&mut own.documents);
         reads.containers.append(&mut own.containers);
+        reads.folders.append(&mut own.folders);
     }
 
     /// The query's own error for an error of the cluster, which is remembered as the query's failure unless the query
@@ -162,8 +164,9 @@ impl ClusterReader {
         self.scope.shard_key.as_ref().map(|key| self.coordinator.shard_of_key(container, key)).transpose()
     }
 
-    pub(crate) fn is_written(&self, container: &MapContainer) -> bool {
-        self.scope.writes.keys().any(|key| key.container == container.id)
+    /// Whether the transaction has written to a folder, or anywhere in the container if `folder` is empty.
+    pub(crate) fn is_written(&self, container: &MapContainer, folder: &str) -> bool {
+        self.scope.writes.keys().any(|key| key.is_in(container.id, folder))
     }
 
     /// Fetches one document, and asks only its shard. `None` also if the query is restricted to another shard.
@@ -320,12 +323,26 @@ impl ClusterReader {
         Ok(Some((container, name)))
     }
 
+    /// The container that the URI of a collection means, followed by a slash and a folder if it names one.
+    pub(crate) fn collection_path(&self, uri: Option<&str>) -> String {
+        let path = path_of(uri.unwrap_or(&self.scope.default_container)).unwrap_or_default();
+        let path = path.trim_end_matches('/');
+        // From a stored module, as in `place`.
+        path.strip_prefix(MODULES_CONTAINER).and_then(|path| path.strip_prefix('/')).unwrap_or(path).to_owned()
+    }
+
+    /// The prefix of the names in a collection, with its final slash. Empty for a whole container.
+    pub(crate) fn folder_of(&self, uri: Option<&str>) -> Fetched<String> {
+        let path = self.collection_path(uri);
+        let Some((_, folder)) = path.split_once('/') else { return Ok(String::new()) };
+        let folder = DocumentName::parse(folder)?;
+        Ok(format!("{}/", folder.in_normal_form().unwrap_or(folder)))
+    }
+
     /// The name of the container that the URI of a collection means.
     pub(crate) fn container_of(&self, uri: Option<&str>) -> Result<String> {
-        let path = path_of(uri.unwrap_or(&self.scope.default_container)).unwrap_or_default();
-        let name = path.trim_end_matches('/');
-        // From a stored module, as in `place`. No container has a slash in its name.
-        let name = name.strip_prefix(MODULES_CONTAINER).and_then(|name| name.strip_prefix('/')).unwrap_or(name);
+        let path = self.collection_path(uri);
+        let name = path.split('/').next().unwrap_or_default();
         if name.is_empty() {
             let message =
                 "no default collection is defined; specify a container: collection('orders'), or --container orders";

@@ -7,7 +7,8 @@ use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
 use crate::shards::items::Style;
 use crate::shards::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
-use phoenixmldb_types::{ContainerName, MapContainer, ShardId};
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
+use phoenixmldb_xdm::facts::VERSION_KEY;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::ShardRequest;
 use std::collections::BTreeSet;
@@ -18,6 +19,8 @@ use tokio::time::Instant;
 pub(crate) struct Target {
     pub(crate) request: ShardRequest,
     pub(crate) container: MapContainer,
+    /// The prefix of the names that it reads; empty for the whole container.
+    pub(crate) folder: String,
     pub(crate) shards: Vec<ShardId>,
     /// The shard keys to which the fragment's conditions restrict it.
     pub(crate) keys: Option<Vec<String>>,
@@ -28,9 +31,24 @@ pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
     matches!(error, CoordinatorError::Query { code, .. } if code.starts_with("XPST") || code.starts_with("XQST"))
 }
 
+/// Whether a fragment mentions the version of documents, for which a shard of an earlier release would find no value.
+fn mentions_version(request: &ShardRequest) -> bool {
+    let mut values = request.variables.iter().flat_map(|(_, values)| values);
+    request.fragment.as_ref().is_some_and(|fragment| fragment.text(Some(1)).contains(VERSION_KEY))
+        || values.any(|value| value.as_text().is_some_and(|text| text.contains(VERSION_KEY)))
+}
+
 impl ClusterReader {
     pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
+        let folder = self.folder_of(request.collection.as_deref())?;
+        if !folder.is_empty() {
+            Box::pin(self.coordinator.require(Feature::Folders)).await?;
+        }
+        let knows_versions = self.coordinator.router().map()?.supports(Feature::VersionMetadata);
+        if !knows_versions && mentions_version(request) {
+            Box::pin(self.coordinator.require(Feature::VersionMetadata)).await?;
+        }
         let keys = key_path(&container).zip(request.fragment.as_ref()).and_then(|(path, fragment)| {
             let plan = self.coordinator.fragment_plan(&fragment.text(Some(1))).ok()?;
             required_keys(&path, &plan.conditions(&request.variables, self.scope.current))
@@ -43,14 +61,14 @@ impl ClusterReader {
             }
             (None, None) => self.coordinator.router().shards()?,
         };
-        Ok(Target { request: request.clone(), container, shards, keys })
+        Ok(Target { request: request.clone(), container, folder, shards, keys })
     }
 
     /// The target of a fragment that computes results. `None`: the shards cannot or should not compute them.
     pub(crate) async fn pushed_target(&self, container: &str, request: &ShardRequest) -> Fetched<Option<Target>> {
         let target = self.target(container, request).await?;
         // The shards cannot see what the transaction has written.
-        if self.is_written(&target.container) {
+        if self.is_written(&target.container, &target.folder) {
             return Ok(None);
         }
         let joined = request.fragment.as_ref().map_or(&[][..], |fragment| fragment.joined());
@@ -66,12 +84,17 @@ impl ClusterReader {
         for name in joined {
             let container = self.find_container(&ContainerName::parse(name).ok()?).await.ok()?;
             if container.id == target.container.id {
+                target.folder.is_empty().then_some(())?;
                 target.request.self_join_paths.contains(&key_path(&container)?).then_some(())?;
                 continue;
             }
-            (!self.is_written(&container)).then_some(())?;
+            (!self.is_written(&container, "")).then_some(())?;
             self.reads.lock().containers.insert(container.id);
             bytes += self.container_bytes(name).await?;
+        }
+        // The size of a folder is not known, and counting its container would make the query depend on that size.
+        if !target.folder.is_empty() {
+            return (bytes <= JOINED_BYTES_MAX).then_some(());
         }
         (bytes == 0 || bytes <= JOINED_BYTES_MAX.min(self.container_bytes(target.container.name.as_str()).await?))
             .then_some(())
@@ -97,6 +120,7 @@ impl ClusterReader {
         FragmentRequest {
             container: target.container.id,
             container_name: target.container.name.to_string(),
+            folder: target.folder.clone(),
             read: self.scope.read,
             query: fragment
                 .map_or_else(|| format!("${}", documents_variable()), |fragment| fragment.text(limit).into_owned()),
@@ -118,7 +142,7 @@ impl ClusterReader {
         target: &Target,
         request: FragmentRequest,
     ) -> Fetched<Vec<(ShardId, FragmentStream)>> {
-        self.reads.lock().containers.insert(target.container.id);
+        self.reads.lock().add_collection(target.container.id, &target.folder);
         let started = self.coordinator.start_fragments(&target.shards, &Arc::new(request), self.scope.deadline).await;
         let mut statistics = self.statistics.lock();
         statistics.operator(target.request.operator).requests += 1;

@@ -10,6 +10,7 @@ use crate::query::shards::ClusterShards;
 use crate::query::uris::document_uri;
 use crate::shards::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use parking_lot::Mutex;
+use phoenixmldb_access::Permissions;
 use phoenixmldb_types::ContainerName;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json::JsonWriter;
@@ -25,12 +26,14 @@ use tokio::time::Instant;
 
 pub(crate) struct ClusterResolver {
     pub(crate) shards: ClusterShards,
-    /// Whole collections, by container. Only calls that the planner cannot see ask for them.
+    /// Whole collections, by path. Only calls that the planner cannot see ask for them.
     collections: Mutex<HashMap<String, Sequence>>,
-    /// Results of `uri-collection()`, by container.
+    /// Results of `uri-collection()`, by path.
     uris: Mutex<HashMap<String, Vec<Str>>>,
     /// Results of `doc()`, by the argument.
     documents: Mutex<HashMap<String, Weak<Tree>>>,
+    /// The result of `dbxml:containers()`, which has to be stable.
+    containers: Mutex<Option<Vec<Str>>>,
 }
 
 /// The request for all documents of a collection. Operators are numbered from 1.
@@ -54,18 +57,24 @@ impl ClusterResolver {
     /// Must be called on the runtime.
     pub(crate) fn new(coordinator: Coordinator, scope: ReadScope) -> Self {
         let shards = ClusterShards::new(ClusterReader::new(coordinator, scope));
-        Self { shards, collections: Mutex::default(), uris: Mutex::default(), documents: Mutex::default() }
+        Self {
+            shards,
+            collections: Mutex::default(),
+            uris: Mutex::default(),
+            documents: Mutex::default(),
+            containers: Mutex::default(),
+        }
     }
 
     pub(crate) const fn reader(&self) -> &ClusterReader {
         &self.shards.reader
     }
 
-    /// The URIs of all documents of a container, in name order. The shards read no document for this. `None`: they do not
+    /// The URIs of all documents of a collection, in name order. The shards read no document for this. `None`: they do not
     /// know all of them.
-    async fn list_collection(&self, container: &str) -> Fetched<Option<Vec<Str>>> {
+    async fn list_collection(&self, container: &str, uri: Option<&str>) -> Fetched<Option<Vec<Str>>> {
         let reader = self.reader();
-        let Some(target) = reader.pushed_target(container, &whole_collection(None)).await? else { return Ok(None) };
+        let Some(target) = reader.pushed_target(container, &whole_collection(uri)).await? else { return Ok(None) };
         let query = format!("${} ! 1", documents_variable());
         let tuples = reader
             .ranked_tuples(&target, FragmentRequest { query, ..reader.fragment_request(&target, Output::Keys, None) })
@@ -106,7 +115,7 @@ impl Resolver for ClusterResolver {
     }
 
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        let name = self.reader().container_of(uri)?;
+        let name = self.reader().collection_path(uri);
         if let Some(known) = self.collections.lock().get(&name) {
             return Ok(known.clone());
         }
@@ -119,21 +128,23 @@ impl Resolver for ClusterResolver {
 
     fn uri_collection(&self, uri: Option<&str>) -> Result<Vec<Str>> {
         let reader = self.reader();
-        let name = reader.container_of(uri)?;
+        let container = reader.container_of(uri)?;
+        let name = reader.collection_path(uri);
         if let Some(known) = self.uris.lock().get(&name) {
             return Ok(known.clone());
         }
-        let uris =
-            match reader.runtime.block_on(self.list_collection(&name)).map_err(|error| reader.query_error(error))? {
-                Some(uris) => uris,
-                None => {
-                    let mut stream = self.shards.select(&whole_collection(uri))?;
-                    let uri_of = |root: Node| root.tree.document_uri().cloned().unwrap_or_default();
-                    std::iter::from_fn(|| stream.next().transpose())
-                        .map(|root| root.map(uri_of))
-                        .collect::<Result<_>>()?
-                }
-            };
+        let uris = match reader
+            .runtime
+            .block_on(self.list_collection(&container, uri))
+            .map_err(|error| reader.query_error(error))?
+        {
+            Some(uris) => uris,
+            None => {
+                let mut stream = self.shards.select(&whole_collection(uri))?;
+                let uri_of = |root: Node| root.tree.document_uri().cloned().unwrap_or_default();
+                std::iter::from_fn(|| stream.next().transpose()).map(|root| root.map(uri_of)).collect::<Result<_>>()?
+            }
+        };
         reader.has_fetched.store(true, Ordering::Relaxed);
         self.uris.lock().insert(name, uris.clone());
         Ok(uris)
@@ -170,6 +181,24 @@ impl Resolver for ClusterResolver {
     /// The shards take such a name as it is, too.
     fn is_collection_name(&self, text: &str) -> bool {
         ContainerName::parse(text).is_ok()
+    }
+
+    fn containers(&self) -> Result<Vec<Str>> {
+        let reader = self.reader();
+        let mut known = self.containers.lock();
+        if let Some(names) = &*known {
+            return Ok(names.clone());
+        }
+        // A container may just have been created through another node.
+        if !reader.scope.read.is_stale() {
+            reader.runtime.block_on(reader.coordinator.control().refresh());
+        }
+        let map = reader.coordinator.needing(Permissions::of(&[])).visible_map();
+        let map = map.map_err(|error| reader.query_error(error))?;
+        let mut names: Vec<Str> = map.containers.iter().map(|container| Str::from(container.name.as_str())).collect();
+        names.sort();
+        *known = Some(names.clone());
+        Ok(names)
     }
 
     fn accepts_put(&self, uri: &str) -> Result<()> {

@@ -10,6 +10,7 @@ use crate::query::results::cut_off;
 use crate::shards::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_shard::Change;
+use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::Node;
 use std::cmp::Reverse;
@@ -45,7 +46,7 @@ impl Drop for Selection<'_> {
 impl<'r> Selection<'r> {
     /// Waits for the first answer of every shard.
     pub(crate) async fn start(reader: &'r ClusterReader, mut target: Target) -> Fetched<Self> {
-        let written = reader.written_documents(&target.container).await?;
+        let written = reader.written_documents(&target.container, &target.folder).await?;
         loop {
             let output = Output::Documents { for_update: reader.scope.is_updating };
             let begun = Instant::now();
@@ -154,16 +155,17 @@ impl ClusterReader {
         }
     }
 
-    /// The documents that the transaction has put into a container, in name order.
-    async fn written_documents(&self, container: &MapContainer) -> Fetched<Arc<[(DocumentName, Node)]>> {
-        if let Some(known) = self.written.lock().get(&container.id) {
+    /// The documents that the transaction has put into a container or folder, in name order.
+    async fn written_documents(&self, container: &MapContainer, folder: &str) -> Fetched<Arc<[(DocumentName, Node)]>> {
+        let range = NameRange { container: container.id, prefix: folder.to_owned() };
+        if let Some(known) = self.written.lock().get(&range) {
             return Ok(known.clone());
         }
         let puts = self
             .scope
             .writes
             .iter()
-            .filter(|(key, write)| key.container == container.id && matches!(write.change, Change::Put(_)));
+            .filter(|(key, write)| key.is_in(container.id, folder) && matches!(write.change, Change::Put(_)));
         let names: Vec<DocumentName> = puts.map(|(key, _)| key.name.clone()).collect();
         let roots = futures::stream::iter(names).map(|name| async move {
             let root = self.written_document(DocumentRef { container, name: &name }).await?;
@@ -173,7 +175,7 @@ impl ClusterReader {
         let mut roots: Vec<(DocumentName, Node)> = roots.into_iter().flatten().collect();
         roots.sort_by(|(one, _), (other, _)| one.cmp(other));
         let roots: Arc<[_]> = roots.into();
-        self.written.lock().insert(container.id, roots.clone());
+        self.written.lock().insert(range, roots.clone());
         Ok(roots)
     }
 }

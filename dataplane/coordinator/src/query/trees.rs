@@ -42,6 +42,7 @@ pub(crate) fn builder(container: &str, stored: &Stored, content: &EncodedDocumen
         is_json: content.is_json()?,
         created: time(stored.created),
         modified: time(stored.version),
+        version: Some(stored.version.0).filter(|version| *version != 0),
         bytes: stored.bytes,
         nodes: stored.nodes,
         metadata: metadata.map(|(key, value)| (Str::from(key.as_str()), Str::from(value.as_str()))).collect(),

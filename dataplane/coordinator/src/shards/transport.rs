@@ -224,6 +224,8 @@ pub struct FragmentRequest {
     pub container: ContainerId,
     /// For the URIs of documents.
     pub container_name: String,
+    /// If not empty, the fragment sees only the names with this prefix. Requires `Feature::Folders`.
+    pub folder: String,
     pub read: Read,
     /// The text of the fragment.
     pub query: String,

@@ -6,6 +6,7 @@ use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
 use crate::memory_pool::{MemoryPool, MemoryReservation};
 use crate::transactions::calls::Calls;
 use phoenixmldb_shard::Change;
+use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::posting::Posting;
 use phoenixmldb_types::{ContainerId, ContainerName, IndexKey, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,19 @@ pub(crate) struct Reads {
     pub(crate) documents: BTreeMap<DocumentKey, ContainerName>,
     /// Containers of which a query has read all documents.
     pub(crate) containers: BTreeSet<ContainerId>,
+    /// Folders of which a query has read all documents.
+    pub(crate) folders: BTreeSet<NameRange>,
+}
+
+impl Reads {
+    /// Notes that a folder was read, or the whole container if `folder` is empty.
+    pub(crate) fn add_collection(&mut self, container: ContainerId, folder: &str) {
+        if folder.is_empty() {
+            self.containers.insert(container);
+        } else {
+            self.folders.insert(NameRange { container, prefix: folder.to_owned() });
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -175,9 +175,12 @@ impl Coordinator {
                 }
             }
         }
-        if !reads.containers.is_empty() {
+        if !(reads.containers.is_empty() && reads.folders.is_empty()) {
             for shard in self.router().shards()? {
-                by_shard.entry(shard).or_default().containers.extend(&reads.containers);
+                let checked = by_shard.entry(shard).or_default();
+                checked.containers.extend(&reads.containers);
+                let folders = reads.folders.iter().filter(|folder| !reads.containers.contains(&folder.container));
+                checked.folders.extend(folders.cloned());
             }
         }
         Ok(by_shard)

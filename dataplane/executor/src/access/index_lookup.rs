@@ -4,7 +4,9 @@ use super::candidates::Candidates;
 use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
-use crate::limits::{POSTINGS_SKIPPED_MAX, SELECTED_DOCUMENTS_MIN};
+use crate::limits::{
+    FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, SELECTED_DOCUMENTS_MIN,
+};
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
@@ -12,12 +14,30 @@ use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 
 /// Narrows the candidates by each index condition that has at most `postings_max` postings.
+///
+/// Postings are ordered by value, so those of a folder are mixed with all others. The effort is therefore also bounded by
+/// the size of the folder, which is counted only if no condition is selective.
 pub(crate) fn narrow(
     run: &ShardRun<'_>,
     view: &View<'_>,
     postings_max: usize,
     candidates: &mut Candidates,
 ) -> Result<()> {
+    if !run.reader.has_folder() || run.fragment.index_conditions.is_empty() {
+        return narrow_within(run, view, postings_max, candidates);
+    }
+    narrow_within(run, view, postings_max.min(FOLDER_POSTINGS_MIN), candidates)?;
+    if candidates.names.is_some() {
+        return Ok(());
+    }
+    let affordable = (view.count()?.0 as usize).saturating_mul(POSTINGS_PER_FOLDER_DOCUMENT_MAX);
+    if affordable <= FOLDER_POSTINGS_MIN {
+        return Ok(());
+    }
+    narrow_within(run, view, postings_max.min(affordable), candidates)
+}
+
+fn narrow_within(run: &ShardRun<'_>, view: &View<'_>, postings_max: usize, candidates: &mut Candidates) -> Result<()> {
     let mut open: Vec<&IndexCondition> = run.fragment.index_conditions.iter().collect();
     if open.is_empty() {
         return Ok(());
@@ -37,7 +57,8 @@ pub(crate) fn narrow(
             let most = round_max.min(candidates.entries_max());
             let IndexCondition { index, postings } = condition;
             match documents(&*view.snapshot, &prefix, postings, most).map_err(failed)? {
-                Some(names) => {
+                Some(mut names) => {
+                    names.retain(|name| run.reader.sees(name));
                     candidates.intersect(names, format!("the index {}", index.definition.name()), Some(index.key))
                 }
                 None => open.push(condition),

@@ -55,6 +55,8 @@ pub struct ReadyReplica {
 pub struct ShardReader {
     pub(crate) replica: ReadyReplica,
     pub(crate) container: ContainerId,
+    /// The reader sees only the names with this prefix.
+    folder: String,
     pub(crate) caches: Arc<Caches>,
     /// Covers the largest document that has been read.
     memory: Option<MemoryReservation>,
@@ -83,7 +85,20 @@ impl ShardReader {
     #[must_use]
     pub fn new(replica: ReadyReplica, container: ContainerId, caches: Arc<Caches>) -> Self {
         let memory = replica.coordinator.as_ref().map(Coordinator::query_memory);
-        Self { replica, container, caches, memory }
+        Self { replica, container, folder: String::new(), caches, memory }
+    }
+
+    /// Restricts the reader to the names with a prefix.
+    pub(crate) fn in_folder(self, folder: &str) -> Self {
+        Self { folder: folder.to_owned(), ..self }
+    }
+
+    pub(crate) fn has_folder(&self) -> bool {
+        !self.folder.is_empty()
+    }
+
+    pub(crate) fn sees(&self, name: &DocumentName) -> bool {
+        name.as_str().starts_with(self.folder.as_str())
     }
 
     pub(crate) fn place(&self) -> (ShardId, ContainerId) {
@@ -97,9 +112,9 @@ impl ShardReader {
     }
 
     /// Whether the reader may use and fill the caches of containers. A read of the newest versions may not, because it
-    /// cannot tell which commits it has missed.
+    /// cannot tell which commits it has missed. Nor may the reader of a folder: the entries describe whole containers.
     pub(crate) fn may_cache(&self) -> bool {
-        self.caches.auto_index && self.replica.read_ts != Timestamp::MAX
+        self.caches.auto_index && self.replica.read_ts != Timestamp::MAX && !self.has_folder()
     }
 
     /// An entry for this container, which may be outdated; see [`View::changes_since`].
@@ -235,7 +250,11 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {
-        let ShardReader { replica, caches, .. } = self.reader;
+        let ShardReader { replica, container, folder, caches, .. } = self.reader;
+        if self.reader.has_folder() {
+            return mvcc::count_with_prefix(&*self.snapshot, replica.shard, *container, folder, replica.read_ts)
+                .map_err(failed);
+        }
         caches.counts.count(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts).map_err(failed)
     }
 
@@ -245,6 +264,9 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn version_at(&self, name: &DocumentName, at: Timestamp) -> Result<Option<Arc<DocumentVersion>>> {
+        if !self.reader.sees(name) {
+            return Ok(None);
+        }
         let (shard, container) = self.reader.place();
         let info = read::info(&*self.snapshot, shard, container, name, at).map_err(failed)?;
         Ok(info.map(|info| Arc::new(DocumentVersion { name: name.clone(), info })))
@@ -256,7 +278,8 @@ impl<'a> View<'a> {
         let after = after.map(DocumentName::as_str);
         let at = self.reader.replica.read_ts;
         let (page, has_more) =
-            mvcc::list(&*self.snapshot, shard, container, "", after, SCAN_PAGE_DOCUMENTS, at).map_err(failed)?;
+            mvcc::list(&*self.snapshot, shard, container, &self.reader.folder, after, SCAN_PAGE_DOCUMENTS, at)
+                .map_err(failed)?;
         Ok((page.into_iter().map(|(name, info)| Arc::new(DocumentVersion { name, info })).collect(), has_more))
     }
 

@@ -257,6 +257,7 @@ impl Replicas {
         reader: Reader,
     ) -> Vec<FragmentStart> {
         let FragmentRequest { container, read, .. } = *request;
+        let folder = request.folder.clone();
         let map = self.map();
         let known = map.iter().flat_map(|map| &map.containers).find(|known| known.id == container);
         let execution = self.executor.prepare(Invocation {
@@ -269,8 +270,9 @@ impl Replicas {
         let start = |&shard: &ShardId| {
             let replicas = self.clone();
             let execution = execution.clone();
+            let folder = folder.clone();
             let mut start = async move {
-                let ready = replicas.prepare_read(shard, read, LockScope::Names(container, "")).await?;
+                let ready = replicas.prepare_read(shard, read, LockScope::Names(container, &folder)).await?;
                 execution.add(replicas.ready_replica(shard, ready))
             }
             .boxed();

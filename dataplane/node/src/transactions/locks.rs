@@ -20,7 +20,7 @@ use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::recovery::{LockAction, Requester, action_on_lock};
-use phoenixmldb_shard::txn::{Lock, Promise, TxnCommand, lock};
+use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, lock};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_types::planted::{self, Bug};
@@ -102,16 +102,16 @@ impl Replicas {
         Ok(None)
     }
 
-    /// As [`Replicas::resolve_locks_for_writer`], for all documents of a container.
-    pub(super) async fn resolve_locks_in_container(
+    /// As [`Replicas::resolve_locks_for_writer`], for all documents of a container or folder.
+    pub(super) async fn resolve_locks_in_range(
         &self,
         shard: ShardId,
         group: &RaftGroup,
-        container: ContainerId,
+        range: &NameRange,
         own: TxnId,
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
-        for (_, name, lock) in self.locks_in(shard, LockScope::Names(container, ""))? {
+        for (container, name, lock) in self.locks_in(shard, LockScope::Names(range.container, &range.prefix))? {
             let found = (container, &name, &lock);
             if let Some(refusal) = self.resolve_lock(shard, group, found, Some(own), timestamps).await? {
                 return Ok(Some(refusal));

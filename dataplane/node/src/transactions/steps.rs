@@ -144,8 +144,8 @@ impl Replicas {
         if found.is_some() {
             return Ok(found);
         }
-        for container in &reads.containers {
-            let found = self.resolve_locks_in_container(shard, group, *container, txn, timestamps).await?;
+        for range in reads.ranges() {
+            let found = self.resolve_locks_in_range(shard, group, &range, txn, timestamps).await?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -175,8 +175,8 @@ impl Replicas {
         let view = self.kv().snapshot();
         guard.check()?;
         let check = || validation::refresh(&*view, shard, txn, reads, commit_ts);
-        // The check reads whole containers.
-        let refused = if reads.containers.is_empty() { check() } else { blocking(check) };
+        // The check reads whole containers and folders.
+        let refused = if reads.has_ranges() { blocking(check) } else { check() };
         refused.map_err(|error| failed(&error))
     }
 }

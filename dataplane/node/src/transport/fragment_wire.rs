@@ -72,6 +72,7 @@ pub(super) fn request_to_wire(
         shard: shard.0,
         container: request.container.0,
         container_name: request.container_name.clone(),
+        folder: request.folder.clone(),
         read_timestamp,
         stale,
         query: request.query.clone(),
@@ -99,6 +100,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
     Ok(FragmentRequest {
         container: ContainerId(request.container),
         container_name: request.container_name.clone(),
+        folder: request.folder.clone(),
         read: read_from_wire(request.read_timestamp, request.stale),
         query: request.query.clone(),
         aggregate: request.aggregate,

@@ -17,6 +17,14 @@ pub struct Intent {
     pub change: Change,
 }
 
+/// The documents of a container whose names start with a prefix, including those that do not exist yet.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct NameRange {
+    pub container: ContainerId,
+    /// Empty for the whole container.
+    pub prefix: String,
+}
+
 /// What a transaction has read on one shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReadSet {
@@ -24,6 +32,8 @@ pub struct ReadSet {
     pub documents: Vec<(ContainerId, DocumentName)>,
     /// Containers that were read as a whole.
     pub containers: Vec<ContainerId>,
+    /// Folders that were read as a whole. Earlier releases know only containers.
+    pub folders: Vec<NameRange>,
 }
 
 /// One step of a transaction on one shard.
@@ -121,18 +131,46 @@ fn write_intents(writer: Writer, intents: &[Intent]) -> Writer {
 impl ReadSet {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.documents.is_empty() && self.containers.is_empty()
+        self.documents.is_empty() && !self.has_ranges()
+    }
+
+    #[must_use]
+    pub fn has_ranges(&self) -> bool {
+        !(self.containers.is_empty() && self.folders.is_empty())
+    }
+
+    /// The containers and folders that were read as a whole.
+    #[must_use]
+    pub fn ranges(&self) -> Vec<NameRange> {
+        let whole = self.containers.iter().map(|&container| NameRange { container, prefix: String::new() });
+        whole.chain(self.folders.iter().cloned()).collect()
     }
 
     fn write(&self, writer: Writer) -> Writer {
         let writer = write_documents(writer, &self.documents).varint(self.containers.len() as u64);
-        self.containers.iter().fold(writer, |writer, container| writer.u64(container.0))
+        let writer = self.containers.iter().fold(writer, |writer, container| writer.u64(container.0));
+        if self.folders.is_empty() {
+            return writer;
+        }
+        let write = |writer: Writer, folder: &NameRange| writer.u64(folder.container.0).bytes(folder.prefix.as_bytes());
+        self.folders.iter().fold(writer.varint(self.folders.len() as u64), write)
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         let documents = read_list(reader, read_document)?;
         let containers = read_list(reader, |reader| Ok(ContainerId(reader.u64()?)))?;
-        Ok(Self { documents, containers })
+        Ok(Self { documents, containers, folders: Vec::new() })
+    }
+
+    /// Reads the folders that follow the containers, if the encoding has any.
+    fn read_folders_if(self, has_folders: bool, reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        if !has_folders {
+            return Ok(self);
+        }
+        let folders = read_list(reader, |reader| {
+            Ok(NameRange { container: ContainerId(reader.u64()?), prefix: reader.text()?.to_owned() })
+        })?;
+        Ok(Self { folders, ..self })
     }
 
     /// The form in which a request to a shard carries the read set.
@@ -145,7 +183,8 @@ impl ReadSet {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KvError> {
         let mut reader = Reader::new("read set", bytes);
         reader.version(ENCODING)?;
-        Self::read(&mut reader)
+        let reads = Self::read(&mut reader)?;
+        reads.read_folders_if(!reader.is_empty(), &mut reader)
     }
 }
 
@@ -188,7 +227,8 @@ impl TxnCommand {
                 SessionStamp::write_last(*stamp, write_intents(write_shards(writer, participants), intents))
             }
             Self::CommitOnePhase { txn, epoch, commit_ts, deadline, intents, reads, stamp } => {
-                let writer = write_txn(writer.u8(2), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
+                let kind = if reads.folders.is_empty() { 2 } else { 11 };
+                let writer = write_txn(writer.u8(kind), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
                 SessionStamp::write_last(*stamp, reads.write(write_intents(writer, intents)))
             }
             Self::Decide { txn, commit_ts } => write_txn(writer.u8(3), *txn).u64(commit_ts.0),
@@ -222,13 +262,13 @@ impl TxnCommand {
                 intents: read_list(reader, Intent::read)?,
                 stamp: SessionStamp::read_last(reader)?,
             },
-            2 => Self::CommitOnePhase {
+            kind @ (2 | 11) => Self::CommitOnePhase {
                 txn: read_txn(reader)?,
                 epoch: Epoch(reader.u64()?),
                 commit_ts: Timestamp(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
                 intents: read_list(reader, Intent::read)?,
-                reads: ReadSet::read(reader)?,
+                reads: ReadSet::read(reader)?.read_folders_if(kind == 11, reader)?,
                 stamp: SessionStamp::read_last(reader)?,
             },
             3 => Self::Decide { txn: read_txn(reader)?, commit_ts: Timestamp(reader.u64()?) },

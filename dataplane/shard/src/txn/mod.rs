@@ -53,7 +53,7 @@ pub mod status;
 pub mod unfinished;
 pub mod validation;
 
-pub use command::{Intent, ReadSet, TxnCommand};
+pub use command::{Intent, NameRange, ReadSet, TxnCommand};
 pub use coordinator::{Action, CommitProtocol, Event, Verdict};
 pub use lock::{Lock, Promise};
 pub use status::TxnStatus;

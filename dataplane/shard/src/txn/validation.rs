@@ -9,7 +9,7 @@ use crate::containers::is_dropped;
 use crate::meta::{configuration, timestamp};
 use crate::outcome::Refusal;
 use crate::safe_point;
-use crate::txn::command::{Intent, ReadSet};
+use crate::txn::command::{Intent, NameRange, ReadSet};
 use crate::txn::lock;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
@@ -162,7 +162,9 @@ pub fn refresh(
         return Ok(Some(Refusal::Expired));
     }
     // A deleted container has left no versions that could show a change.
-    let containers = reads.documents.iter().map(|(container, _)| container).chain(&reads.containers);
+    let ranges = reads.ranges();
+    let containers = reads.documents.iter().map(|(container, _)| container);
+    let containers = containers.chain(ranges.iter().map(|range| &range.container));
     for container in containers.collect::<BTreeSet<_>>() {
         if is_dropped(snapshot, shard, *container)? {
             return Ok(Some(Refusal::ContainerDropped(*container)));
@@ -185,8 +187,8 @@ pub fn refresh(
             return Ok(Some(conflict_with(*container, name.clone(), &record)));
         }
     }
-    for container in &reads.containers {
-        for (container, name, lock) in lock::in_container(snapshot, shard, *container, "")? {
+    for NameRange { container, prefix } in &ranges {
+        for (container, name, lock) in lock::in_container(snapshot, shard, *container, prefix)? {
             if lock.txn != txn {
                 return Ok(Some(Refusal::Locked { container, name, holder: lock.txn }));
             }
@@ -194,7 +196,7 @@ pub fn refresh(
         if is_unchanged {
             continue;
         }
-        for pair in snapshot.scan(Cf::Write, keyspace::container_range(shard, *container)) {
+        for pair in snapshot.scan(Cf::Write, keyspace::name_range(shard, *container, prefix, None)) {
             let (key, value) = pair?;
             let (container, name, version) = keyspace::parse_version(&key)?;
             if is_newer(version) {
@@ -217,7 +219,7 @@ mod tests {
         let (kv, shard, container) = (MemoryKv::default(), ShardId(0), ContainerId(1));
         let check = |start_ts| {
             let txn = TxnId { anchor: ShardId(1), start_ts: Timestamp(start_ts) };
-            let reads = ReadSet { documents: Vec::new(), containers: vec![container] };
+            let reads = ReadSet { containers: vec![container], ..ReadSet::default() };
             refresh(&*kv.snapshot(), shard, txn, &reads, Timestamp(50))
         };
         let mut batch = Batch::default();
@@ -228,5 +230,23 @@ mod tests {
         kv.write(batch).unwrap();
         assert_eq!(check(20), Ok(None));
         assert!(check(19).is_err());
+    }
+
+    #[test]
+    fn only_changes_within_a_folder_conflict_with_its_reader() {
+        let (kv, shard, container) = (MemoryKv::default(), ShardId(0), ContainerId(1));
+        let mut batch = Batch::default();
+        let document = keyspace::document(shard, container, &DocumentName::parse("2026/05/a.xml").unwrap());
+        let deletion = Record::Delete { commit_ts: Timestamp(20), writer: Timestamp(15) };
+        batch.put(Cf::Write, keyspace::version(&document, Timestamp(20)), deletion.encode());
+        batch.put(Cf::Meta, keyspace::meta(shard, MetaTag::LastCommit), Writer::new().u8(FORMAT).u64(20).finish());
+        kv.write(batch).unwrap();
+        for (prefix, conflicts) in [("2026/", true), ("2026/05/", true), ("2026/06/", false), ("202/", false)] {
+            let reads = ReadSet { folders: vec![NameRange { container, prefix: prefix.into() }], ..ReadSet::default() };
+            assert_eq!(ReadSet::from_bytes(&reads.to_bytes()).unwrap(), reads);
+            let txn = TxnId { anchor: shard, start_ts: Timestamp(10) };
+            let refusal = refresh(&*kv.snapshot(), shard, txn, &reads, Timestamp(50)).unwrap();
+            assert_eq!(refusal.is_some(), conflicts, "{prefix}");
+        }
     }
 }

@@ -257,6 +257,7 @@ impl World {
         ReadSet {
             documents: documents.map(|(_, document)| (CONTAINER, name(document))).collect(),
             containers: state.scanned.keys().filter(|at| **at == shard).map(|_| CONTAINER).collect(),
+            folders: Vec::new(),
         }
     }
 

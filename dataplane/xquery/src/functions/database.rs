@@ -1,7 +1,7 @@
 //! `dbxml:metadata`: metadata that the database has for a document, as in Berkeley DB XML. `dbxml:http`: error codes
-//! that stand for HTTP statuses.
+//! that stand for HTTP statuses. `dbxml:containers`: the names of the containers.
 
-use super::args::{Args, node_or_context};
+use super::args::{Args, node_or_context, strings};
 use super::signature::{Depends, FunctionEntry, fun, function};
 use crate::context::{DATABASE_NAMESPACE, SLEEPYCAT_NAMESPACE};
 use crate::eval::CallContext;
@@ -15,6 +15,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     function(SLEEPYCAT_NAMESPACE, "metadata", &["item()"], "item()?", value_or_all).depends(Depends::Focus),
     fun("doc-metadata", VALUE, "xs:anyAtomicType?", value),
     function(DATABASE_NAMESPACE, "http", &["xs:integer"], "xs:QName", http),
+    function(DATABASE_NAMESPACE, "containers", &[], "xs:string*", containers).depends(Depends::Documents),
 ];
 
 const VALUE: &[&str] = &["node()?", "xs:string"];
@@ -38,6 +39,10 @@ fn value_or_all(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
     }
     let (node, key) = (node_or_context(ctx, &args, 1)?, args.text_or_empty(0)?);
     Ok(node.and_then(|node| node.tree.facts()?.get(&key)).into())
+}
+
+fn containers(ctx: &mut CallContext<'_>, _: Vec<Sequence>) -> Result<Sequence> {
+    Ok(strings(ctx.dynamic().resolver.containers()?))
 }
 
 /// The error code with which a stored endpoint responds with a status, such as `dbxml:HTTP404`.
