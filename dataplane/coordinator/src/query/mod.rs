@@ -15,7 +15,7 @@
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
-//! | `updates` | turns the updates of a query into writes |
+//! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `interface` | compiles a module without running it |
@@ -23,9 +23,11 @@
 //! | `request`, `batch` | what clients ask, and what they get |
 //! | `running` | operators list and end the queries of all nodes |
 
+mod addresses;
 pub(crate) mod batch;
 pub(crate) mod compiled;
 mod document_parts;
+mod document_updates;
 pub(crate) mod evaluate;
 mod explain;
 mod explain_indexes;

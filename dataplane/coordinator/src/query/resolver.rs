@@ -10,7 +10,7 @@ use crate::query::shards::ClusterShards;
 use crate::query::uris::document_uri;
 use crate::shards::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use parking_lot::Mutex;
-use phoenixmldb_access::Permissions;
+use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_types::ContainerName;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json::JsonWriter;
@@ -202,7 +202,7 @@ impl Resolver for ClusterResolver {
     }
 
     fn accepts_put(&self, uri: &str) -> Result<()> {
-        self.reader().put_target(uri).map(drop)
+        self.reader().address(uri, Permission::Put).map(drop)
     }
 }
 

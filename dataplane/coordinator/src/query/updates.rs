@@ -1,55 +1,275 @@
 //! Turns the pending updates of a query into writes of its transaction.
+//!
+//! ```text
+//!  conditions ─► updates of nodes and metadata ─► deletions ─► puts and copies, which read what the second step leaves
+//! ```
 
 use crate::change::{DocumentKey, Write};
 use crate::documents::index_values::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;
-use crate::query::held_documents::Origin;
-use crate::query::reader::ClusterReader;
-use phoenixmldb_access::{Permission, Permissions};
+use crate::query::addresses::Address;
+use crate::query::document_updates::{DocumentUpdates, MetadataChange, Source};
+use crate::query::held_documents::{Charge, Origin};
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::trees::unreadable;
+use crate::shards::transport::ContentWanted;
+use crate::transactions::work::check_version;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;
-use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{ContainerName, Metadata, Timestamp};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
-use phoenixmldb_xdm::update::{PendingUpdates, Update};
+use phoenixmldb_xdm::update::{PendingUpdates, Stored, Update};
 use phoenixmldb_xdm::{Item, Node, NodeKind, ParseOptions, Sequence, Tree, id_declarations};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A document whose nodes the query has updated.
+struct Edited<'a> {
+    content: EncodedDocument,
+    /// The blocks of its stored version, if they are worth reusing.
+    before: Option<&'a EncodedDocument>,
+}
+
+/// Collects the changes of one query.
+struct ChangeSet<'a> {
+    reader: &'a ClusterReader,
+    updates: &'a DocumentUpdates<'a>,
+    edited: BTreeMap<Address, Edited<'a>>,
+    deleted: BTreeSet<Address>,
+    changes: BTreeMap<Address, Change>,
+    /// The size of `changes`, so that a query fails before it has fetched more than its transaction can hold.
+    bytes: u64,
+    charge: Charge,
+}
+
+impl ChangeSet<'_> {
+    fn fetched<T>(&self, result: Fetched<T>) -> Result<T> {
+        result.map_err(|error| self.reader.query_error(error))
+    }
+
+    fn check_conditions(&self) -> Fetched<()> {
+        let reader = self.reader;
+        for (address, expected) in &self.updates.required_versions {
+            let actual = reader.existing(address, ContentWanted::Nothing)?.map(|(info, _)| info.stored.version.0);
+            let container = reader.coordinator.router().container(&address.container)?;
+            check_version(DocumentRef { container: &container, name: &address.key.name }, *expected, actual)?;
+        }
+        Ok(())
+    }
+
+    fn add_deletions(&mut self) -> Fetched<()> {
+        for (address, if_exists) in &self.updates.deleted {
+            if self.reader.visible(address, ContentWanted::Nothing)?.is_some() {
+                self.deleted.insert(address.clone());
+            } else if !*if_exists {
+                return Err(address.not_found());
+            }
+        }
+        self.changes.extend(self.deleted.iter().map(|address| (address.clone(), Change::Delete)));
+        Ok(())
+    }
+
+    fn add(&mut self, address: &Address, change: Change) -> Result<()> {
+        if let Change::Put(content) = &change {
+            let bytes = content.encoded_bytes() as u64;
+            let max = self.reader.coordinator.transaction_bytes_max();
+            self.bytes += bytes;
+            if self.bytes > max {
+                return self.fetched(Err(CoordinatorError::TransactionTooLarge { bytes: self.bytes, max }));
+            }
+            self.fetched(self.reader.held.charge(&self.charge, bytes, &|| address.to_string()))?;
+        }
+        self.changes.insert(address.clone(), change);
+        Ok(())
+    }
+
+    /// Adds the documents that are put or copied. A change of metadata at such a name applies to the new document.
+    fn add_stored(&mut self) -> Result<()> {
+        let updates = self.updates;
+        for (address, source) in &updates.stored {
+            let mut content = match source {
+                Source::Node(stored) => self.of_node(address, stored)?,
+                Source::Json(text) => EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default())
+                    .map_err(|error| fail("FODC0006", format!("cannot store {address} as JSON: {}", error.message)))?,
+                Source::Binary { bytes, media_type } => self.of_bytes(address, bytes, *media_type)?,
+                Source::Document { address: source, overwrite } => {
+                    if !*overwrite {
+                        self.fetched(self.check_vacant(address))?;
+                    }
+                    let content = self.fetched(self.copy_of(source))?;
+                    let metadata = self.carried_metadata(source, content.metadata.clone().unwrap_or_default())?;
+                    EncodedDocument { metadata: Some(metadata), ..content }
+                }
+            };
+            // Without metadata of its own, the document would keep that of the one that was deleted or moved away.
+            if updates.deleted.contains_key(address) {
+                content.metadata.get_or_insert_with(Metadata::default);
+            }
+            if let Some(change) = updates.metadata.get(address) {
+                let before = match content.metadata.take() {
+                    None if change.replacement.is_none() => self.metadata_at(address)?,
+                    given => given.unwrap_or_default(),
+                };
+                content.metadata = Some(change.apply(self.reader, before)?);
+            }
+            let change = self.reader.put(&address.container, &address.key, content, None)?;
+            self.add(address, change)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the documents that stay where they are, with new content or new metadata.
+    fn add_updated(&mut self) -> Result<()> {
+        let updates = self.updates;
+        for (address, Edited { mut content, before }) in std::mem::take(&mut self.edited) {
+            if self.changes.contains_key(&address) {
+                continue;
+            }
+            if let Some(change) = updates.metadata.get(&address) {
+                content.metadata = Some(change.apply(self.reader, self.metadata_at(&address)?)?);
+            }
+            let change = self.reader.put(&address.container, &address.key, content, before)?;
+            self.add(&address, change)?;
+        }
+        for (address, change) in &updates.metadata {
+            if !self.changes.contains_key(address) {
+                let content = self.with_changed_metadata(address, change)?;
+                self.add(address, Change::Put(content))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_vacant(&self, address: &Address) -> Fetched<()> {
+        if self.deleted.contains(address) || self.reader.existing(address, ContentWanted::Nothing)?.is_none() {
+            return Ok(());
+        }
+        let container = address.container.to_string();
+        Err(CoordinatorError::DocumentExists { container, document: address.key.name.to_string() })
+    }
+
+    /// The metadata at a name before the query; empty if there is no document.
+    fn metadata_at(&self, address: &Address) -> Result<Metadata> {
+        let found = self.fetched(self.reader.existing(address, ContentWanted::Beginning))?;
+        Ok(found.and_then(|(_, content)| content?.metadata).unwrap_or_default())
+    }
+
+    /// The metadata that a copy takes along: that of its source, with the query's changes to it.
+    fn carried_metadata(&self, source: &Address, before: Metadata) -> Result<Metadata> {
+        match self.updates.metadata.get(source).filter(|_| !self.updates.stored.contains_key(source)) {
+            Some(change) => change.apply(self.reader, before),
+            None => Ok(before),
+        }
+    }
+
+    /// All blocks of a document after the updates of its nodes, with its metadata before the query. The copy has other
+    /// keys, and perhaps another shard, so it can share no blocks.
+    fn copy_of(&self, source: &Address) -> Fetched<EncodedDocument> {
+        let reader = self.reader;
+        if let Some(edited) = self.edited.get(source) {
+            let (_, stored) = reader.required(source, ContentWanted::Beginning)?;
+            return Ok(EncodedDocument { metadata: stored.metadata, ..edited.content.clone() });
+        }
+        let (info, content) = reader.required(source, ContentWanted::Whole)?;
+        if !content.is_whole() && info.stored.bytes > DOCUMENT_BYTES_MAX as u64 {
+            let bytes = usize::try_from(info.stored.bytes).unwrap_or(usize::MAX);
+            return Err(CoordinatorError::TooLarge { what: "the document to copy", bytes, max: DOCUMENT_BYTES_MAX });
+        }
+        let content = reader.runtime.block_on(reader.coordinator.whole(&info, content, reader.scope.deadline))?;
+        Ok(EncodedDocument { references: None, placement: None, ..content })
+    }
+
+    fn of_node(&self, address: &Address, stored: &Stored) -> Result<EncodedDocument> {
+        let is_json = self.fetched(self.is_json(address, &stored.node))?;
+        let content = encode_node(&stored.node, None, &stored.uri, is_json)?;
+        let original = &stored.original;
+        let source = Address::of(&original.tree).filter(|_| original.kind() == NodeKind::Document);
+        let Some((source, facts)) = source.zip(original.tree.facts()) else { return Ok(content) };
+        let values = facts.metadata.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+        let metadata = self.carried_metadata(&source, self.fetched(Metadata::stored(values).map_err(unreadable))?)?;
+        // Like any put without metadata, that of a document that has none keeps the metadata at the destination.
+        Ok(EncodedDocument { metadata: Some(metadata).filter(|metadata| !metadata.values().is_empty()), ..content })
+    }
+
+    /// Whether a node is stored as JSON: a JSON document is, and so is a `map` or `array` element that is given a name
+    /// with the extension `.json` or that replaces a JSON document.
+    fn is_json(&self, address: &Address, node: &Node) -> Fetched<bool> {
+        if node.kind() == NodeKind::Document && node.tree.is_json() {
+            return Ok(true);
+        }
+        let mut rows = (0..node.tree.len()).map(|pre| Node { tree: node.tree.clone(), pre });
+        let root = rows.find(|row| row.kind() == NodeKind::Element);
+        let name = root.as_ref().and_then(Node::name);
+        if !name.is_some_and(|name| name.uri.is_empty() && matches!(&*name.local, "map" | "array")) {
+            return Ok(false);
+        }
+        if address.key.name.as_str().rsplit_once('.').is_some_and(|(_, end)| end.eq_ignore_ascii_case("json")) {
+            return Ok(true);
+        }
+        let replaced = self.reader.existing(address, ContentWanted::Beginning)?.and_then(|(_, content)| content);
+        replaced.map_or(Ok(false), |content| content.is_json().map_err(unreadable))
+    }
+
+    fn of_bytes(&self, address: &Address, bytes: &[u8], media_type: Option<&str>) -> Result<EncodedDocument> {
+        BINARY
+    }
+
+    /// The write that changes only the metadata of a document. It refers to the blocks that the shard has.
+    fn with_changed_metadata(&self, address: &Address, change: &MetadataChange<'_>) -> Result<EncodedDocument> {
+        let ClusterReader { coordinator, runtime, scope, .. } = self.reader;
+        let (info, mut content) = self.fetched(self.reader.required(address, ContentWanted::Whole))?;
+        content.metadata = Some(change.apply(self.reader, content.metadata.take().unwrap_or_default())?);
+        let container = self.fetched(coordinator.router().container(&address.container))?;
+        let indexed = coordinator.with_fetched_postings(&container, &info, content, scope.deadline);
+        let content = self.fetched(runtime.block_on(indexed))?;
+        let is_stored = info.stored.version != Timestamp::ZERO && content.is_whole();
+        if is_stored && self.fetched(runtime.block_on(coordinator.may_refer_to_blocks(&content)))? {
+            return Ok(content.referring_to(info.stored.version).without_referred_blocks());
+        }
+        Ok(content)
+    }
+}
 
 impl ClusterReader {
     /// The writes that carry out the updates of a query. Updates of trees that the query has constructed change no
     /// document. Errors: those of applying the updates; FODC0006 if a tree is no longer a document, which is this
-    /// engine's use of that code.
+    /// engine's use of that code; those of [`DocumentUpdates::new`]; a condition does not hold.
     pub(crate) fn changes(&self, updates: &PendingUpdates, inherit: bool) -> Result<Vec<(DocumentKey, Write)>> {
         if updates.is_empty() {
             return Ok(Vec::new());
         }
         let applied = updates.apply(inherit)?;
-        let mut changes = Vec::new();
+        let documents = DocumentUpdates::new(self, updates, &applied.stored)?;
+        let mut edited = BTreeMap::new();
         for (before, after) in &applied.trees {
-            let Some(Origin { key, container, content, .. }) = Origin::of(before) else { continue };
+            let Some((address, origin)) = Address::of(before).zip(Origin::of(before)) else { continue };
             let is_json = before.facts().is_some_and(|facts| facts.is_json);
-            let name = format!("{container}/{}", key.name);
-            let document = encode_node(&Node::root_of(after), Some(before), &name, is_json)?;
-            let change = self.put(container, key, document, content.as_ref())?;
-            changes.push((key.clone(), Write { container: container.clone(), change }));
+            let content = encode_node(&Node::root_of(after), Some(before), &address.to_string(), is_json)?;
+            edited.insert(address, Edited { content, before: origin.content.as_ref() });
         }
         let deleted = updates.primitives().iter().filter(|primitive| matches!(primitive.update, Update::Delete));
-        for root in deleted.map(|primitive| &primitive.target).filter(|node| node.kind() == NodeKind::Document) {
-            let Some(Origin { key, container, .. }) = Origin::of(&root.tree) else { continue };
-            changes.retain(|(changed, _)| changed != key);
-            changes.push((key.clone(), Write { container: container.clone(), change: Change::Delete }));
-        }
-        for stored in &applied.stored {
-            let (key, container) = self.put_target(&stored.uri)?;
-            // A part of a JSON document is XML.
-            let is_json = stored.node.kind() == NodeKind::Document && stored.node.tree.is_json();
-            let change = self.put(&container, &key, encode_node(&stored.node, None, &stored.uri, is_json)?, None)?;
-            changes.retain(|(changed, _)| *changed != key);
-            changes.push((key, Write { container, change }));
-        }
+        let roots = deleted.map(|primitive| &primitive.target).filter(|node| node.kind() == NodeKind::Document);
+        let mut set = ChangeSet {
+            reader: self,
+            updates: &documents,
+            edited,
+            deleted: roots.filter_map(|root| Address::of(&root.tree)).collect(),
+            changes: BTreeMap::new(),
+            bytes: 0,
+            charge: self.held.new_charge(),
+        };
+        set.check_conditions().map_err(|error| self.query_error(error))?;
+        set.add_deletions().map_err(|error| self.query_error(error))?;
+        set.add_stored()?;
+        set.add_updated()?;
+        let changes = set.changes.into_iter();
+        let changes: Vec<_> =
+            changes.map(|(Address { key, container }, change)| (key, Write { container, change })).collect();
         let allowed = self.coordinator.check_changes(changes.iter().map(|(key, write)| (key, write)));
         allowed.map_err(|error| self.query_error(error))?;
         Ok(changes)
@@ -79,25 +299,6 @@ impl ClusterReader {
             }
         });
         placed.map(Change::Put).map_err(|error| self.query_error(error))
-    }
-
-    /// The document that `fn:put` stores under a URI.
-    pub(crate) fn put_target(&self, uri: &str) -> Result<(DocumentKey, ContainerName)> {
-        let invalid =
-            |error: &dyn std::fmt::Display| fail("FOUP0002", format!("cannot store a document at {uri}: {error}"));
-        let place = self.runtime.block_on(self.place(uri)).map_err(|error| invalid(&error))?;
-        let (container, name) = place.ok_or_else(|| invalid(&"the URI is not of the form container/name"))?;
-        let container = ContainerName::parse(&container).map_err(|error| invalid(&error))?;
-        let found = self.runtime.block_on(async {
-            let coordinator = self.coordinator.needing(Permissions::of(&[Permission::Put]));
-            let known = coordinator.find_container_in(self.scope.transaction.as_deref(), &container).await?;
-            let name = self.coordinator.meant_name(&known, &name, self.scope.deadline).await?;
-            Ok::<_, CoordinatorError>(DocumentKey { container: known.id, name })
-        });
-        match found {
-            Err(error @ CoordinatorError::Denied(_)) => Err(self.query_error(error)),
-            found => Ok((found.map_err(|error| invalid(&error))?, container)),
-        }
     }
 }
 

@@ -46,7 +46,11 @@ impl MetadataRequest<'_> {
 }
 
 /// Checks a version precondition. `actual` is the version that the transaction sees; `None` if it sees no document.
-fn check_version(document: DocumentRef<'_>, expected: u64, actual: Option<u64>) -> Result<(), CoordinatorError> {
+pub(crate) fn check_version(
+    document: DocumentRef<'_>,
+    expected: u64,
+    actual: Option<u64>,
+) -> Result<(), CoordinatorError> {
     // Version 0 asks for no document. A document that the transaction has written itself exists, and has version 0.
     if actual == Some(expected).filter(|version| *version != 0) {
         return Ok(());

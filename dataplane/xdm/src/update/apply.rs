@@ -27,6 +27,8 @@ pub struct Applied {
 pub struct Stored {
     /// A document or an element that is the root of its tree.
     pub node: Node,
+    /// The node that was passed to `fn:put`.
+    pub original: Node,
     /// The absolute URI to store the node at.
     pub uri: Str,
 }
@@ -65,7 +67,7 @@ pub(super) fn apply(list: &PendingUpdates, inherit: bool) -> Result<Applied> {
                 0 => applied.tree(&target.tree),
                 row => build(&trees[numbers[&target.tree.serial()]], row, inherit)?,
             };
-            applied.stored.push(Stored { node: Node::root_of(&tree), uri: uri.clone() });
+            applied.stored.push(Stored { node: Node::root_of(&tree), original: target.clone(), uri: uri.clone() });
         }
     }
     Ok(applied)

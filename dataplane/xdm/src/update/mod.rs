@@ -13,11 +13,13 @@
 mod apply;
 mod build;
 mod changes;
+mod documents;
 mod json_type;
 #[cfg(test)]
 mod model_test;
 
 pub use apply::{Applied, Stored};
+pub use documents::{DocumentAction, DocumentUpdate};
 
 use crate::Str;
 use crate::error::{Result, fail};
@@ -112,6 +114,8 @@ pub struct Primitive {
 #[derive(Clone, Debug, Default)]
 pub struct PendingUpdates {
     primitives: Vec<Primitive>,
+    /// Each with its position among all entries, so that one length marks a point in both lists.
+    documents: Vec<(usize, DocumentUpdate)>,
 }
 
 /// A node as a key of hash tables: the serial number of its tree, and its row.
@@ -128,16 +132,16 @@ impl PendingUpdates {
         Self::default()
     }
 
-    /// Number of primitives.
+    /// Number of entries: primitives and document updates.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.primitives.len()
+        self.primitives.len() + self.documents.len()
     }
 
-    /// Whether the list has no primitives.
+    /// Whether the list has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.primitives.is_empty()
+        self.primitives.is_empty() && self.documents.is_empty()
     }
 
     /// The primitives in the order in which they were added.
@@ -151,17 +155,37 @@ impl PendingUpdates {
         self.primitives.push(Primitive { target, update });
     }
 
+    /// The document updates in the order in which they were added. [`Self::apply`] leaves them to the caller.
+    pub fn documents(&self) -> impl Iterator<Item = &DocumentUpdate> {
+        self.documents.iter().map(|(_, update)| update)
+    }
+
+    /// Adds a document update at the end.
+    pub fn push_document(&mut self, uri: Str, action: DocumentAction) {
+        let position = self.len();
+        self.documents.push((position, DocumentUpdate { uri, action }));
+    }
+
+    /// The number of document updates among the first `len` entries.
+    fn documents_before(&self, len: usize) -> usize {
+        self.documents.partition_point(|(position, _)| *position < len)
+    }
+
     /// `upd:mergeUpdates` (8.2.2): adds the primitives of another list.
     pub fn merge(&mut self, other: Self) {
+        let offset = self.len();
+        self.documents.extend(other.documents.into_iter().map(|(position, update)| (offset + position, update)));
         self.primitives.extend(other.primitives);
     }
 
-    /// Removes all primitives but the first `len`.
+    /// Removes all entries but the first `len`.
     pub fn truncate(&mut self, len: usize) {
-        self.primitives.truncate(len);
+        let documents = self.documents_before(len);
+        self.documents.truncate(documents);
+        self.primitives.truncate(len - documents);
     }
 
-    /// `upd:compatibilityCheck` (8.2.1) of the primitives from index `from` on.
+    /// `upd:compatibilityCheck` (8.2.1) of the primitives from entry `from` on.
     ///
     /// Errors: XUDY0015, XUDY0016, XUDY0017 for a second `rename`, `replace node` or `replace value` of one node;
     /// XUDY0031 for a second `put` at one URI; XUDY0024 when two primitives bind a prefix of one element to different
@@ -172,7 +196,7 @@ impl PendingUpdates {
         let mut valued: HashSet<Key> = HashSet::new();
         let mut stored: HashSet<&Str> = HashSet::new();
         let mut bindings: HashMap<(Key, &Str), &Str> = HashMap::new();
-        for Primitive { target, update } in &self.primitives[from..] {
+        for Primitive { target, update } in &self.primitives[from - self.documents_before(from)..] {
             let twice = |code, what: &str| Err(fail(code, format!("{} is {what} more than once", describe(target))));
             match update {
                 Update::Rename(name) => {

@@ -223,6 +223,9 @@ impl Evaluator {
         let evaluated = self.eval(modify, env);
         let pending = std::mem::replace(&mut self.pending, outer);
         evaluated?;
+        if pending.documents().next().is_some() {
+            return Err(fail("XUDY0037", "stored documents cannot be changed in a modify clause"));
+        }
         for primitive in pending.primitives() {
             if matches!(primitive.update, Update::Put(_)) {
                 return Err(fail("XUDY0037", "fn:put is not allowed in a modify clause"));

@@ -52,7 +52,7 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 }
 
 /// Makes a URI absolute. Error: `code` when it is neither URI nor name, or relative without a base.
-fn absolute(ctx: &CallContext<'_>, text: &str, code: &'static str) -> Result<String> {
+pub(super) fn absolute(ctx: &CallContext<'_>, text: &str, code: &'static str) -> Result<String> {
     if !uri::is_reference(text) {
         let named = ctx.dynamic().resolver.uri_of_name(text);
         return named.ok_or_else(|| fail(code, format!("{} is not a valid URI", quoted(text))));

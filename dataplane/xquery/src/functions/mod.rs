@@ -11,6 +11,7 @@ pub(crate) mod collation;
 mod database;
 mod dates;
 pub mod deep_equal;
+mod document_updates;
 pub(crate) mod documents;
 mod errors;
 mod focus;

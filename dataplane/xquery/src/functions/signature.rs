@@ -142,6 +142,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::boolean::TABLE,
     super::database::TABLE,
     super::dates::TABLE,
+    super::document_updates::TABLE,
     super::documents::TABLE,
     super::errors::TABLE,
     super::focus::TABLE,

@@ -1,0 +1,118 @@
+//! The documents that updates name by URI, and their state before the query. These methods block the query's thread.
+
+use crate::change::DocumentKey;
+use crate::documents::request::{DocumentInfo, DocumentRef};
+use crate::error::CoordinatorError;
+use crate::query::held_documents::Origin;
+use crate::query::reader::{ClusterReader, Fetched, ReadScope};
+use crate::shards::transport::ContentWanted;
+use phoenixmldb_access::{Permission, Permissions};
+use phoenixmldb_shard::Change;
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::ContainerName;
+use phoenixmldb_xdm::Tree;
+use phoenixmldb_xdm::error::{Result, fail};
+use std::fmt;
+
+/// Identifies a document however its URI is spelled.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Address {
+    pub(super) key: DocumentKey,
+    pub(super) container: ContainerName,
+}
+
+impl Address {
+    /// `None` for a tree that the query has constructed.
+    pub(super) fn of(tree: &Tree) -> Option<Self> {
+        Origin::of(tree).map(|origin| Self { key: origin.key.clone(), container: origin.container.clone() })
+    }
+
+    pub(super) fn not_found(&self) -> CoordinatorError {
+        CoordinatorError::DocumentNotFound {
+            container: self.container.to_string(),
+            document: self.key.name.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.container, self.key.name)
+    }
+}
+
+/// A document that exists. Its content may refer to blocks, and is missing if none was asked for.
+pub(super) type Existing = (DocumentInfo, Option<EncodedDocument>);
+
+impl ClusterReader {
+    /// The document at a URI, for a caller who needs a permission on its container. Error: FOUP0002.
+    pub(super) fn address(&self, uri: &str, needed: Permission) -> Result<Address> {
+        let attempt = match needed {
+            Permission::Put => "store a document at",
+            Permission::Delete => "delete",
+            _ => "read",
+        };
+        self.resolve(uri, Permissions::of(&[needed]), attempt)
+    }
+
+    /// As [`Self::address`], in any container that the caller sees.
+    pub(super) fn visible_address(&self, uri: &str) -> Result<Address> {
+        self.resolve(uri, Permissions::of(&[]), "check the version of")
+    }
+
+    fn resolve(&self, uri: &str, needed: Permissions, attempt: &str) -> Result<Address> {
+        let invalid = |error: &dyn fmt::Display| fail("FOUP0002", format!("cannot {attempt} {uri}: {error}"));
+        let place = self.runtime.block_on(self.place(uri)).map_err(|error| invalid(&error))?;
+        let (container, name) = place.ok_or_else(|| invalid(&"the URI is not of the form container/name"))?;
+        let container = ContainerName::parse(&container).map_err(|error| invalid(&error))?;
+        let found = self.runtime.block_on(async {
+            let coordinator = self.coordinator.needing(needed);
+            let known = coordinator.find_container_in(self.scope.transaction.as_deref(), &container).await?;
+            let name = self.coordinator.meant_name(&known, &name, self.scope.deadline).await?;
+            Ok::<_, CoordinatorError>(DocumentKey { container: known.id, name })
+        });
+        match found {
+            Err(error @ CoordinatorError::Denied(_)) => Err(self.query_error(error)),
+            found => Ok(Address { key: found.map_err(|error| invalid(&error))?, container }),
+        }
+    }
+
+    /// A document as the query's transaction sees it, on whichever shard it is.
+    pub(super) fn existing(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
+        let ReadScope { read, deadline, .. } = self.scope;
+        let container = self.coordinator.router().container(&address.container)?;
+        let document = DocumentRef { container: &container, name: &address.key.name };
+        match self.scope.writes.get(&address.key).map(|write| &write.change) {
+            Some(Change::Delete) => Ok(None),
+            Some(Change::Put(written)) => {
+                let mut content = (wanted != ContentWanted::Nothing).then(|| written.clone());
+                if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {
+                    content.metadata =
+                        self.runtime.block_on(self.coordinator.stored_metadata(document, read, deadline))?;
+                }
+                Ok(Some((self.coordinator.uncommitted_info(document, written)?, content)))
+            }
+            None => {
+                self.reads.lock().documents.insert(address.key.clone(), address.container.clone());
+                Ok(self.runtime.block_on(self.coordinator.read_document(document, read, wanted, deadline))?.document)
+            }
+        }
+    }
+
+    /// As [`Self::existing`], but like `fn:doc` it finds nothing outside the shard to which the query is restricted.
+    pub(super) fn visible(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
+        let only = self.restricted_shard(&self.coordinator.router().container(&address.container)?)?;
+        Ok(self.existing(address, wanted)?.filter(|(info, _)| only.is_none_or(|only| only == info.shard)))
+    }
+
+    /// A visible document with its content. Error: [`CoordinatorError::DocumentNotFound`].
+    pub(super) fn required(
+        &self,
+        address: &Address,
+        wanted: ContentWanted,
+    ) -> Fetched<(DocumentInfo, EncodedDocument)> {
+        self.visible(address, wanted)?
+            .and_then(|(info, content)| Some((info, content?)))
+            .ok_or_else(|| address.not_found())
+    }
+}
