@@ -32,6 +32,8 @@ pub enum Feature {
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
     AnchorLastCommits,
+    /// Documents that are stored byte for byte with a media type.
+    BinaryDocuments,
     /// Query fragments and read sets that are restricted to a folder.
     Folders,
     /// The metadata key `dbxml:version` in query fragments.
@@ -48,6 +50,7 @@ impl Feature {
             Self::Folders | Self::VersionMetadata => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
+            Self::BinaryDocuments => 11,
         }
     }
 
@@ -66,6 +69,7 @@ impl Feature {
             Self::AutoSerialization => "the serialization method auto",
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
+            Self::BinaryDocuments => "a binary document",
         }
     }
 }

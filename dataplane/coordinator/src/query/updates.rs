@@ -20,7 +20,7 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Metadata, Timestamp};
+use phoenixmldb_types::{ContainerName, Feature, MediaType, Metadata, Timestamp};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
@@ -216,7 +216,10 @@ impl ChangeSet<'_> {
     }
 
     fn of_bytes(&self, address: &Address, bytes: &[u8], media_type: Option<&str>) -> Result<EncodedDocument> {
-        BINARY
+        let media_type = MediaType::parse(media_type.unwrap_or(MediaType::UNKNOWN))
+            .map_err(|error| fail("FORG0001", format!("cannot store {address}: {error}")))?;
+        self.fetched(self.reader.runtime.block_on(self.reader.coordinator.require(Feature::BinaryDocuments)))?;
+        Ok(EncodedDocument::from_binary(bytes, media_type))
     }
 
     /// The write that changes only the metadata of a document. It refers to the blocks that the shard has.

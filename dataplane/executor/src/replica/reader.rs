@@ -1,4 +1,5 @@
-//! Reads the documents of a container in one replica at a timestamp, through the caches.
+//! Reads the documents of a container in one replica at a timestamp, through the caches. Binary documents are not part
+//! of a collection, so they are left out here, and no access path or cache ever sees one.
 
 use super::repair::StoredVersion;
 use super::state::{InstallGuard, check_view};
@@ -37,6 +38,7 @@ pub fn stored(name: DocumentName, info: &VersionInfo) -> Stored {
         nodes: info.nodes,
         content_hash: info.content_hash,
         placed_by: info.placed_by,
+        media_type: info.media_type.clone(),
     }
 }
 
@@ -145,6 +147,15 @@ impl ShardReader {
         self.view()?.count()
     }
 
+    /// As [`Self::count`], including binary documents.
+    pub fn count_all(&self) -> Result<DocumentsAndBytes> {
+        let view = self.view()?;
+        self.caches
+            .counts
+            .count(&*view.snapshot, &self.replica.guard, self.place(), self.replica.read_ts)
+            .map_err(failed)
+    }
+
     /// Calls `visit` in name order until it returns false: for every document, or for those of the sorted `names` that
     /// exist. Returns whether all were visited.
     pub(crate) fn for_each(
@@ -180,9 +191,10 @@ impl ShardReader {
                     (&loaded[..], has_more)
                 }
                 (None, None) => {
-                    let has_more;
-                    (loaded, has_more) = view.list(after.as_ref())?;
-                    after = loaded.last().map(|last| last.name.clone());
+                    let (mut listed, has_more) = view.list(after.as_ref())?;
+                    after = listed.last().map(|last| last.name.clone());
+                    listed.retain(|version| version.info.media_type.is_none());
+                    loaded = listed;
                     (&loaded[..], has_more)
                 }
             };
@@ -251,11 +263,12 @@ impl<'a> View<'a> {
 
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {
         let ShardReader { replica, container, folder, caches, .. } = self.reader;
-        if self.reader.has_folder() {
-            return mvcc::count_with_prefix(&*self.snapshot, replica.shard, *container, folder, replica.read_ts)
-                .map_err(failed);
-        }
-        caches.counts.count(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts).map_err(failed)
+        let tally = if self.reader.has_folder() {
+            mvcc::tally_with_prefix(&*self.snapshot, replica.shard, *container, folder, replica.read_ts)
+        } else {
+            caches.counts.tally(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts)
+        };
+        Ok(tally.map_err(failed)?.parsed)
     }
 
     /// The version that the reader sees; `None` if the document does not exist.
@@ -269,10 +282,11 @@ impl<'a> View<'a> {
         }
         let (shard, container) = self.reader.place();
         let info = read::info(&*self.snapshot, shard, container, name, at).map_err(failed)?;
+        let info = info.filter(|info| info.media_type.is_none());
         Ok(info.map(|info| Arc::new(DocumentVersion { name: name.clone(), info })))
     }
 
-    /// A page of documents, and whether more follow.
+    /// A page of documents, including binary ones, and whether more follow.
     fn list(&self, after: Option<&DocumentName>) -> Result<(Vec<Arc<DocumentVersion>>, bool)> {
         let (shard, container) = self.reader.place();
         let after = after.map(DocumentName::as_str);

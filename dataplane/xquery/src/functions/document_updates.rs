@@ -137,10 +137,11 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         Some(Item::Function(Function::Map(_) | Function::Array(_))) => {
             let parameters = Parameters { method: Method::Json, ..Parameters::default() };
             let text = sequence_within(args.get(1), &parameters, &ctx.dynamic().budget)?;
-            ctx.dynamic().budget.hold(text.len() as u64)?;
+            ctx.dynamic().budget.retain(text.len() as u64)?;
             add(ctx, &uri, [DocumentAction::StoreJson(Str::from(text))]);
         }
         Some(Item::Atomic(Atomic::Base64Binary(bytes) | Atomic::HexBinary(bytes))) => {
+            ctx.dynamic().budget.retain(bytes.len() as u64)?;
             add(ctx, &uri, [DocumentAction::StoreBinary { bytes, media_type: options.media_type }]);
         }
         _ => {
