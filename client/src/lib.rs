@@ -72,6 +72,7 @@ mod sign_in;
 mod statistics;
 pub mod streams;
 pub mod transaction;
+pub mod transfer;
 
 #[cfg(test)]
 mod attempts_test;

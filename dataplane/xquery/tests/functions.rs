@@ -43,6 +43,8 @@ const ARRAY: &str = "append 2, filter 2, flatten 1, fold-left 3, fold-right 3, f
 
 /// Functions that ask the database.
 const DATABASE: &str = "metadata 1 2";
+/// Functions that manage documents.
+const MANAGEMENT: &str = "containers 0, copy 2 3, delete 1 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3";
 /// The error code that sets the status of an HTTP response.
 const ENDPOINTS: &str = "http 1";
 const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, score 2, select 2 3 4 5 6 7, stem 1 2, tokenize 1";
@@ -59,6 +61,7 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::FN_NAMESPACE, FN),
         (phoenixmldb_xquery::context::FN_NAMESPACE, UNPREFIXED),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, DATABASE),
+        (phoenixmldb_xquery::context::DATABASE_NAMESPACE, MANAGEMENT),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, ENDPOINTS),
         (phoenixmldb_xquery::context::SLEEPYCAT_NAMESPACE, DATABASE),
         (phoenixmldb_xquery::context::FULL_TEXT_NAMESPACE, FULL_TEXT),
@@ -186,7 +189,7 @@ fn arguments(wanted: &str) -> &'static [&'static str] {
         "map(*)" => &["map { }"],
         "array(*)" => &["['b', 'A']"],
         "function(*)" => &["true#0"],
-        "item()" | "xs:anyAtomicType" => &["('b', 'A')", "'b'", "xs:dateTime('2024-02-29T12:00:00')"],
+        "item()" | "xs:anyAtomicType" => &["('b', 'A')", "'b'", "xs:dateTime('2024-02-29T12:00:00')", "'urn:m'"],
         wanted if wanted.starts_with("function(") => match wanted.split(") as").next().unwrap().matches(',').count() {
             0 => &["function($a) { true() }"],
             _ => &["function($a, $b) { $b }"],
@@ -282,7 +285,7 @@ fn the_table_says_what_results_depend_on() {
     let reached: Vec<&str> = readers.into_iter().collect();
     assert_eq!(
         reached.join(" "),
-        "collection doc doc-available json-doc load-xquery-module put unparsed-text unparsed-text-available \
+        "collection copy doc doc-available json-doc load-xquery-module move put unparsed-text unparsed-text-available \
          unparsed-text-lines uri-collection"
     );
 }

@@ -7,7 +7,7 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::json::{JsonWriter, parse_document};
 use phoenixmldb_xdm::serialize::xml::to_xml;
-use phoenixmldb_xdm::update::{Applied, PendingUpdates};
+use phoenixmldb_xdm::update::{Applied, DocumentAction, PendingUpdates};
 use phoenixmldb_xdm::{Item, Node, ParseOptions, Sequence, Str, Tree, parse_xml};
 use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query, Resolver};
 use std::sync::Arc;
@@ -674,5 +674,56 @@ fn a_json_value_takes_the_place_of_null_lists_and_objects() {
     ] {
         assert!(json.contains(from));
         json_becomes(json, query, &json.replace(from, to));
+    }
+}
+
+/// The document updates of a query, each with the last segment of its URI, or the code of its error.
+fn document_updates(query: &str) -> std::result::Result<Vec<(String, DocumentAction)>, String> {
+    let (_, _, pending, _) = evaluate("<a/>", query).map_err(|error| error.code.local.to_string())?;
+    let name = |uri: &str| uri.trim_start_matches("http://host/db/").to_owned();
+    Ok(pending.documents().map(|update| (name(&update.uri), update.action.clone())).collect())
+}
+
+#[test]
+fn a_move_is_a_copy_and_a_deletion() {
+    let source = Str::from("http://host/db/a");
+    assert_eq!(
+        document_updates("dbxml:move('a', 'b', map { 'if-version': 7 })").unwrap(),
+        [
+            ("a".to_owned(), DocumentAction::RequireVersion(7)),
+            ("b".to_owned(), DocumentAction::CopyFrom { source, overwrite: false }),
+            ("a".to_owned(), DocumentAction::Delete { if_exists: false }),
+        ]
+    );
+}
+
+#[test]
+fn a_caught_error_discards_only_the_document_updates_of_its_try() {
+    let query = "dbxml:delete('a'), insert node <b/> into /a, \
+                 try { dbxml:delete('b'), rename node /a as 'c', dbxml:delete('c'), error() } \
+                 catch * { dbxml:delete('d') }";
+    let names: Vec<String> = document_updates(query).unwrap().into_iter().map(|(name, _)| name).collect();
+    assert_eq!(names, ["a", "d"]);
+    assert_eq!(evaluate("<a/>", query).unwrap().2.primitives().len(), 1);
+}
+
+#[test]
+fn document_updates_refuse_bad_arguments() {
+    for (query, code) in [
+        ("dbxml:put('a', 'text')", "FOUP0001"),
+        ("dbxml:put('a', true#0)", "FOUP0001"),
+        ("dbxml:put('a', map { 'two': (1, 2) })", "SERE0023"),
+        ("dbxml:put('/elsewhere', <a/>)", "FOUP0002"),
+        ("dbxml:put('a', <a/>, map { 'ifVersion': 0 })", "FORG0001"),
+        ("dbxml:put('a', <a/>, map { 'media-type': 'image/png' })", "FORG0001"),
+        ("dbxml:put('a', <a/>, map { 'if-version': -1 })", "XPTY0004"),
+        ("dbxml:put('a', <a/>, map { 'if-version': () })", "XPTY0004"),
+        ("dbxml:copy('a', 'b', map { 'overwrite': 'false' })", "XPTY0004"),
+        ("dbxml:delete(document { <a>b</a> })", "FOUP0002"),
+        ("dbxml:set-metadata('a', map { 'k': (1, 2) })", "XPTY0004"),
+        ("count(dbxml:delete('a'))", "XUST0001"),
+        ("copy $c := <a/> modify dbxml:delete('a') return $c", "XUDY0037"),
+    ] {
+        assert_eq!(document_updates(query), Err(code.to_owned()), "{query}");
     }
 }

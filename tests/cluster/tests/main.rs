@@ -20,6 +20,7 @@ mod dashboard;
 mod data_loss;
 mod doctor;
 mod document_content;
+mod document_management;
 mod documented_commands;
 mod drills;
 mod failover;

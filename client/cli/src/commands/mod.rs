@@ -47,6 +47,7 @@ pub(crate) mod secure;
 pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod token;
+pub(crate) mod transfer;
 pub(crate) mod transfer_leadership;
 pub(crate) mod txn;
 pub(crate) mod user;

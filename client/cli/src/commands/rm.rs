@@ -68,12 +68,12 @@ impl Command for Rm {
     }
 }
 
-fn documents(count: u64) -> String {
+pub(super) fn documents(count: u64) -> String {
     if count == 1 { "1 document".to_owned() } else { format!("{count} documents") }
 }
 
 /// The page behind that one, of the same moment.
-async fn page(
+pub(super) async fn page(
     client: &Client,
     container: &str,
     prefix: &str,

@@ -196,6 +196,8 @@ class Client(_Wrapper[AsyncClient]):
     query = _blocking(AsyncClient.query)
     explain = _blocking(AsyncClient.explain)
     update = _blocking(AsyncClient.update)
+    copy_document = _blocking(AsyncClient.copy_document)
+    move_document = _blocking(AsyncClient.move_document)
 
     def __init__(self, nodes: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         super().__init__(_BlockingCore(nodes, **options))

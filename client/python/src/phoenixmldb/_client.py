@@ -23,6 +23,7 @@ from ._queries import (
 from ._result import Result
 from ._retry import Effect, TransactionRetries
 from ._transaction import AsyncTransaction, TransactionOptions
+from ._transfer import document_uri, transfer_query
 from .errors import PhoenixmlError
 from .models import ContainerInfo, Isolation, parse_container_info
 
@@ -132,6 +133,25 @@ class AsyncClient:
         return await self.run_transaction(
             lambda transaction: transaction.update(query, variables, **options), isolation=isolation, timeout=timeout_s
         )
+
+    async def copy_document(
+        self, container: str, name: str, new_name: str, *, to_container: str | None = None, overwrite: bool = False
+    ) -> None:
+        """Copies a document with its metadata, within its container or to another one.
+
+        Raises:
+            DocumentNotFound: The document does not exist.
+            AlreadyExists: The destination exists, and ``overwrite`` is not set.
+        """
+        source, destination = document_uri(container, name), document_uri(to_container or container, new_name)
+        await self.update(transfer_query("copy", overwrite), {"from": source, "to": destination})
+
+    async def move_document(
+        self, container: str, name: str, new_name: str, *, to_container: str | None = None, overwrite: bool = False
+    ) -> None:
+        """Like `copy_document`, and deletes the original in the same transaction."""
+        source, destination = document_uri(container, name), document_uri(to_container or container, new_name)
+        await self.update(transfer_query("move", overwrite), {"from": source, "to": destination})
 
     def transaction(self, **options: Unpack[TransactionOptions]) -> AsyncTransaction:
         """Returns a context manager that commits at the end of its block, or rolls back if the block raises."""

@@ -2,7 +2,7 @@
 
 import { ApiError, ifVersion, path, request, requestJson, versionOf } from "../shared/api.js";
 import { saveFailure } from "../shared/conflict.js";
-import { ask } from "../shared/dialogs.js";
+import { ask, confirmDiscard } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
 import { Editor, languageOf } from "../shared/editor.js";
 import { size, time } from "../shared/format.js";
@@ -23,6 +23,7 @@ import {
   toast,
 } from "../shared/widgets.js";
 import { MetadataForm } from "./metadata.js";
+import { askTransfer } from "./transfer.js";
 
 /** @import { DocumentInfo } from "../shared/types.js" */
 
@@ -50,6 +51,7 @@ export class DocumentPane {
     "div",
     "row tight",
     button("Download", () => this.#download(), { icon: "download", kind: "quiet icon-only" }),
+    button("Move or copy", () => this.#transfer(), { icon: "copy", kind: "quiet icon-only" }),
     button("Delete", () => this.#delete(), { icon: "trash", kind: "quiet icon-only" }),
   );
   #views = new TabList("Document view", ["Content", "Metadata"], () => this.#renderBody());
@@ -213,6 +215,16 @@ export class DocumentPane {
   async #download() {
     const response = await request("GET", this.#path("documents"));
     download(this.name.slice(this.name.lastIndexOf("/") + 1), await response.blob());
+  }
+
+  async #transfer() {
+    if (this.hasUnsavedChanges() && !await confirmDiscard()) return;
+    const destination = await askTransfer({ container: this.container, name: this.name });
+    if (!destination) return;
+    this.name = destination.name;
+    toast(destination.isCopy ? "Copied" : "Moved");
+    await this.#load();
+    if (this.element.isConnected) this.listeners.onSaved(this.name);
   }
 
   async #delete() {

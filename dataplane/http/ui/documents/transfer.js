@@ -1,0 +1,46 @@
+// The dialog that moves or copies a document.
+
+import { randomId, request } from "../shared/api.js";
+import { ask } from "../shared/dialogs.js";
+import { h } from "../shared/dom.js";
+import { checkbox, field, input } from "../shared/widgets.js";
+
+/** The server would decode a percent sign, and find another document. @param {string} container @param {string} name */
+function uriOf(container, name) {
+  return `${container}/${name}`.replaceAll("%", "%25");
+}
+
+/**
+ * @param {{container: string, name: string}} source
+ * @returns {Promise<{name: string, isCopy: boolean} | undefined>} The destination, or undefined if the user cancels.
+ */
+export async function askTransfer({ container, name }) {
+  const newName = input({ value: name, required: true });
+  const keep = h("input", { type: "checkbox" });
+  const overwrite = h("input", { type: "checkbox" });
+  /** @type {{name: string, isCopy: boolean} | undefined} */
+  let destination;
+  await ask({
+    title: "Move or copy this document",
+    content: [
+      field("New name", newName, "The stored version is used, with its metadata. A slash separates folders."),
+      checkbox("Keep the original", keep),
+      checkbox("Replace an existing document", overwrite),
+    ],
+    action: "Apply",
+    submit: async () => {
+      const wanted = { name: newName.value.trim().normalize(), isCopy: keep.checked };
+      const query = "declare variable $from external; declare variable $to external; " +
+        "declare variable $overwrite external; " +
+        `dbxml:${wanted.isCopy ? "copy" : "move"}($from, $to, map { 'overwrite': $overwrite })`;
+      const variables = {
+        from: uriOf(container, name),
+        to: uriOf(container, wanted.name),
+        overwrite: overwrite.checked,
+      };
+      await request("POST", "/v1/update", { json: { query, variables }, headers: { "Idempotency-Key": randomId() } });
+      destination = wanted;
+    },
+  });
+  return destination;
+}
