@@ -395,7 +395,9 @@ impl CoordinatorError {
                 return format!("keep exactly one value at {path}: it determines the document's shard");
             }
             Self::BinaryDocument { .. } => "read it with dbxml:binary-doc() or unparsed-text()",
-            Self::DocumentExists { .. } => "to replace it, enable overwrite (omit --no-overwrite)",
+            Self::DocumentExists { .. } => {
+                "to replace it, enable overwrite (omit --no-overwrite; in a query, pass map { 'overwrite': true() })"
+            }
             Self::VersionConflict { .. } => "read the current version of the document, then retry",
             Self::OutcomeForgotten => "read the document to check whether the write was applied",
             Self::WriteIdReused => "use a new id or key for each write, and reuse one only to retry the same request",

@@ -721,7 +721,7 @@ fn document_updates_refuse_bad_arguments() {
         ("dbxml:copy('a', 'b', map { 'overwrite': 'false' })", "XPTY0004"),
         ("dbxml:delete(document { <a>b</a> })", "FOUP0002"),
         ("dbxml:set-metadata('a', map { 'k': (1, 2) })", "XPTY0004"),
-        ("count(dbxml:delete('a'))", "XUST0001"),
+        ("dbxml:delete('a') + 1", "XUST0001"),
         ("copy $c := <a/> modify dbxml:delete('a') return $c", "XUDY0037"),
     ] {
         assert_eq!(document_updates(query), Err(code.to_owned()), "{query}");

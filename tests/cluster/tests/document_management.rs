@@ -56,7 +56,7 @@ async fn documents_take_their_metadata_and_format_along(client: &Client) {
     update(
         client,
         "dbxml:move('c/b', 'keyed/b'), replace value of node doc('c/b')/o/@k with 2, \
-         dbxml:remove-metadata('c/b', 'n'), dbxml:set-metadata('keyed/b', 'state', 'done'), dbxml:put('c/b', <new/>)",
+         dbxml:remove-metadata('keyed/b', 'n'), dbxml:set-metadata('keyed/b', 'state', 'done'), dbxml:put('c/b', <new/>)",
     )
     .await;
     assert_eq!(metadata(client, "keyed/b").await, "by=ann state=done");
