@@ -84,6 +84,18 @@ def test_binary_documents_keep_their_bytes(container: Container) -> None:
         container.put("asset", b"neither XML nor JSON")
 
 
+def test_documents_are_copied_and_moved_with_their_metadata(db: Client, container: Container) -> None:
+    container.put("it's a.xml", "<a/>", metadata={"by": "ann"})
+    db.copy_document(container.name, "it's a.xml", "b.xml")
+    with pytest.raises(phoenixmldb.AlreadyExists):
+        db.move_document(container.name, "it's a.xml", "b.xml")
+    with pytest.raises(phoenixmldb.PhoenixmlError, match="is not valid"):
+        db.move_document(container.name, "it's%20a.xml", "c.xml")
+    db.move_document(container.name, "it's a.xml", "b.xml", overwrite=True)
+    assert [info.name for info in container.list()] == ["b.xml"]
+    assert container.get("b.xml").metadata == {"by": "ann"}
+
+
 def test_names_and_metadata_stay_text(container: Container) -> None:
     name = "2026/ä & ö+;=,'[x] 注文.xml"
     metadata = {"note": 'line\r\n"quoted" é 😀\x7f', "billing:status": ""}
