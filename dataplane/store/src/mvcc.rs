@@ -156,10 +156,21 @@ pub fn count(
 
 /// As [`count`], with separate figures for the documents that are not binary.
 pub fn tally(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId, at: Timestamp) -> Result<Tally, KvError> {
+    tally_with_prefix(snapshot, shard, container, "", at)
+}
+
+/// As [`tally`], for the documents whose names start with `prefix`.
+pub fn tally_with_prefix(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    container: ContainerId,
+    prefix: &str,
+    at: Timestamp,
+) -> Result<Tally, KvError> {
     let mut tally = Tally::default();
     // The document whose visible version has been found: its older versions follow and are passed over.
     let mut decided: Option<Bytes> = None;
-    for pair in snapshot.scan(Cf::Write, keyspace::container_range(shard, container)) {
+    for pair in snapshot.scan(Cf::Write, keyspace::name_range(shard, container, prefix, None)) {
         let (key, value) = pair?;
         let (document, commit_ts) = keyspace::split_version(&key)?;
         if commit_ts > at || decided.as_deref() == Some(document) {

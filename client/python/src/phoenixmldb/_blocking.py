@@ -198,6 +198,8 @@ class Client(_Wrapper[AsyncClient]):
     query_csv = _blocking(AsyncClient.query_csv)
     explain = _blocking(AsyncClient.explain)
     update = _blocking(AsyncClient.update)
+    copy_document = _blocking(AsyncClient.copy_document)
+    move_document = _blocking(AsyncClient.move_document)
 
     def __init__(self, nodes: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         super().__init__(_BlockingCore(nodes, **options))

@@ -12,6 +12,7 @@ mod csv;
 mod database;
 mod dates;
 pub mod deep_equal;
+mod document_updates;
 pub(crate) mod documents;
 mod errors;
 mod focus;

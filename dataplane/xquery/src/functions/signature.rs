@@ -143,6 +143,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::csv::TABLE,
     super::database::TABLE,
     super::dates::TABLE,
+    super::document_updates::TABLE,
     super::documents::TABLE,
     super::errors::TABLE,
     super::focus::TABLE,
