@@ -121,6 +121,14 @@ pub const BATCH_DOCUMENTS_MAX: usize = 2_048;
 /// Documents that a scan evaluates together, in bytes of their text. They are in memory at the same time.
 pub const BATCH_BYTES_MAX: u64 = 8 << 20;
 
+/// Operations that the compiler copies for the score variables of one query, in operations: thousands of ordinary
+/// searches. Each level of nested score variables multiplies the copies.
+pub const SCORED_OPERATIONS_MAX: usize = 100_000;
+
+/// Words and operators of a search that is answered from the positions of words, in words. Each text with any of the
+/// words is checked against all of them.
+pub const WORD_QUERY_PARTS_MAX: usize = 256;
+
 /// Cost of a request to all shards, in documents that could be fetched instead.
 pub const REQUEST_COST_DOCUMENTS: usize = 100;
 

@@ -23,7 +23,7 @@ impl Compiler {
         let mut bound: Vec<(QName, usize)> = Vec::new();
         let mut compiled = Vec::with_capacity(clauses.len());
         for clause in clauses {
-            compiled.push(self.clause(clause, &mut bound)?);
+            self.add_clause(clause, &mut compiled, &mut bound)?;
         }
         self.refuse_updates("a clause before return")?;
         // With `let` clauses only there is exactly one tuple, so the result is in tail position.
@@ -55,6 +55,35 @@ impl Compiler {
         let slot = self.scopes.bind(resolved.clone());
         bound.push((resolved, slot));
         Ok(slot)
+    }
+
+    /// Compiles a clause, and the further ones that its score variable needs.
+    fn add_clause(
+        &mut self,
+        clause: &ast::Clause,
+        compiled: &mut Vec<Clause>,
+        bound: &mut Vec<(QName, usize)>,
+    ) -> Result<()> {
+        let (variable, value) = match clause {
+            ast::Clause::Let(binding) if binding.is_score => {
+                let condition = self.expr(&binding.value)?;
+                (&binding.variable, self.score_of_condition(&condition, compiled, bound)?)
+            }
+            _ => {
+                compiled.push(self.clause(clause, bound)?);
+                let ast::Clause::For(binding) = clause else { return Ok(()) };
+                let Some(score) = &binding.score else { return Ok(()) };
+                for other in [&binding.variable].into_iter().chain(&binding.position) {
+                    if types::resolve(other, "", &self.context)? == types::resolve(score, "", &self.context)? {
+                        let message = format!("${score} is bound twice in the same for clause");
+                        return Err(fail("XQST0089", message).at(score.span.start, score.span.end));
+                    }
+                }
+                (score, self.score_of_loop(compiled, bound, binding.input.span)?)
+            }
+        };
+        compiled.push(Clause::Let { slot: self.bind_tuple(variable, bound)?, declared_type: None, value });
+        Ok(())
     }
 
     fn clause(&mut self, clause: &ast::Clause, bound: &mut Vec<(QName, usize)>) -> Result<Clause> {

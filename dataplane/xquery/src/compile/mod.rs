@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  modules.rs ─► static_context.rs, declarations.rs ─► expr.rs ─┬─ path.rs  flwor.rs  construct.rs  call.rs  update.rs
-//!                                                               └─ types.rs  scope.rs  builtins.rs
+//!                                                               └─ types.rs  scope.rs  score.rs  builtins.rs
 //!                                                                        │
 //!                                                                        ▼
 //!                                                                     plan.rs ─► rewrite ─► plan.rs ─► explain.rs
@@ -23,6 +23,7 @@ mod path;
 pub(crate) mod plan;
 mod rewrite;
 mod scope;
+mod score;
 mod static_context;
 pub(crate) mod types;
 mod update;
@@ -35,6 +36,7 @@ pub(crate) use rewrite::{
     Scope, access_children_mut, children, children_mut, clause_children, clause_children_mut, dependencies, optimize,
     prune_groups, reads,
 };
+pub(crate) use score::SearchCall;
 
 use crate::context::StaticContext;
 use crate::functions::collation;
@@ -77,6 +79,8 @@ pub(crate) struct Compiler {
     updating_functions: Vec<bool>,
     /// Number of variables that the host provides. A query may declare them again.
     given: usize,
+    /// Operations that have been copied for score variables.
+    scored_operations: usize,
 }
 
 impl Compiler {

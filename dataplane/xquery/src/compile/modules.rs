@@ -53,6 +53,7 @@ fn compile_modules(text: &str, options: &Options, resolver: &dyn Resolver) -> Re
         updating_functions: Vec::new(),
         direct_namespaces: Vec::new(),
         given: options.variables.len(),
+        scored_operations: 0,
     };
     let mut program = Program {
         body: Plan::from(Op::Const(phoenixmldb_xdm::Sequence::Empty)),

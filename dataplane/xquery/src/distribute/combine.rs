@@ -7,6 +7,7 @@ use super::nodes::standard_call;
 use crate::compile::plan::{Op, Plan, SortKey};
 use crate::context::{DynamicContext, NoResolver, Options};
 use crate::eval::sorting::sorted_order;
+use crate::functions::ranking::{STATISTICS, arguments_of};
 use crate::query::Query;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType, Moment};
 use phoenixmldb_xdm::error::{Error, Result, fail};
@@ -26,6 +27,8 @@ pub enum Combine {
     Any,
     /// Whether all partial results are true: for `empty`.
     All,
+    /// The statistics of all texts: for `ft:statistics`.
+    Statistics,
 }
 
 impl Combine {
@@ -38,7 +41,7 @@ impl Combine {
             (_, Some(("sum", [operand, ..]))) => Some((Self::Sum, operand)),
             (_, Some(("min", [operand]))) => Some((Self::Min, operand)),
             (_, Some(("max", [operand]))) => Some((Self::Max, operand)),
-            _ => None,
+            _ => Some((Self::Statistics, arguments_of(plan, STATISTICS)?.first()?)),
         }
     }
 
@@ -46,13 +49,14 @@ impl Combine {
     /// for values that cannot be added.
     pub fn apply(self, partial: Vec<Atomic>, current: Moment) -> Result<Sequence> {
         // Shards combine after each batch of documents, and compiling takes longer than that.
-        static COMPILED: [OnceLock<Query>; 5] = [const { OnceLock::new() }; 5];
+        static COMPILED: [OnceLock<Query>; 6] = [const { OnceLock::new() }; 6];
         let call = match self {
             Self::Sum => "sum($parts)",
             Self::Min => "min($parts)",
             Self::Max => "max($parts)",
             Self::Any => "some $p in $parts satisfies $p",
             Self::All => "every $p in $parts satisfies $p",
+            Self::Statistics => "ft:add-statistics($parts)",
         };
         let query = COMPILED[self as usize].get_or_init(|| {
             let text = format!("declare variable $parts external; {call}");

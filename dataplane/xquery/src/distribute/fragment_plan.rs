@@ -9,6 +9,7 @@ use super::pragmas::is_without_indexes;
 use super::projection::{Projected, projected};
 use super::reduction::{Reduction, reduction};
 use super::requirements::Requirements;
+use super::text_search::{TextSearch, text_search};
 use super::value_order::{ValueOrder, value_order};
 use crate::compile::plan::Op;
 use crate::fault::guarded;
@@ -34,6 +35,8 @@ pub struct FragmentPlan {
     pub leading_path: Option<LeadingPath>,
     /// The order of values on whose beginning the result depends.
     pub value_order: Option<ValueOrder>,
+    /// How it runs on the positions of words.
+    pub text_search: Option<TextSearch>,
     /// Whether the text has the comment that turns indexes off. There are then no conditions, path or order.
     pub without_indexes: bool,
     /// Whether the body is only the documents variable, so that it selects every document.
@@ -61,6 +64,7 @@ impl FragmentPlan {
             projected: (needs == Needs::Content).then(|| projected(&compiled, &reduction)).flatten(),
             leading_path: indexed.and_then(|compiled| leading_path(compiled, is_partial)),
             value_order: indexed.and_then(|compiled| value_order(compiled, &reduction)),
+            text_search: indexed.and_then(|compiled| text_search(compiled, &reduction)),
             requirements: indexed.map(|compiled| Requirements::of(compiled, is_partial)),
             without_indexes,
             selects_all: matches!(body.op, Op::Local(slot) if slot == compiled.documents),

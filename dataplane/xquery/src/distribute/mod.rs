@@ -10,6 +10,7 @@
 //! | Which path must a document have? | `leading_path.rs` |
 //! | Do only the first values in some order matter? | `value_order.rs` |
 //! | Which parts of a document are read, if any? | `usage.rs`, interpreted by `needs.rs` and `projection.rs` |
+//! | Can the positions of words answer a search? | `text_search.rs` |
 //! | Which results does the coordinator not need? | `reduction.rs`, `combine.rs` |
 //!
 //! `nodes.rs` tells them which nodes of the document an expression selects. Every analysis is sound rather than
@@ -31,6 +32,7 @@ pub mod pragmas;
 pub mod projection;
 mod reduction;
 mod requirements;
+pub mod text_search;
 pub mod typed_values;
 mod usage;
 pub mod value_order;

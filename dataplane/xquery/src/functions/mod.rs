@@ -28,6 +28,7 @@ mod numeric;
 pub mod parsing;
 mod qnames;
 mod random;
+pub(crate) mod ranking;
 pub mod regex;
 mod sequences;
 pub mod signature;

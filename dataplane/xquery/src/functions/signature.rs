@@ -157,6 +157,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::parsing::TABLE,
     super::qnames::TABLE,
     super::random::TABLE,
+    super::ranking::TABLE,
     super::sequences::TABLE,
     super::strings::TABLE,
     super::uri::TABLE,

@@ -73,7 +73,7 @@ pub(crate) fn each_plan(plan: &Plan, visit: &mut dyn FnMut(&Plan)) {
 }
 
 /// Visits a plan and everything in it that is in the same frame, operands first.
-pub(super) fn each_plan_mut(plan: &mut Plan, visit: &mut dyn FnMut(&mut Plan)) {
+pub(crate) fn each_plan_mut(plan: &mut Plan, visit: &mut dyn FnMut(&mut Plan)) {
     children_mut(&mut plan.op, &mut |child, _| deeper(|| each_plan_mut(child, visit)));
     visit(plan);
 }
@@ -84,7 +84,7 @@ pub(super) fn count_where(plan: &Plan, holds: &dyn Fn(&Plan) -> bool) -> usize {
     count
 }
 
-pub(super) fn size(plan: &Plan) -> usize {
+pub(crate) fn size(plan: &Plan) -> usize {
     count_where(plan, &|_| true)
 }
 
@@ -117,7 +117,7 @@ fn any_under_own_focus(plan: &Plan, holds: &dyn Fn(&Op) -> bool) -> bool {
     found
 }
 
-pub(super) fn uses_focus(plan: &Plan) -> bool {
+pub(crate) fn uses_focus(plan: &Plan) -> bool {
     any_under_own_focus(plan, &reads_focus)
 }
 
@@ -146,7 +146,7 @@ pub(super) fn bind_focus(plan: &mut Plan, slot: Slot) {
     }
 }
 
-pub(super) fn are_conditions(predicates: &[Predicate]) -> bool {
+pub(crate) fn are_conditions(predicates: &[Predicate]) -> bool {
     predicates.iter().all(|predicate| matches!(predicate, Predicate::Condition(_)))
 }
 
@@ -163,7 +163,7 @@ pub(super) fn with_step(mut base: Plan, step: Step) -> Plan {
 }
 
 /// Whether a clause sees one tuple at a time.
-pub(super) const fn is_streaming(clause: &Clause) -> bool {
+pub(crate) const fn is_streaming(clause: &Clause) -> bool {
     matches!(clause, Clause::For { .. } | Clause::Let { .. } | Clause::Where(_))
 }
 
@@ -181,13 +181,13 @@ pub(super) fn is_pinned(plan: &Plan, slot: Slot) -> bool {
 
 /// How an operation uses a slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mention {
+pub(crate) enum Mention {
     Binds,
     Reads,
 }
 
 /// Visits the slots that an operation itself mentions.
-pub(super) fn each_slot(op: &mut Op, visit: &mut dyn FnMut(&mut Slot, Mention)) {
+pub(crate) fn each_slot(op: &mut Op, visit: &mut dyn FnMut(&mut Slot, Mention)) {
     use Mention::{Binds, Reads};
     match op {
         Op::Local(slot) | Op::Take(slot) => visit(slot, Reads),
@@ -221,7 +221,7 @@ pub(super) fn each_slot(op: &mut Op, visit: &mut dyn FnMut(&mut Slot, Mention)) 
     }
 }
 
-pub(super) fn each_slot_of_clause(clause: &mut Clause, visit: &mut dyn FnMut(&mut Slot, Mention)) {
+pub(crate) fn each_slot_of_clause(clause: &mut Clause, visit: &mut dyn FnMut(&mut Slot, Mention)) {
     use Mention::{Binds, Reads};
     match clause {
         Clause::For { slot, position, .. } => [slot].into_iter().chain(position).for_each(|slot| visit(slot, Binds)),
@@ -245,7 +245,7 @@ pub(super) fn each_slot_of_clause(clause: &mut Clause, visit: &mut dyn FnMut(&mu
 }
 
 /// The slots that are bound anywhere in a plan.
-pub(super) fn bound_slots(plan: &mut Plan) -> Vec<Slot> {
+pub(crate) fn bound_slots(plan: &mut Plan) -> Vec<Slot> {
     let mut bound = Vec::new();
     each_plan_mut(plan, &mut |plan| {
         each_slot(&mut plan.op, &mut |slot, mention| bound.extend((mention == Mention::Binds).then_some(*slot)));

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `inline` | replaces calls and global variables that hide a collection or a condition |
 //! | `normalize` | substitutes variables that name a collection, and moves other bindings out of the way |
-//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `groups`, `sharing` |
+//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `groups`, `ranking`, `sharing` |
 //! | `lookups` | batches the lookups of a loop, which turns nested loops into index nested-loop joins |
 //!
 //! The operators rest on three analyses. `distributive` finds the expression that can be evaluated batch by batch,
@@ -28,6 +28,7 @@ mod lookups;
 mod normalize;
 mod pages;
 mod print;
+mod ranking;
 mod scans;
 mod sharing;
 mod shipment;
@@ -105,6 +106,9 @@ impl Planner {
         self.infer_types(plan);
         self.inline(plan, &mut Vec::new());
         self.plan_closures(plan);
+        self.infer_types(plan);
+        self.score_items(plan);
+        self.infer_types(plan);
         self.normalize(plan);
         self.infer_types(plan);
         self.scans(plan, self.frame.is_body);

@@ -39,6 +39,7 @@ impl Planner {
             && (is_result && self.plan_delivery(plan)
                 || self.plan_page(plan)
                 || self.plan_aggregate(plan)
+                || self.plan_statistics(plan)
                 || self.plan_groups(plan)
                 || self.plan_sharing(plan, is_result)
                 || self.plan_sorted_values(plan));

@@ -36,6 +36,8 @@ pub struct ForBinding {
     pub allowing_empty: bool,
     /// The variable behind `at`.
     pub position: Option<Name>,
+    /// The variable behind `score`.
+    pub score: Option<Name>,
     pub input: Expr,
     pub span: Span,
 }
@@ -43,6 +45,8 @@ pub struct ForBinding {
 /// `$x as T := …`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LetBinding {
+    /// Whether the variable is bound to the score of the value: `let score $x := …`.
+    pub is_score: bool,
     pub variable: Name,
     pub declared_type: Option<SequenceType>,
     pub value: Expr,

@@ -173,7 +173,7 @@ impl Clause {
     #[must_use]
     pub fn variables(&self) -> Vec<&Name> {
         match self {
-            Self::For(binding) => [&binding.variable].into_iter().chain(&binding.position).collect(),
+            Self::For(binding) => [&binding.variable].into_iter().chain(&binding.position).chain(&binding.score).collect(),
             Self::Let(binding) => vec![&binding.variable],
             Self::Window(window) => {
                 let conditions = [&window.start].into_iter().chain(&window.end);

@@ -30,6 +30,7 @@ impl Cursor<'_> {
     fn begins_flwor(&mut self) -> Result<bool> {
         Ok(self.sees_all(&["for", "$"])?
             || self.sees_all(&["let", "$"])?
+            || self.sees_all(&["let", "score", "$"])?
             || self.sees_all(&["for", "tumbling", "window"])?
             || self.sees_all(&["for", "sliding", "window"])?)
     }
@@ -41,7 +42,7 @@ impl Cursor<'_> {
             if self.sees_all(&["for", "$"])? {
                 self.expect_word("for")?;
                 self.for_bindings(&mut clauses)?;
-            } else if self.sees_all(&["let", "$"])? {
+            } else if self.sees_all(&["let", "$"])? || self.sees_all(&["let", "score", "$"])? {
                 self.expect_word("let")?;
                 self.let_bindings(&mut clauses)?;
             } else if self.sees_all(&["for", "tumbling", "window"])? || self.sees_all(&["for", "sliding", "window"])? {
@@ -80,10 +81,11 @@ impl Cursor<'_> {
             let declared_type = self.type_declaration()?;
             let allowing_empty = self.eat_words(&["allowing", "empty"])?;
             let position = if self.eat_word("at")? { Some(self.variable()?) } else { None };
+            let score = if self.eat_word("score")? { Some(self.variable()?) } else { None };
             self.expect_word("in")?;
             let input = self.expr_single()?;
             let span = self.span(start);
-            let binding = ForBinding { variable, declared_type, allowing_empty, position, input, span };
+            let binding = ForBinding { variable, declared_type, allowing_empty, position, score, input, span };
             clauses.push(Clause::For(Box::new(binding)));
             if !self.eat(",")? {
                 return Ok(());
@@ -96,12 +98,13 @@ impl Cursor<'_> {
             self.chained()?;
             self.space()?;
             let start = self.pos;
+            let is_score = self.eat_word("score")?;
             let variable = self.variable()?;
-            let declared_type = self.type_declaration()?;
+            let declared_type = if is_score { None } else { self.type_declaration()? };
             self.expect(":=")?;
             let value = self.expr_single()?;
             let span = self.span(start);
-            clauses.push(Clause::Let(Box::new(LetBinding { variable, declared_type, value, span })));
+            clauses.push(Clause::Let(Box::new(LetBinding { is_score, variable, declared_type, value, span })));
             if !self.eat(",")? {
                 return Ok(());
             }
