@@ -4,14 +4,17 @@ use crate::access::candidates::Candidates;
 use crate::access::learner::Learner;
 use crate::access::projection::{self, ProjectionLookup};
 use crate::access::scan::Scan;
+use crate::access::word_positions::{self, PositionsLookup};
 use crate::access::{cached_values, index_lookup, index_order, path_summary};
 use crate::cache::projection::ProjectionEntry;
+use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
 use crate::fragment::{Access, AccessObserver, ValueCondition};
 use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
 use crate::operators::join::JoinedContainers;
 use crate::operators::projected::{Outcome, over_projection};
+use crate::operators::searched::over_positions;
 use crate::operators::select::select;
 use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
@@ -27,6 +30,7 @@ struct Survey<'a> {
     situation: Situation,
     candidates: Candidates,
     projection: ProjectionLookup,
+    positions: Option<PositionsLookup<'a>>,
     /// The conditions whose values are not cached.
     unlearned: Vec<&'a ValueCondition>,
 }
@@ -65,12 +69,20 @@ pub(crate) fn execute(
 
 fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>> {
     let mut survey = Survey::default();
-    let Survey { situation, candidates, projection, unlearned } = &mut survey;
+    let Survey { situation, candidates, projection, positions, unlearned } = &mut survey;
     situation.ignores_content = run.ignores_content();
     if situation.ignores_content {
         return Ok(survey);
     }
     let view = run.reader.view()?;
+    if !declined.contains(&AccessPath::WordPositions) {
+        *positions = word_positions::look_up(run, &view)?;
+        situation.has_positions = positions.is_some();
+        // An estimate still wants the number of candidates.
+        if situation.has_positions && !run.is_estimate() {
+            return Ok(survey);
+        }
+    }
     if let Some(projected) = run.fragment.projected()
         && run.may_cache()
         && !declined.contains(&AccessPath::Projection)
@@ -109,6 +121,7 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, candidates: &Candidates) -> St
             run.fragment.ordering_index.iter().map(|index| format!("the index {}", index.definition.name())).collect()
         }
         AccessPath::FullScan => "full scan".to_owned(),
+        AccessPath::WordPositions => "cached word positions".to_owned(),
     }
 }
 
@@ -142,7 +155,7 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
 }
 
 fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &JoinedContainers) -> Result<Outcome> {
-    let Survey { candidates, projection, unlearned, .. } = survey;
+    let Survey { candidates, projection, positions, unlearned, .. } = survey;
     Ok(match path {
         AccessPath::KeysOnly => match run.fragment.plan.needs {
             Needs::Number(counting) if run.request().aggregate => {
@@ -172,6 +185,14 @@ fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &Joi
                 projection::postpone(run, &projection, names.len());
             }
             Outcome::Selected(names)
+        }
+        AccessPath::WordPositions => {
+            let Some(lookup) = positions else { return Ok(Outcome::Declined) };
+            let entry = word_positions::current(run, &lookup)?;
+            match &*entry {
+                PositionsEntry::Complete(positions) => over_positions(run, &lookup, positions)?,
+                PositionsEntry::Wanted | PositionsEntry::TooLarge => Outcome::Declined,
+            }
         }
         AccessPath::IndexOrder => index_order::by_index_order(run)?.map_or(Outcome::Declined, Outcome::Selected),
         AccessPath::FullScan => {

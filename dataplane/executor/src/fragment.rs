@@ -11,6 +11,7 @@ use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
+use phoenixmldb_xquery::distribute::text_search::BoundSearch;
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
 use std::sync::{Arc, OnceLock};
@@ -67,6 +68,8 @@ pub(crate) struct BoundFragment {
     pub(crate) conditions: Vec<Condition>,
     pub(crate) index_conditions: Vec<IndexCondition>,
     value_conditions: OnceLock<Vec<ValueCondition>>,
+    /// Computed by the first shard that needs it.
+    pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
@@ -99,6 +102,7 @@ impl BoundFragment {
             variables: request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect(),
             index_conditions: indexed_conditions(indexes, &conditions).into_iter().map(with_postings).collect(),
             value_conditions: OnceLock::new(),
+            bound_search: OnceLock::new(),
             ordering_index: order.and_then(|order| ordering_index(indexes, order)).cloned(),
             // Both sides of a join within the shard have to be the same nodes.
             may_project: reads_content && !selects_documents && !request.joined.contains(&request.container_name),

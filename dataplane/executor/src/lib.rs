@@ -11,10 +11,10 @@
 //! | `execute` | runs a fragment on one shard |
 //! | `plan` | chooses the access path; a pure function |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
-//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection |
+//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection, word positions |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
 //! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
-//! | `cache/` | what queries reuse: documents, listings, counts, values, path summaries, projections, outlines |
+//! | `cache/` | what queries reuse: documents, listings, counts, values, path summaries, projections, word positions, outlines |
 //! | `schedule/` | threads, admission and backpressure |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
@@ -47,6 +47,8 @@ mod fixture_test;
 mod index_order_test;
 #[cfg(test)]
 mod projection_test;
+#[cfg(test)]
+mod search_test;
 #[cfg(test)]
 mod values_test;
 

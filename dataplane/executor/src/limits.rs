@@ -120,6 +120,17 @@ pub const DECODED_PER_VALUE_BYTES: u64 = 8;
 /// Memory of decoded documents for each byte of projections, in bytes. Most queries look at a tenth of their documents.
 pub const DECODED_PER_PROJECTION_BYTES: u64 = 4;
 
+/// Memory of decoded documents for each byte of the positions of words, in bytes. Positions take about as much as their
+/// text, and the text a third of its decoded document.
+pub const DECODED_PER_POSITION_BYTES: u64 = 2;
+
+/// Part of their cache that the positions of one path in one shard may take, in bytes of the cache for each of theirs.
+pub const POSITIONS_PART_MAX: u64 = 4;
+
+/// Documents in a shard from which a repeated search builds the positions of their words, in documents: tokenizing the
+/// candidates among fewer takes about a millisecond.
+pub const POSITIONED_DOCUMENTS_MIN: u64 = 256;
+
 /// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
 pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
 

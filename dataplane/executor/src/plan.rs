@@ -20,6 +20,8 @@ pub enum AccessPath {
     /// Reads the documents that cached values name.
     CachedValues,
     FullScan,
+    /// Answers a full-text search from the cached positions of words, and builds them first if necessary.
+    WordPositions,
 }
 
 /// What is known about a fragment and a shard before any document is read.
@@ -27,6 +29,8 @@ pub enum AccessPath {
 pub(crate) struct Situation {
     /// The fragment needs no more than the names of documents.
     pub(crate) ignores_content: bool,
+    /// The positions of words can answer the search, and are cached or worth building.
+    pub(crate) has_positions: bool,
     /// The fragment counts the nodes on a path and a summary can be used, or the summary rules out every document.
     pub(crate) summary_answers: bool,
     pub(crate) projection: ProjectionState,
@@ -58,10 +62,13 @@ pub(crate) struct CandidateCount {
 }
 
 pub(crate) fn choose(situation: &Situation) -> AccessPath {
-    let Situation { ignores_content, summary_answers, projection, candidates, has_ordering_index, documents } =
+    let Situation { ignores_content, has_positions, summary_answers, projection, candidates, has_ordering_index, documents } =
         *situation;
     if ignores_content {
         return AccessPath::KeysOnly;
+    }
+    if has_positions {
+        return AccessPath::WordPositions;
     }
     if summary_answers {
         return AccessPath::PathSummary;
@@ -124,6 +131,7 @@ mod tests {
             let situation = Situation { projection, candidates, has_ordering_index, documents, ..Situation::default() };
             assert_eq!(choose(&situation), expected, "{situation:?}");
             assert_eq!(choose(&Situation { summary_answers: true, ..situation }), PathSummary);
+            assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
             assert_eq!(choose(&Situation { ignores_content: true, ..situation }), KeysOnly);
         }
     }

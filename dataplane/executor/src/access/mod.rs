@@ -8,6 +8,7 @@
 //! | `index_order` | the documents with the first values in some order |
 //! | `path_summary` | counts nodes, or rules out every document |
 //! | `projection` | builds and updates the cached parts of all documents |
+//! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
 pub(crate) mod candidates;
@@ -17,3 +18,4 @@ pub(crate) mod learner;
 pub(crate) mod path_summary;
 pub(crate) mod projection;
 pub(crate) mod scan;
+pub(crate) mod word_positions;

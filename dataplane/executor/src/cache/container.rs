@@ -49,6 +49,10 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
         usize::try_from(self.0.bytes_max()).unwrap_or(usize::MAX) / FRAGMENTS_RUNNING_MAX
     }
 
+    pub(crate) const fn bytes_max(&self) -> u64 {
+        self.0.bytes_max()
+    }
+
     pub(crate) fn get(&self, place: Place, key: &K, state: u64) -> Option<CacheEntry<T>> {
         self.0.get(&(place, key.clone())).filter(|entry| entry.state == state)
     }

@@ -8,6 +8,7 @@
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `path_summary` | which paths occur, and how often | see `container` |
 //! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
+//! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
 //! Writes never touch a cache. A reader checks that an entry fits what it sees.
 
@@ -22,9 +23,10 @@ mod shared_names;
 pub(crate) mod sorted_column;
 pub(crate) mod value_keys;
 pub(crate) mod values;
+pub(crate) mod word_positions;
 
 use crate::limits::{
-    DECODED_PER_LISTING_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES,
+    DECODED_PER_LISTING_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES, DECODED_PER_SUMMARY_BYTES,
     DECODED_PER_VALUE_BYTES,
 };
 use crate::metrics::Counters;
@@ -41,6 +43,7 @@ use projection::ProjectionEntry;
 use shared_names::SharedNames;
 use value_keys::ValueSource;
 use values::CachedValues;
+use word_positions::{PositionsEntry, PositionsKey};
 
 pub struct Caches {
     /// Whether queries cache anything but decoded documents and counts.
@@ -54,6 +57,7 @@ pub struct Caches {
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub(crate) summaries: ContainerCache<(), PathSummary>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
+    pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
 }
 
 impl Caches {
@@ -70,6 +74,7 @@ impl Caches {
             values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
             summaries: ContainerCache::new(decoded_bytes / DECODED_PER_SUMMARY_BYTES),
             projections: ContainerCache::new(decoded_bytes / DECODED_PER_PROJECTION_BYTES),
+            positions: ContainerCache::new(decoded_bytes / DECODED_PER_POSITION_BYTES),
         }
     }
 
@@ -81,6 +86,7 @@ impl Caches {
         self.values.evict_containers(is_deleted);
         self.summaries.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
+        self.positions.evict_containers(is_deleted);
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `aggregate` | partial aggregates, partial groups and distinct values |
 //! | `top_n` | the first tuples of a sorted result |
 //! | `projected` | the same results from a projection, thousands of documents at a time |
+//! | `searched` | the results of a full-text search from the positions of words |
 //! | `join` | the other side of a join |
 //! | `writer` | turns results into the parts of the response |
 //!
@@ -15,6 +16,7 @@
 pub(crate) mod aggregate;
 pub(crate) mod join;
 pub(crate) mod projected;
+pub(crate) mod searched;
 pub(crate) mod select;
 pub(crate) mod stream;
 pub(crate) mod top_n;

@@ -133,13 +133,14 @@ impl Compiler {
         let Some(Clause::For { slot, input, .. }) = clauses.last() else { unreachable!("the caller has added it") };
         let mut sites = Vec::new();
         self.sites(input, Some(0), clauses, &mut sites)?;
+        if !sites.is_empty() && sites.iter().all(|site| site.levels.is_none()) {
+            let message = "only child and attribute steps may follow a scored search; bind the searched items to the \
+                           variable, and continue the path in a later clause";
+            return Err(fail("XPST0003", message).at(span.start, span.end));
+        }
         let mut terms = Vec::new();
         for Site { filtered, call, levels } in sites {
-            let Some(levels) = levels else {
-                let message = "only child and attribute steps may follow a scored search; bind the searched items to \
-                               the variable, and continue the path in a later clause";
-                return Err(fail("XPST0003", message).at(span.start, span.end));
-            };
+            let Some(levels) = levels else { continue };
             let parent = Step::Axis { axis: Axis::Parent, test: StepTest::Kind(KindTest::Node), predicates: Vec::new() };
             let mut item = Plan::from(Op::Local(*slot));
             if levels > 0 {
@@ -200,10 +201,13 @@ impl Compiler {
         }
     }
 
-    /// Adds the searches in the predicates of a path or filter, and of the variables in `clauses` that it starts from.
+    /// Adds the searches in the predicates of a path or filter, and of the `let` variable that it starts from.
     fn sites(&mut self, plan: &Plan, mut levels: Option<usize>, clauses: &[Clause], found: &mut Vec<Site>) -> Result<()> {
         let base = match &plan.op {
-            Op::Local(slot) => source(clauses, *slot),
+            Op::Local(slot) => match binding(clauses, *slot) {
+                Some(Clause::Let { value, .. }) => Some(value),
+                _ => None,
+            },
             Op::Filter(base, predicates) => {
                 self.add_sites(predicates, &|| plan.clone(), levels, found)?;
                 Some(&**base)

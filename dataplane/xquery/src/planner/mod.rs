@@ -106,9 +106,7 @@ impl Planner {
         self.infer_types(plan);
         self.inline(plan, &mut Vec::new());
         self.plan_closures(plan);
-        self.infer_types(plan);
         self.score_items(plan);
-        self.infer_types(plan);
         self.normalize(plan);
         self.infer_types(plan);
         self.scans(plan, self.frame.is_body);
