@@ -16,6 +16,7 @@
 
 mod greek;
 pub mod language;
+pub mod markup;
 pub mod plain;
 pub mod search;
 pub mod selection;
@@ -23,6 +24,7 @@ mod wildcard;
 pub mod words;
 
 pub use language::Language;
+pub use markup::{Markup, searched_text};
 pub use search::Search;
 pub use selection::{NeededWord, Selection, needed_words};
 pub use words::WORDS_VERSION;

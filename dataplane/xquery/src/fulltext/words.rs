@@ -1,28 +1,113 @@
-//! Splits text into words, and brings words into the form in which they are compared.
+//! Splits text into words, and normalizes words for comparison.
 //!
-//! Words end where Unicode says so (UAX #29). Case and diacritics make no difference unless a selection asks for them.
+//! A word is a run of letters, digits and marks. Unlike in UAX #29, punctuation always ends it, except for a period or
+//! comma between digits. UAX #29 then divides runs in scripts that are written without spaces.
 
 use super::language::Language;
+use icu_casemap::CaseMapper;
 use icu_normalizer::properties::CanonicalCombiningClassMapBorrowed;
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
+use icu_properties::props::{DefaultIgnorableCodePoint, GeneralCategory, GeneralCategoryGroup};
+use icu_properties::{CodePointMapData, CodePointSetData};
 use std::borrow::Cow;
-use unicode_segmentation::UnicodeSegmentation;
+use std::ops::Range;
+use unicode_segmentation::{UWordBoundIndices, UnicodeSegmentation};
 
-/// Counts the ways in which words have been found and compared. An index of an earlier one does not help queries: it may lack words
-/// that are found now.
-pub const WORDS_VERSION: u32 = 1;
+/// The version of tokenization and normalization. Queries ignore an index of another version, which may lack words.
+pub const WORDS_VERSION: u32 = 2;
 
-/// The words of a text, in their order.
+/// Pads a resolved JSON escape to its stored length, so that offsets stay valid. XML text cannot contain it.
+pub(super) const PADDING: char = '\0';
+
+/// The words of a text, in order. For a node, see [`searched_text`](super::markup::searched_text).
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.unicode_words()
+    word_ranges(text).map(|range| &text[range])
 }
 
-/// The form in which words are compared.
+/// The byte ranges of the [`words`] of a text.
+pub fn word_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
+    WordRanges { text, at: 0, run: None }
+}
+
+struct WordRanges<'a> {
+    text: &'a str,
+    at: usize,
+    /// The offset and the remaining segments of a run that is not ASCII.
+    run: Option<(usize, UWordBoundIndices<'a>)>,
+}
+
+/// Letters and digits. The two modifier letters are typed as apostrophes.
+fn is_letter(c: char) -> bool {
+    c.is_alphanumeric() && !matches!(c, '\u{2bb}' | '\u{2bc}') && !is_ignorable(c)
+}
+
+/// Characters without significance, such as the soft hyphen and the Arabic tatweel. A zero-width space separates words.
+fn is_ignorable(c: char) -> bool {
+    if c.is_ascii() {
+        return c == PADDING;
+    }
+    c == '\u{640}' || c != '\u{200b}' && CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c)
+}
+
+fn continues_word(c: char) -> bool {
+    let is_mark = || GeneralCategoryGroup::Mark.contains(CodePointMapData::<GeneralCategory>::new().get(c));
+    is_letter(c) || is_ignorable(c) || is_mark()
+}
+
+impl WordRanges<'_> {
+    /// Finds the next run of word characters, and whether it is ASCII.
+    fn next_run(&mut self) -> Option<(Range<usize>, bool)> {
+        let bytes = self.text.as_bytes();
+        let start = self.at + self.text[self.at..].find(is_letter)?;
+        let mut end = start;
+        let mut is_ascii = true;
+        while let Some(&byte) = bytes.get(end) {
+            let is_in_number = || {
+                matches!(byte, b'.' | b',')
+                    && bytes[end - 1].is_ascii_digit()
+                    && bytes.get(end + 1).is_some_and(u8::is_ascii_digit)
+            };
+            if byte.is_ascii_alphanumeric() || byte == PADDING as u8 || is_in_number() {
+                end += 1;
+            } else if let Some(c) = self.text[end..].chars().next().filter(|c| !c.is_ascii() && continues_word(*c)) {
+                end += c.len_utf8();
+                is_ascii = false;
+            } else {
+                break;
+            }
+        }
+        self.at = end;
+        Some((start..end, is_ascii))
+    }
+}
+
+impl Iterator for WordRanges<'_> {
+    type Item = Range<usize>;
+
+    fn next(&mut self) -> Option<Range<usize>> {
+        loop {
+            if let Some((offset, segments)) = &mut self.run {
+                if let Some((at, word)) = segments.find(|(_, segment)| segment.contains(is_letter)) {
+                    return Some(*offset + at..*offset + at + word.len());
+                }
+                self.run = None;
+            }
+            let (range, is_ascii) = self.next_run()?;
+            if is_ascii {
+                return Some(range);
+            }
+            let text = self.text;
+            self.run = Some((range.start, text[range].split_word_bound_indices()));
+        }
+    }
+}
+
+/// The form in which words are compared. The default is the one that indexes store.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Form {
     pub case_sensitive: bool,
     pub diacritics_sensitive: bool,
-    /// Words with the same stem in this language are equal.
+    /// Reduces words to their stem in this language. A search compares all [`stems`] of a word.
     pub stems_of: Option<Language>,
 }
 
@@ -32,42 +117,99 @@ fn is_diacritic(mark: char) -> bool {
     matches!(class, 10..=35 | 200..)
 }
 
+/// The basic spelling of a lowercase letter that Unicode does not decompose.
+fn basic_spelling(letter: char) -> Option<&'static str> {
+    Some(match letter {
+        'æ' => "ae",
+        'ƀ' | 'ɓ' => "b",
+        'ȼ' | 'ƈ' => "c",
+        'đ' | 'ð' | 'ɖ' | 'ɗ' => "d",
+        'ɇ' => "e",
+        'ƒ' => "f",
+        'ǥ' | 'ɠ' => "g",
+        'ħ' => "h",
+        'ı' | 'ɨ' => "i",
+        'ȷ' | 'ɉ' => "j",
+        'ƙ' => "k",
+        'ł' | 'ƚ' | 'ɫ' => "l",
+        'ŋ' | 'ɲ' => "n",
+        'ø' => "o",
+        'œ' => "oe",
+        'ɍ' => "r",
+        'ŧ' | 'ƭ' => "t",
+        'þ' => "th",
+        'ʉ' => "u",
+        'ɏ' | 'ƴ' => "y",
+        'ƶ' => "z",
+        _ => return None,
+    })
+}
+
 fn without_diacritics(word: &str) -> String {
-    DecomposingNormalizerBorrowed::new_nfd().normalize(word).chars().filter(|c| !is_diacritic(*c)).collect()
+    let mut plain = String::with_capacity(word.len());
+    for c in DecomposingNormalizerBorrowed::new_nfd().normalize(word).chars().filter(|c| !is_diacritic(*c)) {
+        match c.to_lowercase().next().and_then(basic_spelling) {
+            Some(basic) if c.is_uppercase() => plain.push_str(&basic.to_ascii_uppercase()),
+            Some(basic) => plain.push_str(basic),
+            None => plain.push(c),
+        }
+    }
+    ComposingNormalizerBorrowed::new_nfc().normalize(&plain).into_owned()
+}
+
+/// NFKC without ignorable characters; with `folds_case`, NFKC_Casefold.
+fn normalized(word: &str, folds_case: bool) -> Cow<'_, str> {
+    if word.bytes().all(|byte| byte.is_ascii() && byte != PADDING as u8) {
+        let changes = folds_case && word.bytes().any(|byte| byte.is_ascii_uppercase());
+        return if changes { Cow::from(word.to_ascii_lowercase()) } else { Cow::from(word) };
+    }
+    let significant = word.chars().filter(|c| !is_ignorable(*c));
+    let mut decomposed: String = DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(significant).collect();
+    if folds_case {
+        decomposed = CaseMapper::new().fold_string(&decomposed).into_owned();
+    }
+    Cow::from(ComposingNormalizerBorrowed::new_nfkc().normalize(&decomposed).into_owned())
 }
 
 impl Form {
     /// Brings one word into this form.
     #[must_use]
     pub fn of<'a>(&self, word: &'a str) -> Cow<'a, str> {
-        // Stemmers know words in lower case, with their diacritics.
-        let lower = |word: Cow<'a, str>| match word.chars().any(char::is_uppercase) {
-            true => Cow::from(word.to_lowercase()),
-            false => word,
-        };
-        // Two ways to type an apostrophe.
-        let mut word = if word.contains('’') { Cow::from(word.replace('’', "'")) } else { Cow::from(word) };
-        if !self.case_sensitive || self.stems_of.is_some() {
-            word = lower(word);
-        }
+        // Stemmers expect lowercase, composed words with their diacritics.
+        let mut word = normalized(word, !self.case_sensitive || self.stems_of.is_some());
         if let Some(language) = self.stems_of {
             word = Cow::from(language.stem(&word));
         }
-        match word.is_ascii() {
-            true => word,
-            // Letters with marks may be typed as one character or as several.
-            false if self.diacritics_sensitive => {
-                Cow::from(ComposingNormalizerBorrowed::new_nfc().normalize(&word).into_owned())
-            }
-            false => Cow::from(without_diacritics(&word)),
-        }
+        if self.diacritics_sensitive || word.is_ascii() { word } else { Cow::from(without_diacritics(&word)) }
     }
 
-    /// Whether an index that leaves out the stop words of a language lacks words whose form is wanted.
+    /// The terms under which an index or a cache stores a word: its [`stems`] if this form has any, else the word.
+    pub fn terms<'a>(&self, word: &'a str) -> impl Iterator<Item = Cow<'a, str>> + use<'a> {
+        let plain = self.stems_of.is_none().then(|| self.of(word));
+        let stemmed = self.stems_of.map(|language| stems(language, word)).unwrap_or_default();
+        plain.into_iter().chain(stemmed.into_iter().map(Cow::from))
+    }
+
+    /// Whether an index without the stop words of a language lacks a wanted term.
     #[must_use]
     pub fn is_left_out(&self, language: Language, is_wanted: impl Fn(&str) -> bool) -> bool {
-        language.stop_words().iter().any(|word| is_wanted(&self.of(word)))
+        language.stop_words().iter().any(|word| self.terms(word).any(|term| is_wanted(&term)))
     }
+}
+
+/// The stem of a word as written and, if it differs, that of the word without diacritics. Words that share a stem match.
+///
+/// Stemmers need the diacritics to recognize endings. The second stem ensures that words that match without stemming
+/// also match with it.
+#[must_use]
+pub fn stems(language: Language, word: &str) -> Vec<String> {
+    let form = Form { stems_of: Some(language), ..Form::default() };
+    let mut stems = vec![form.of(word).into_owned()];
+    if !word.is_ascii() {
+        stems.push(form.of(&Form::default().of(word)).into_owned());
+        stems.dedup();
+    }
+    stems
 }
 
 #[cfg(test)]
@@ -75,10 +217,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_end_at_unicode_boundaries() {
+    fn punctuation_ends_a_word_except_inside_a_number() {
         let of = |text| words(text).collect::<Vec<_>>();
-        assert_eq!(of("Don't stop: noise-canceling, 3.5 mm!"), ["Don't", "stop", "noise", "canceling", "3.5", "mm"]);
+        assert_eq!(of("Don't: noise-canceling, 3.5 mm!"), ["Don", "t", "noise", "canceling", "3.5", "mm"]);
+        assert_eq!(of("l’été www.a.org snake_case 1,000."), ["l", "été", "www", "a", "org", "snake", "case", "1,000"]);
         assert_eq!(of("Größe\u{a0}日本"), ["Größe", "日", "本"]);
+        assert_eq!(of("\u{ad}soft\u{ad}ly a\u{200b}b"), ["soft\u{ad}ly", "a", "b"]);
         assert_eq!(of(" …—"), [""; 0]);
     }
 
@@ -95,12 +239,29 @@ mod tests {
         assert_eq!(plain.of("Élan"), "elan");
         assert_eq!(plain.of("E\u{301}lan"), "elan");
         assert_eq!(Form { case_sensitive: true, ..plain }.of("Élan"), "Elan");
+        assert_eq!(Form { case_sensitive: true, ..plain }.of("Łódź"), "Lodz");
         let exact = Form { diacritics_sensitive: true, ..plain };
         assert_eq!((exact.of("Élan"), exact.of("E\u{301}lan")), ("élan".into(), "élan".into()));
-        assert_eq!(plain.of("don’t"), "don't");
         let stems_of = Some(Language::ENGLISH);
         assert_eq!(Form { stems_of, ..plain }.of("Running"), "run");
-        // A vowel sign of Hindi is no diacritic.
+        // A vowel sign of Hindi and the voicing mark of kana are no diacritics.
         assert_ne!(plain.of("कि"), plain.of("क"));
+        assert_ne!(plain.of("ぎ"), plain.of("き"));
+    }
+
+    #[test]
+    fn typographic_variants_are_folded() {
+        for (word, folded) in [
+            ("Straße", "strasse"),
+            ("ﬁgures", "figures"),
+            ("soft\u{ad}ly", "softly"),
+            ("Œuvre", "oeuvre"),
+            ("Søren", "soren"),
+            ("İstanbul", "istanbul"),
+            ("ＡＢ１", "ab1"),
+            ("οδός", "οδοσ"),
+        ] {
+            assert_eq!(Form::default().of(word), folded);
+        }
     }
 }
