@@ -22,6 +22,8 @@ use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::{Needs, Reduction};
 
 /// What a shard has for a fragment.
@@ -78,8 +80,10 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     if !declined.contains(&AccessPath::WordPositions) {
         *positions = word_positions::look_up(run, &view)?;
         situation.has_positions = positions.is_some();
-        // An estimate still wants the number of candidates.
-        if situation.has_positions && !run.is_estimate() {
+        // Other conditions may be more selective than the search, and an estimate wants the number of candidates.
+        if situation.has_positions && !run.is_estimate() && run.fragment.conditions.iter().all(is_of_words) {
+            // The positions stand in for the text indexes, which must not be dropped as unused.
+            candidates.indexes = run.fragment.index_conditions.iter().map(|condition| condition.index.key).collect();
             return Ok(survey);
         }
     }
@@ -108,6 +112,10 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     situation.summary_answers =
         !candidates.are_final() && !declined.contains(&AccessPath::PathSummary) && path_summary::may_answer(run);
     Ok(survey)
+}
+
+const fn is_of_words(condition: &Condition) -> bool {
+    matches!(condition.compared_as, ComparedAs::Word | ComparedAs::Stem(_))
 }
 
 /// The access path as `--profile` shows it.
@@ -190,7 +198,7 @@ fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &Joi
             let Some(lookup) = positions else { return Ok(Outcome::Declined) };
             let entry = word_positions::current(run, &lookup)?;
             match &*entry {
-                PositionsEntry::Complete(positions) => over_positions(run, &lookup, positions)?,
+                PositionsEntry::Complete(positions) => over_positions(run, &lookup, positions, &candidates)?,
                 PositionsEntry::Wanted | PositionsEntry::TooLarge => Outcome::Declined,
             }
         }

@@ -9,6 +9,7 @@
 use super::aggregate::accumulate;
 use super::projected::Outcome;
 use super::writer::Writer;
+use crate::access::candidates::Candidates;
 use crate::access::word_positions::PositionsLookup;
 use crate::cache::word_positions::{Hit, WordPositions};
 use crate::error::{Result, query_error};
@@ -25,15 +26,20 @@ pub(crate) fn over_positions(
     run: &ShardRun<'_>,
     lookup: &PositionsLookup<'_>,
     positions: &WordPositions,
+    candidates: &Candidates,
 ) -> Result<Outcome> {
-    let (search, bound) = (lookup.search, lookup.bound);
+    let PositionsLookup { search, bound, .. } = *lookup;
     let is_aggregate = run.request().aggregate && !run.fragment.selects_documents;
     let score = |counts: &[usize], length: usize| match (&search.goal, &bound.bm25) {
         (Goal::Ranked { is_normalized: true, .. }, Some(bm25)) => bm25.relevance(counts, length),
         (_, Some(bm25)) => bm25.score(counts, length),
         (_, None) => 0.0,
     };
-    let hits = || positions.hits(&bound.words, search.subject, &score);
+    let hits = || {
+        let mut hits = positions.hits(&bound.words, search.subject, &score);
+        hits.retain(|hit| candidates.names.as_ref().is_none_or(|names| names.contains(hit.document)));
+        hits
+    };
     match (&search.goal, &run.fragment.plan.reduction) {
         (Goal::Statistics, _) if is_aggregate => {
             Ok(Outcome::Answered(vec![Atomic::string(positions.statistics(&bound.words).to_string())]))
