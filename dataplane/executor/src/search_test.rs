@@ -35,7 +35,7 @@ fn a_repeated_search_reads_only_the_documents_of_its_result() {
         (count.to_owned(), "30", 0),
         (STATISTICS.to_owned(), "300 4950 30", 0),
         ("sum($D/a[b contains text 'red']/t, ())".to_owned(), "4350", 30),
-        (ranked(2, "red", &[("$s", "descending")], "string($a/t)"), "0 of 0000;10 of 0010;", 2),
+        (ranked(2, "red", &[("$s", "descending")], "xs:integer($a/t)"), "0 of 0000;10 of 0010;", 2),
     ] {
         let answer = replica.ask(&fragment);
         assert_eq!(answer.result.as_deref(), Ok(expected), "{fragment}");

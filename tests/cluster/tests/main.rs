@@ -55,6 +55,7 @@ mod query_profile;
 mod query_resources;
 mod quorum_loss;
 mod raft_port;
+mod ranking;
 mod rebalance;
 mod recovery;
 mod released;

@@ -4,3 +4,4 @@
 
 mod generated_queries;
 mod plans;
+mod ranking;
