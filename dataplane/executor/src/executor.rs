@@ -190,7 +190,7 @@ impl Executor {
                 values.bytes(),
             ),
             gauge("phoenixmldb_projections_bytes", "Memory used by cached projections.", projections.bytes()),
-            gauge("phoenixmldb_word_positions_bytes", "Memory used by cached word positions.", self.caches.positions.bytes()),
+            gauge("phoenixmldb_word_positions_bytes", "Memory used by cached word positions.", positions.bytes()),
             counter(
                 "phoenixmldb_skipped_blocks_total",
                 "Blocks of large documents that queries skipped because they did not need them.",

@@ -87,4 +87,4 @@ macro_rules! tables {
     )*};
 }
 
-tables! { constructors documents full_text json_maps_and_arrays modules patterns pictures serialization types }
+tables! { constructors documents full_text json_maps_and_arrays modules patterns pictures scores serialization types }

@@ -101,8 +101,14 @@ fn source(clauses: &[Clause], slot: Slot) -> Option<&Plan> {
     match binding(clauses, slot)? {
         Clause::For { input, .. } => Some(input),
         Clause::Let { value, .. } if matches!(value.op, Op::Path(..) | Op::Filter(..) | Op::Local(_)) => Some(value),
+        Clause::Let { value, .. } => innermost_loop(value, clauses).map(|_| value),
         _ => None,
     }
+}
+
+/// The last `for` variable among the clauses that an expression reads.
+fn innermost_loop(plan: &Plan, clauses: &[Clause]) -> Option<Slot> {
+    dependencies(plan).free.into_iter().rfind(|slot| matches!(binding(clauses, *slot), Some(Clause::For { .. })))
 }
 
 /// Where statistics are bound: outside of every loop that they do not depend on, but after the conditions that guard
@@ -283,8 +289,7 @@ impl Compiler {
     /// The values of an expression for the whole population of the innermost loop whose variable it reads.
     fn over_loop(&mut self, plan: &Plan, clauses: &[Clause]) -> Result<Plan> {
         let mut result = plan.clone();
-        let is_loop = |slot: &Slot| matches!(binding(clauses, *slot), Some(Clause::For { .. }));
-        let Some(variable) = dependencies(plan).free.into_iter().rfind(is_loop) else { return Ok(result) };
+        let Some(variable) = innermost_loop(plan, clauses) else { return Ok(result) };
         let input = deeper(|| self.population(&Plan::from(Op::Local(variable)), clauses))?;
         let slot = self.scopes.slot();
         renumber(&mut result, &HashMap::from([(variable, slot)]));
