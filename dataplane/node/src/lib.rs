@@ -46,6 +46,7 @@ pub mod rpc;
 mod seed;
 mod snapshot;
 mod statistics;
+mod text_index_upgrade;
 pub mod timestamps;
 mod transactions;
 pub mod transport;

@@ -281,6 +281,10 @@ pub const SAMPLE_PAUSE_MAX: u64 = 200;
 /// Longest wait for the control plane to record automatic indexes, in milliseconds: longer than an election.
 pub const INDEX_REPORT_MS_MAX: u64 = 5_000;
 
+/// Time between two checks for text indexes of an earlier tokenizer, in milliseconds: long enough for the cluster map
+/// to show a rebuild that was requested.
+pub const TEXT_INDEX_CHECK_INTERVAL_MS: u64 = 2_000;
+
 /// Longest time for which a round of writes holds up the next one, in milliseconds: longer than a round takes on a busy
 /// node, and short enough that a shard without a quorum or a slow link delays other writes only a little.
 pub const ROUND_WAIT_MS_MAX: u64 = 10;

@@ -57,6 +57,8 @@ pub struct Options {
     /// Whether plans are rewritten to run faster. Results stay the same; some errors may not be raised any more (XQuery
     /// 3.1 §2.3.4).
     pub optimize: bool,
+    /// Whether shards may evaluate full-text functions. Those of an earlier release find other words.
+    pub shards_search: bool,
 }
 
 impl Default for Options {
@@ -70,6 +72,7 @@ impl Default for Options {
             variables: Vec::new(),
             context_item_type: None,
             optimize: true,
+            shards_search: true,
         }
     }
 }

@@ -73,6 +73,12 @@ pub const TYPE_DEPTH_MAX: usize = 64;
 /// Longest word with wildcards, in characters and wildcards. Matching takes this many passes over a word.
 pub const WILDCARD_PIECES_MAX: usize = 1_000;
 
+/// Longest word that a fuzzy search compares inexactly, in characters. The comparison takes quadratic time.
+pub const FUZZY_WORD_CHARS_MAX: usize = 64;
+
+/// Largest edit distance of a fuzzy search, in edits. With more, most words match each other.
+pub const FUZZY_ERRORS_MAX: usize = 4;
+
 /// Values in all conditions of a fragment, in bytes: every reference to a variable copies its values again. Later
 /// comparisons give no condition.
 pub const CONDITION_COPIES_BYTES_MAX: usize = 32 << 20;

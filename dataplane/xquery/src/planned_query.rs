@@ -101,7 +101,8 @@ impl PlannedQuery {
         guarded(|| {
             for_tree(|| {
                 let mut program = compile_program(text, &Options { optimize: false, ..options.clone() }, resolver)?;
-                let declarations = Declarations::of(&program);
+                let mut declarations = Declarations::of(&program);
+                declarations.shards_search = options.shards_search;
                 let without_indexes = is_without_indexes(text);
                 let document_parts = if without_indexes { None } else { document_parts(&program).map(Arc::new) };
                 let sources = sources(&program, &declarations);

@@ -45,7 +45,8 @@ const ARRAY: &str = "append 2, filter 2, flatten 1, fold-left 3, fold-right 3, f
 const DATABASE: &str = "metadata 1 2";
 /// The error code that sets the status of an HTTP response.
 const ENDPOINTS: &str = "http 1";
-const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, score 2, select 2 3 4 5 6 7, stem 1 2, tokenize 1";
+const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, mark 2 3, score 2, select 2 3 4 5 6 7, \
+                         select-without 3 4 5 6 7, snippets 2 3, stem 1 2, tokenize 1";
 /// The same function, for queries that call it without a prefix.
 const UNPREFIXED: &str = "doc-metadata 2";
 

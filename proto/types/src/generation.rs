@@ -32,6 +32,8 @@ pub enum Feature {
     Leases,
     /// Transactions whose anchor commits last, in one log entry.
     AnchorLastCommits,
+    /// The second full-text tokenizer, and the search syntax that came with it, in query fragments and index builds.
+    WordsVersion2,
 }
 
 impl Feature {
@@ -43,6 +45,7 @@ impl Feature {
             Self::AutomaticIndexes | Self::NodeFragments => 11,
             Self::WriteFingerprints | Self::IdempotentCommits | Self::AutoSerialization => 11,
             Self::Leases | Self::AnchorLastCommits => 11,
+            Self::WordsVersion2 => 11,
         }
     }
 
@@ -59,6 +62,7 @@ impl Feature {
             Self::AutoSerialization => "the serialization method auto",
             Self::Leases => "a leader lease",
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
+            Self::WordsVersion2 => "a full-text search on the shards",
         }
     }
 }

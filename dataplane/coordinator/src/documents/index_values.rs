@@ -7,7 +7,7 @@
 //!
 //! The values are read once, from the events of the encoded document, by the node that the client asked. Replicas only
 //! store the postings. An element's value is all the text inside the element, which is also what a comparison in a
-//! query sees.
+//! query sees. A text index takes the words of the text that a search sees, in which some markup ends a word.
 //!
 //! An extended index also gets *additional* values: each text child of an element with several children, and the values
 //! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
@@ -23,7 +23,7 @@ use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
 use phoenixmldb_xquery::fulltext::words::{Form, words};
-use phoenixmldb_xquery::fulltext::{Language, WORDS_VERSION};
+use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
 use std::collections::BTreeSet;
 
 /// Adds the postings for the indexes of the container.
@@ -126,7 +126,7 @@ fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &st
         }
         postings.insert(Posting::text(index.key, &Form::default().of(word)));
         if language.is_some() {
-            postings.insert(Posting::text(index.key, &format!("{STEM}{}", stems.of(word))));
+            postings.extend(stems.terms(word).map(|stem| Posting::text(index.key, &format!("{STEM}{stem}"))));
         }
         if postings.len() > INDEXED_WORDS_MAX {
             *postings = BTreeSet::from([Posting::any(index.key)]);
@@ -184,6 +184,8 @@ pub struct ValueCollector {
     open: Vec<Option<IndexedElement>>,
     /// Names of the open elements, the outermost first.
     names: Vec<QName>,
+    /// Where markup ends words in [`Self::text`].
+    markup: Markup,
 }
 
 impl ValueCollector {
@@ -191,7 +193,14 @@ impl ValueCollector {
     pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
         let found = container.all_indexes().into_iter().map(|index| (index, BTreeSet::new())).collect();
         let index_version = container.index_changes.version;
-        let mut collector = Self { index_version, found, text: String::new(), open: Vec::new(), names: Vec::new() };
+        let mut collector = Self {
+            index_version,
+            found,
+            text: String::new(),
+            open: Vec::new(),
+            names: Vec::new(),
+            markup: Markup::default(),
+        };
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
             let indexes =
                 collector.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
@@ -238,6 +247,20 @@ impl ValueCollector {
     fn add(&mut self, targets: &[Target], value: &str) {
         for target in targets {
             let (index, postings) = &mut self.found[target.place];
+            add_postings(index, postings, value, target.is_additional);
+        }
+    }
+
+    /// Adds the value of the element that has just ended.
+    fn add_element(&mut self, element: &IndexedElement) {
+        let mut searched = None;
+        for target in &element.targets {
+            let (index, postings) = &mut self.found[target.place];
+            let value: &str = if matches!(index.definition.value_type(), IndexType::Text { .. }) {
+                searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from))
+            } else {
+                &self.text[element.from..]
+            };
             add_postings(index, postings, value, target.is_additional);
         }
     }
@@ -292,29 +315,30 @@ impl EventSink for ValueCollector {
         let targets = self.indexes_of(name, false);
         self.names.push(name.clone());
         let from = self.text.len();
+        self.markup.start_element(name, from);
         self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
         Ok(())
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        self.markup.attribute(name, value);
         self.add(&self.indexes_of(name, true), value);
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.names.pop();
+        self.markup.end_element(self.text.len());
         // Otherwise the last text child is the whole value.
         if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
             self.end_text_child();
         }
-        if let Some(IndexedElement { from, targets, .. }) = self.open.pop().flatten() {
-            // Taken out, because `add` changes all of this.
-            let text = std::mem::take(&mut self.text);
-            self.add(&targets, &text[from..]);
-            self.text = text;
+        if let Some(element) = self.open.pop().flatten() {
+            self.add_element(&element);
         }
         if self.open.iter().all(Option::is_none) {
             self.text.clear();
+            self.markup.clear();
         }
         if let Some(Some(parent)) = self.open.last_mut() {
             parent.child_from = self.text.len();
@@ -335,6 +359,7 @@ impl EventSink for ValueCollector {
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         if self.open.iter().any(Option::is_some) {
             self.text.push_str(text);
+            self.markup.text(text);
         }
         // Only a stream has so much. The document then matches every condition of these indexes.
         if self.text.len() > DOCUMENT_BYTES_MAX {
@@ -343,6 +368,7 @@ impl EventSink for ValueCollector {
                 *postings = BTreeSet::from([Posting::any(index.key)]);
             }
             self.text = String::new();
+            self.markup.clear();
         }
         Ok(())
     }

@@ -22,6 +22,8 @@ pub(crate) struct CompiledQuery {
     pub(crate) text: Arc<str>,
     pub(crate) planned: Arc<PlannedQuery>,
     pub(crate) modules: Arc<[ModuleVersion]>,
+    /// As in [`Options`]. It becomes true at the end of a rolling upgrade.
+    pub(crate) shards_search: bool,
 }
 
 /// Gives each line of a query a single character as its end. The parser does the same, so that places in the query are
@@ -34,9 +36,13 @@ pub(crate) fn with_line_ends(mut request: QueryRequest) -> QueryRequest {
 }
 
 /// Compiles and plans a query. `modules` finds what it imports.
-pub(crate) fn plan(text: &str, modules: &dyn Resolver) -> Result<Arc<PlannedQuery>, CoordinatorError> {
+pub(crate) fn plan(
+    text: &str,
+    options: &Options,
+    modules: &dyn Resolver,
+) -> Result<Arc<PlannedQuery>, CoordinatorError> {
     if text.len() > QUERY_BYTES_MAX {
         return Err(CoordinatorError::TooLarge { what: "the query", bytes: text.len(), max: QUERY_BYTES_MAX });
     }
-    PlannedQuery::compile(text, &Options::default(), modules).map(Arc::new).map_err(|error| engine_error(&error, text))
+    PlannedQuery::compile(text, options, modules).map(Arc::new).map_err(|error| engine_error(&error, text))
 }

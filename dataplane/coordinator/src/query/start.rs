@@ -22,8 +22,9 @@ use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{TxnHandle, boxed};
+use phoenixmldb_types::{Feature, TxnHandle, boxed};
 use phoenixmldb_xquery::NoResolver;
+use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -70,18 +71,21 @@ impl Coordinator {
     /// Compiles a query, unless this node has done so with the same versions of its modules. Must be called on the runtime.
     async fn compiled(&self, request: &QueryRequest, deadline: Instant) -> Result<CompiledQuery, CoordinatorError> {
         let modules = self.modules(request, deadline);
+        let shards_search = self.router().map().is_ok_and(|map| map.supports(Feature::WordsVersion2));
         if let Some(known) = self.compiled_queries().get(&request.text)
+            && known.shards_search == shards_search
             && modules.are_current(&known.modules).await
         {
             return Ok(known);
         }
         let text = request.text.clone();
         let compile = move || {
-            let planned = plan(&text, &modules)?;
+            let planned = plan(&text, &Options { shards_search, ..Options::default() }, &modules)?;
             Ok::<_, CoordinatorError>(CompiledQuery {
                 text: text.into(),
                 planned,
                 modules: modules.versions.into_inner().into(),
+                shards_search,
             })
         };
         let compiled = run_engine(compile).await??;

@@ -13,7 +13,9 @@ use crate::limits::{CACHED_TEXT_BYTES_MAX, CACHED_VALUES_PER_DOCUMENT_MAX};
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
+use phoenixmldb_xquery::fulltext::Markup;
 use phoenixmldb_xquery::fulltext::words::{Form, words};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::xxh3_64;
@@ -93,7 +95,7 @@ impl ValueSource {
             (None, _) => {}
             (Some(value), Some(form)) => {
                 for word in words(value) {
-                    keys.insert(text_key(&form.of(word)));
+                    keys.extend(form.terms(word).map(|term| text_key(&term)));
                     if keys.len() > CACHED_VALUES_PER_DOCUMENT_MAX {
                         break;
                     }
@@ -168,6 +170,8 @@ pub(crate) struct KeyCollector<'a> {
     open: Vec<OpenElement>,
     /// All text inside the outermost of them.
     text: String,
+    /// Where markup ends words in that text, if the source has words.
+    markup: Option<Markup>,
 }
 
 struct OpenElement {
@@ -178,7 +182,8 @@ struct OpenElement {
 
 impl<'a> KeyCollector<'a> {
     pub(crate) fn new(source: &'a ValueSource) -> Self {
-        Self { source, keys: Keys::new(), parents: Vec::new(), open: Vec::new(), text: String::new() }
+        let markup = matches!(source.compared_as, ComparedAs::Word | ComparedAs::Stem(_)).then(Markup::default);
+        Self { source, keys: Keys::new(), parents: Vec::new(), open: Vec::new(), text: String::new(), markup }
     }
 
     /// Returns the keys of the document, and is then ready for the next one.
@@ -188,6 +193,13 @@ impl<'a> KeyCollector<'a> {
 
     fn covers(&self, name: &QName, is_attribute: bool) -> bool {
         self.source.covers(name, is_attribute, self.parents.last().copied().flatten())
+    }
+
+    fn discard_text(&mut self) {
+        self.text.clear();
+        if let Some(markup) = &mut self.markup {
+            markup.clear();
+        }
     }
 
     fn other_child(&mut self) -> Result<(), SinkError> {
@@ -201,6 +213,9 @@ impl<'a> KeyCollector<'a> {
 impl EventSink for KeyCollector<'_> {
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         self.other_child()?;
+        if let Some(markup) = &mut self.markup {
+            markup.start_element(name, self.text.len());
+        }
         if self.covers(name, false) {
             self.open.push(OpenElement { depth: self.parents.len(), text_start: self.text.len(), has_only_text: true });
         }
@@ -209,6 +224,9 @@ impl EventSink for KeyCollector<'_> {
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        if let Some(markup) = &mut self.markup {
+            markup.attribute(name, value);
+        }
         if self.covers(name, true) {
             self.source.add_keys(Some(value), &mut self.keys);
         }
@@ -217,11 +235,18 @@ impl EventSink for KeyCollector<'_> {
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.parents.pop();
+        if let Some(markup) = &mut self.markup {
+            markup.end_element(self.text.len());
+        }
         if let Some(element) = self.open.pop_if(|element| element.depth == self.parents.len()) {
             let is_known = element.has_only_text || !self.source.is_text_node;
-            self.source.add_keys(is_known.then(|| &self.text[element.text_start..]), &mut self.keys);
+            let value = match &self.markup {
+                Some(markup) => markup.searched(&self.text, element.text_start),
+                None => Cow::from(&self.text[element.text_start..]),
+            };
+            self.source.add_keys(is_known.then_some(&*value), &mut self.keys);
             if self.open.is_empty() {
-                self.text.clear();
+                self.discard_text();
             }
         }
         Ok(())
@@ -230,12 +255,16 @@ impl EventSink for KeyCollector<'_> {
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         if !self.open.is_empty() {
             self.text.push_str(text);
+            if let Some(markup) = &mut self.markup {
+                markup.text(text);
+            }
         }
         // Only a streamed document has this much.
         if self.text.len() > phoenixmldb_types::limits::DOCUMENT_BYTES_MAX {
             self.source.add_keys(None, &mut self.keys);
             self.open.clear();
-            self.text = String::new();
+            self.discard_text();
+            self.text.shrink_to_fit();
         }
         Ok(())
     }

@@ -184,15 +184,15 @@ fn words(test: &Test, values: &[Sequence]) -> Option<Vec<Accepted>> {
     Search::new(&selection, &texts).ok()?;
     let only = |word: String| ValueRange::Texts(Some(word.clone()), Some(word));
     let accepted = |word: NeededWord| {
-        let (compared_as, range) = match word {
-            NeededWord::Word(word) => (ComparedAs::Word, only(word)),
-            NeededWord::Stem(language, stem) => (ComparedAs::Stem(language), only(stem)),
+        let (compared_as, ranges) = match word {
+            NeededWord::Word(word) => (ComparedAs::Word, vec![only(word)]),
+            NeededWord::Stem(language, stems) => (ComparedAs::Stem(language), stems.into_iter().map(only).collect()),
             NeededWord::Prefix(prefix) => {
                 let last = format!("{prefix}{}", char::MAX);
-                (ComparedAs::Word, ValueRange::Texts(Some(prefix), Some(last)))
+                (ComparedAs::Word, vec![ValueRange::Texts(Some(prefix), Some(last))])
             }
         };
-        Accepted { compared_as, ranges: vec![range] }
+        Accepted { compared_as, ranges }
     };
     Some(needed_words(&selection, &texts).into_iter().take(CONDITIONS_MAX).map(accepted).collect())
 }

@@ -445,7 +445,12 @@ impl Search {
             }
             (FULL_TEXT_NAMESPACE, name @ ("contains" | SELECT), [node, search @ ..]) => {
                 let relation = if name == SELECT { Relation::Selection } else { Relation::Search };
-                let words = self.test(node, relation, &Plan::from(Op::SquareArray(search.to_vec())), true);
+                // Indexes have the words of nodes. Their string values may have others, since markup ends words.
+                let has_indexed_words = self.scope.items(node).is_some_and(|items| {
+                    items.conversion == Conversion::Node || matches!(items.place.kind, Kind::Attribute | Kind::Metadata)
+                });
+                let search = Plan::from(Op::SquareArray(search.to_vec()));
+                let words = if has_indexed_words { self.test(node, relation, &search, true) } else { None };
                 Some(self.facts(node).if_any.and(words.unwrap_or_default()))
             }
             _ => None,

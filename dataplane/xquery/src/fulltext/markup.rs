@@ -204,9 +204,8 @@ pub struct SearchedText<'a> {
 fn has_escapes(tree: &Tree, element: u32) -> bool {
     let rows = element + 1..=element + tree.size(element);
     let mut attributes = rows.take_while(|row| tree.kind(*row) == NodeKind::Attribute);
-    attributes.any(|row| {
-        tree.names().get(tree.name_id(row)).is_some_and(|name| says_escaped(name, tree.string_value(row)))
-    })
+    attributes
+        .any(|row| tree.names().get(tree.name_id(row)).is_some_and(|name| says_escaped(name, tree.string_value(row))))
 }
 
 fn is_json(tree: &Tree) -> bool {
@@ -222,7 +221,9 @@ impl<'a> SearchedText<'a> {
         let value = node.string_value();
         let last = node.pre + tree.size(node.pre);
         let is_text = node.kind() == NodeKind::Text;
-        if is_text && tree.parent(node.pre).is_some_and(|parent| has_escapes(tree, parent)) {
+        let is_escaped_value =
+            |parent: u32| tree.string_value(parent).len() == value.len() && has_escapes(tree, parent);
+        if is_text && tree.parent(node.pre).is_some_and(is_escaped_value) {
             return Self { text: Cow::from(resolve_escapes(value)), spaces: Vec::new() };
         }
         if last == node.pre {

@@ -3,9 +3,14 @@
 //! | file | what |
 //! |---|---|
 //! | [`language`] | stemming and stop words |
+//! | [`markup`] | which markup ends a word |
 //! | [`words`] | where words end, and in which form they are compared |
 //! | [`selection`] | what is looked for, and which words a text needs for it |
 //! | [`search`] | looks for it |
+//! | `text` | the words of a searched text |
+//! | `phrase` | compares them with the words of the search |
+//! | `positions` | positional filters, `occurs` and `not in` |
+//! | [`excerpts`] | the passages around hits |
 //! | `wildcard` | words with wildcards |
 //! | `greek` | words that the Greek stemmer cannot handle |
 //! | [`plain`] | the simple form of a search |
@@ -14,12 +19,16 @@
 
 #![allow(missing_docs, reason = "most variants and fields are named like the keywords that they stand for")]
 
+pub mod excerpts;
 mod greek;
 pub mod language;
 pub mod markup;
+mod phrase;
 pub mod plain;
+mod positions;
 pub mod search;
 pub mod selection;
+mod text;
 mod wildcard;
 pub mod words;
 

@@ -4,10 +4,12 @@
 //!  wireless headphones            both words
 //!  "noise canceling"              the words in a row
 //!  wireless AND NOT wired         AND, OR and NOT in capitals, and parentheses
-//!  wire*                          words that begin like this
+//!  wireless -wired                short for NOT
+//!  wire*  *less  wi*ss            any characters in a word
 //! ```
 
 use super::selection::{MatchOptions, Selection, Which};
+use super::words::{word_ranges, words};
 use phoenixmldb_xdm::error::{Result, fail};
 
 /// Maximum nesting of parentheses and `NOT`, in levels. Parsing and matching recurse once per level.
@@ -26,7 +28,7 @@ pub fn parse(text: &str) -> Result<(Selection, Vec<Vec<String>>)> {
     let mut reader = Reader { whole: text, rest: text, values: Vec::new(), depth: 0 };
     let selection = reader.any_of()?;
     match reader.next() {
-        Token::End => Ok((selection, reader.values)),
+        Token::End => Ok((selection.unwrap_or_else(|| Selection::Or(Vec::new())), reader.values)),
         _ => Err(reader.wrong("unmatched closing parenthesis")),
     }
 }
@@ -44,6 +46,39 @@ enum Token<'a> {
     End,
 }
 
+/// Joins the operands that have words. The others, such as the `&` of `salt & pepper`, are `None`.
+fn joined(parts: Vec<Option<Selection>>, join: fn(Vec<Selection>) -> Selection) -> Option<Selection> {
+    let mut parts: Vec<Selection> = parts.into_iter().flatten().collect();
+    if parts.len() > 1 { Some(join(parts)) } else { parts.pop() }
+}
+
+/// Translates a term with asterisks into the wildcards of `contains text`. `None` if it has no wildcard.
+fn with_wildcards(term: &str) -> Option<String> {
+    if term.chars().all(|c| c == '*') {
+        return Some(".*".to_owned());
+    }
+    let mut pattern = String::new();
+    let mut has_wildcard = false;
+    let mut parts = term.split('*').peekable();
+    while let Some(part) = parts.next() {
+        let next = parts.peek().copied();
+        // After punctuation the wildcard would be a word of its own, which `C++*` is not meant to require.
+        let end = if next == Some("") { word_ranges(part).last().map_or(0, |word| word.end) } else { part.len() };
+        pattern += &part[..end].replace('\\', "\\\\").replace('.', "\\.");
+        let is_digit = |c: char| c.is_ascii_digit();
+        match next {
+            // A product.
+            Some(next) if part.ends_with(is_digit) && next.starts_with(is_digit) => pattern.push('*'),
+            Some(_) => {
+                pattern += ".*";
+                has_wildcard = true;
+            }
+            None => {}
+        }
+    }
+    (has_wildcard && words(term).next().is_some()).then_some(pattern)
+}
+
 impl<'a> Reader<'a> {
     fn wrong(&self, why: &str) -> Box<phoenixmldb_xdm::Error> {
         fail("FTST0001", format!("invalid search string {:?}: {why}", self.whole))
@@ -57,6 +92,10 @@ impl<'a> Reader<'a> {
             None => (Token::End, text),
             Some('(') => (Token::Open, after(1)),
             Some(')') => (Token::Close, after(1)),
+            // Before a digit it is a sign.
+            Some('-') if after(1).starts_with(|c: char| c.is_alphabetic() || "\"(*".contains(c)) => {
+                (Token::Not, after(1))
+            }
             Some('"') => match after(1).split_once('"') {
                 Some((inside, rest)) => (Token::Quoted(inside), rest),
                 None => (Token::Unclosed, text),
@@ -80,16 +119,16 @@ impl<'a> Reader<'a> {
         token
     }
 
-    fn any_of(&mut self) -> Result<Selection> {
+    fn any_of(&mut self) -> Result<Option<Selection>> {
         let mut parts = vec![self.all_of()?];
         while self.peek().0 == Token::Or {
             self.next();
             parts.push(self.all_of()?);
         }
-        Ok(if parts.len() == 1 { parts.remove(0) } else { Selection::Or(parts) })
+        Ok(joined(parts, Selection::Or))
     }
 
-    fn all_of(&mut self) -> Result<Selection> {
+    fn all_of(&mut self) -> Result<Option<Selection>> {
         let mut parts = vec![self.one()?];
         loop {
             match self.peek().0 {
@@ -101,10 +140,10 @@ impl<'a> Reader<'a> {
             }
             parts.push(self.one()?);
         }
-        Ok(if parts.len() == 1 { parts.remove(0) } else { Selection::And(parts) })
+        Ok(joined(parts, Selection::And))
     }
 
-    fn nested(&mut self, parse: fn(&mut Self) -> Result<Selection>) -> Result<Selection> {
+    fn nested(&mut self, parse: fn(&mut Self) -> Result<Option<Selection>>) -> Result<Option<Selection>> {
         if self.depth == DEPTH_MAX {
             return Err(self.wrong(&format!("parentheses and NOT are nested more than {DEPTH_MAX} levels deep")));
         }
@@ -114,9 +153,9 @@ impl<'a> Reader<'a> {
         inside
     }
 
-    fn one(&mut self) -> Result<Selection> {
+    fn one(&mut self) -> Result<Option<Selection>> {
         match self.next() {
-            Token::Not => Ok(Selection::Not(Box::new(self.nested(Self::one)?))),
+            Token::Not => Ok(self.nested(Self::one)?.map(|inside| Selection::Not(Box::new(inside)))),
             Token::Open => {
                 let inside = self.nested(Self::any_of)?;
                 match self.next() {
@@ -125,10 +164,9 @@ impl<'a> Reader<'a> {
                 }
             }
             Token::Quoted(text) => Ok(self.words(text.to_owned(), MatchOptions::default())),
-            Token::Word(word) => match word.strip_suffix('*') {
-                Some(beginning) => {
-                    let escaped = beginning.replace('\\', "\\\\").replace('.', "\\.");
-                    Ok(self.words(escaped + ".*", MatchOptions { wildcards: Some(true), ..MatchOptions::default() }))
+            Token::Word(word) => match with_wildcards(word) {
+                Some(pattern) => {
+                    Ok(self.words(pattern, MatchOptions { wildcards: Some(true), ..MatchOptions::default() }))
                 }
                 None => Ok(self.words(word.to_owned(), MatchOptions::default())),
             },
@@ -137,9 +175,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn words(&mut self, text: String, options: MatchOptions) -> Selection {
+    fn words(&mut self, text: String, options: MatchOptions) -> Option<Selection> {
+        if options.wildcards.is_none() && words(&text).next().is_none() {
+            return None;
+        }
         self.values.push(vec![text]);
-        Selection::Words { value: self.values.len() - 1, which: Which::Any, options }
+        Some(Selection::Words { value: self.values.len() - 1, which: Which::Any, options })
     }
 }
 
@@ -162,6 +203,13 @@ mod tests {
             ("\"canceling noise\"", false),
             ("(speakers OR headphones) AND wire*", true),
             ("noise-canceling", true),
+            ("wireless & headphones - \"\" (+) NOT !", true),
+            ("&", false),
+            ("wireless -wired", true),
+            ("wireless -\"noise canceling\"", false),
+            ("*less wi*ss", true),
+            ("*wired", false),
+            ("noise–cancel* canceling.*", true),
         ] {
             let (selection, values) = parse(search).unwrap();
             let found = Search::new(&selection, &values).unwrap().finds(text, &QueryBudget::default()).unwrap();

@@ -1,11 +1,13 @@
 //! Evaluates a selection over a text.
 
-use super::selection::{MatchOptions, Place, Selection, Which, split};
-use super::wildcard::Wildcard;
-use super::words::{Form, words};
+use super::phrase::Phrase;
+use super::positions::{Filter, Match, chosen, combined, not_in};
+use super::selection::{Bounds, Place, Selection, Which};
+use super::text::{Span, Text};
 use crate::stack::deeper;
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::{QueryBudget, Str};
+use std::ops::Range;
 
 /// A selection with its texts, ready to search.
 #[derive(Debug)]
@@ -13,23 +15,6 @@ pub struct Search(Part);
 
 /// What stands for a search among those that a query keeps: its text, and the texts that it is given.
 pub type SearchKey = (Str, Vec<Vec<String>>);
-
-/// A word that is looked for.
-#[derive(Debug)]
-enum Wanted {
-    /// In the form of its phrase.
-    Word(String),
-    Like(Wildcard),
-    /// Stands for a word that was left out.
-    Anything,
-}
-
-/// Words in a row, all compared in one form.
-#[derive(Debug)]
-struct Phrase {
-    form: Form,
-    words: Vec<Wanted>,
-}
 
 #[derive(Debug)]
 enum Part {
@@ -39,27 +24,26 @@ enum Part {
     Or(Vec<Part>),
     Not(Box<Part>),
     Placed(Box<Part>, Vec<Place>),
+    Occurs(Box<Part>, Bounds),
+    NotIn(Vec<Part>),
 }
-
-/// The places of the first and the last word of something that was found.
-type Span = (usize, usize);
-
-/// Comparisons of words that count as one step of work.
-const COMPARISONS_PER_STEP: usize = 16;
 
 /// The implicit drop would recurse without checking the stack.
 impl Drop for Part {
     fn drop(&mut self) {
         match self {
-            Self::And(parts) | Self::Or(parts) if !parts.is_empty() => deeper(|| parts.clear()),
-            Self::Not(inside) | Self::Placed(inside, _) => deeper(|| **inside = Self::And(Vec::new())),
-            Self::And(_) | Self::Or(_) | Self::Phrases(..) => {}
+            Self::And(parts) | Self::Or(parts) | Self::NotIn(parts) if !parts.is_empty() => deeper(|| parts.clear()),
+            Self::Not(inside) | Self::Placed(inside, _) | Self::Occurs(inside, _) => {
+                deeper(|| **inside = Self::And(Vec::new()));
+            }
+            Self::And(_) | Self::Or(_) | Self::NotIn(_) | Self::Phrases(..) => {}
         }
     }
 }
 
 impl Search {
-    /// `values` has the texts that the selection refers to. Error: FTDY0020 for wrong wildcards.
+    /// `values` has the texts that the selection refers to. Errors: FTDY0017 for a negation in an operand of `not in`,
+    /// FTDY0020 for wrong wildcards.
     pub fn new(selection: &Selection, values: &[Vec<String>]) -> Result<Self> {
         part(selection, values).map(Self)
     }
@@ -67,7 +51,10 @@ impl Search {
     /// Whether the selection finds something in a text.
     pub fn finds(&self, text: &str, budget: &QueryBudget) -> Result<bool> {
         let mut text = Text::new(text, budget)?;
-        self.0.holds(&mut text)
+        let held = budget.held_bytes();
+        let found = self.0.holds(&mut text);
+        budget.shrink_to(held);
+        found
     }
 
     /// How often the phrases of the selection are in a text, and how many words the text has. Phrases that must not be there are
@@ -77,144 +64,108 @@ impl Search {
         let mut phrases = Vec::new();
         self.0.wanted_phrases(&mut phrases);
         let counts = phrases.into_iter().map(|phrase| Ok(phrase.spans(&mut text)?.len())).collect::<Result<_>>()?;
-        Ok((counts, text.words.len()))
+        Ok((counts, text.word_count()))
+    }
+
+    /// The byte ranges to highlight for any of the searches, ordered and disjoint. An operand of `ftand` is highlighted
+    /// even without the others, because the text may be only a part of what was searched.
+    pub fn hits<'a>(
+        searches: impl IntoIterator<Item = &'a Self>,
+        text: &str,
+        budget: &QueryBudget,
+    ) -> Result<Vec<Range<usize>>> {
+        let mut text = Text::new(text, budget)?;
+        let held = budget.held_bytes();
+        let mut spans = Vec::new();
+        let added = searches.into_iter().try_for_each(|search| search.0.add_hits(&mut text, &mut spans));
+        budget.shrink_to(held);
+        added?;
+        spans.sort_unstable();
+        let mut hits: Vec<Range<usize>> = Vec::new();
+        for bytes in spans.into_iter().map(|span| text.bytes_of(span)) {
+            match hits.last_mut().filter(|last| bytes.start <= last.end) {
+                Some(last) => last.end = last.end.max(bytes.end),
+                None => hits.push(bytes),
+            }
+        }
+        Ok(hits)
     }
 }
 
 fn part(selection: &Selection, values: &[Vec<String>]) -> Result<Part> {
-    let all =
-        |parts: &[Selection]| parts.iter().map(|inside| deeper(|| part(inside, values))).collect::<Result<Vec<_>>>();
+    let one = |inside: &Selection| deeper(|| part(inside, values));
+    let all = |parts: &[Selection]| parts.iter().map(one).collect::<Result<Vec<_>>>();
     Ok(match selection {
         Selection::And(parts) => Part::And(all(parts)?),
         Selection::Or(parts) => Part::Or(all(parts)?),
-        Selection::Not(inside) => Part::Not(Box::new(deeper(|| part(inside, values))?)),
-        Selection::Placed(inside, places) => Part::Placed(Box::new(deeper(|| part(inside, values))?), places.clone()),
+        Selection::Not(inside) => Part::Not(Box::new(one(inside)?)),
+        Selection::Placed(inside, places) => Part::Placed(Box::new(one(inside)?), places.clone()),
+        Selection::Occurs(inside, times) => Part::Occurs(Box::new(one(inside)?), *times),
+        Selection::NotIn(parts) => {
+            let parts = all(parts)?;
+            if parts.iter().any(Part::negates) {
+                let message = "an operand of \"not in\" cannot contain ftnot, or occurs with an upper bound; \
+                               combine those with ftand instead";
+                return Err(fail("FTDY0017", message));
+            }
+            Part::NotIn(parts)
+        }
         Selection::Words { value, which, options } => {
             let texts = values.get(*value).map(Vec::as_slice).unwrap_or_default();
-            let each_text =
-                || texts.iter().map(|text| phrase(split(text, options), options)).collect::<Result<Vec<_>>>();
-            let all_words = || texts.iter().flat_map(|text| split(text, options)).collect::<Vec<_>>();
-            let each_word =
-                || all_words().into_iter().map(|word| phrase(vec![word], options)).collect::<Result<Vec<_>>>();
-            let (mut phrases, are_all) = match which {
-                Which::Any => (each_text()?, false),
-                Which::AnyWord => (each_word()?, false),
-                Which::All => (each_text()?, true),
-                Which::AllWords => (each_word()?, true),
-                Which::Phrase => (vec![phrase(all_words(), options)?], false),
-            };
-            // Without a word there is nothing to find.
-            phrases.retain(|phrase| phrase.words.iter().any(|word| !matches!(word, Wanted::Anything)));
-            Part::Phrases(phrases, are_all)
+            Part::Phrases(Phrase::all_of(texts, *which, options)?, matches!(which, Which::All | Which::AllWords))
         }
     })
 }
 
-fn phrase(texts: Vec<&str>, options: &MatchOptions) -> Result<Phrase> {
-    let form = options.form();
-    let wanted = |word: &str| {
-        if options.stop_words == Some(true) && options.language().is_stop_word(&word.to_lowercase()) {
-            return Ok(Wanted::Anything);
-        }
-        Ok(match options.wildcards {
-            Some(true) => Wanted::Like(Wildcard::parse(word, form)?),
-            Some(false) | None => Wanted::Word(form.of(word).into_owned()),
-        })
-    };
-    Ok(Phrase { form, words: texts.into_iter().map(wanted).collect::<Result<_>>()? })
+/// What the positional filters around a part allow it to leave out of its matches.
+#[derive(Clone, Copy)]
+struct Scope {
+    /// Matches that extend over more words.
+    extent_max: usize,
+    /// If no filter follows, matches that a negation rejects.
+    is_filtered: bool,
 }
 
-/// A text that is searched, with its words in the forms that were asked for. They take many times the memory of the
-/// text, which the query retains until the search ends.
-struct Text<'a> {
-    words: Vec<&'a str>,
-    forms: Vec<(Form, Vec<String>)>,
-    budget: &'a QueryBudget,
-    retained_bytes: u64,
-}
-
-impl<'a> Text<'a> {
-    fn new(text: &'a str, budget: &'a QueryBudget) -> Result<Self> {
-        let mut this = Self { words: Vec::new(), forms: Vec::new(), budget, retained_bytes: 0 };
-        for word in words(text) {
-            if this.words.len() == this.words.capacity() {
-                let more = this.words.len().max(16);
-                this.retain(more * size_of::<&str>())?;
-                this.words.reserve_exact(more);
-            }
-            this.words.push(word);
-        }
-        budget.charge(this.words.len() as u64)?;
-        Ok(this)
-    }
-
-    fn retain(&mut self, bytes: usize) -> Result<()> {
-        self.budget.retain(bytes as u64)?;
-        self.retained_bytes += bytes as u64;
-        Ok(())
-    }
-
-    fn in_form(&mut self, form: Form) -> Result<&[String]> {
-        let at = match self.forms.iter().position(|(known, _)| *known == form) {
-            Some(at) => at,
-            None => {
-                self.budget.charge(self.words.len() as u64)?;
-                let bytes = self.words.iter().map(|word| size_of::<String>() + word.len()).sum();
-                self.retain(bytes)?;
-                self.forms.push((form, self.words.iter().map(|word| form.of(word).into_owned()).collect()));
-                self.forms.len() - 1
-            }
-        };
-        Ok(&self.forms[at].1)
-    }
-}
-
-impl Drop for Text<'_> {
-    fn drop(&mut self) {
-        self.budget.release(self.retained_bytes);
-    }
-}
-
-impl Phrase {
-    /// Everywhere in the text where the phrase is.
-    fn spans(&self, text: &mut Text<'_>) -> Result<Vec<Span>> {
-        let has_wildcards = self.words.iter().any(|word| matches!(word, Wanted::Like(_)));
-        // Words with wildcards are compared with whole words, and not with their stems.
-        let form = if has_wildcards { Form { stems_of: None, ..self.form } } else { self.form };
-        let budget = text.budget;
-        let words = text.in_form(form)?;
-        let is_equal = |(word, wanted): &(&String, &Wanted)| match wanted {
-            Wanted::Word(wanted) => wanted == *word,
-            Wanted::Like(pattern) => pattern.is_match(word),
-            Wanted::Anything => true,
-        };
-        let length = self.words.len();
-        let mut found = Vec::new();
-        let mut comparisons = 0;
-        for (first, window) in words.windows(length).enumerate() {
-            let equal = window.iter().zip(&self.words).take_while(is_equal).count();
-            if equal == length {
-                found.push((first, first + length - 1));
-            }
-            comparisons += equal + 1;
-            if comparisons >= COMPARISONS_PER_STEP {
-                budget.charge((std::mem::take(&mut comparisons) / COMPARISONS_PER_STEP) as u64)?;
-            }
-        }
-        budget.charge(1)?;
-        Ok(found)
-    }
+impl Scope {
+    const WHOLE_TEXT: Self = Self { extent_max: usize::MAX, is_filtered: false };
 }
 
 impl Part {
-    /// The phrases that are looked for, without those behind `ftnot`.
+    /// The phrases that are looked for, without the negated ones.
     fn wanted_phrases<'a>(&'a self, found: &mut Vec<&'a Phrase>) {
-        match self {
+        deeper(|| match self {
             Self::Phrases(phrases, _) => found.extend(phrases),
-            Self::And(parts) | Self::Or(parts) => parts.iter().for_each(|part| deeper(|| part.wanted_phrases(found))),
+            Self::And(parts) | Self::Or(parts) => parts.iter().for_each(|part| part.wanted_phrases(found)),
+            Self::NotIn(parts) => parts.iter().take(1).for_each(|part| part.wanted_phrases(found)),
             Self::Not(_) => {}
-            Self::Placed(inside, _) => deeper(|| inside.wanted_phrases(found)),
-        }
+            Self::Placed(inside, _) | Self::Occurs(inside, _) => inside.wanted_phrases(found),
+        });
+    }
+
+    fn negates(&self) -> bool {
+        deeper(|| match self {
+            // The operands of a nested `not in` have been checked.
+            Self::Phrases(..) | Self::NotIn(_) => false,
+            Self::And(parts) | Self::Or(parts) => parts.iter().any(Self::negates),
+            Self::Not(_) => true,
+            Self::Placed(inside, _) => inside.negates(),
+            Self::Occurs(_, times) => times.max < usize::MAX,
+        })
+    }
+
+    /// The most words over which a match extends if at most `gap` words follow each of its phrases.
+    fn extent_max(&self, gap: usize) -> usize {
+        deeper(|| match self {
+            Self::Phrases(phrases, _) => {
+                phrases.iter().map(|phrase| phrase.words_max().saturating_add(gap)).fold(0, usize::saturating_add)
+            }
+            Self::And(parts) | Self::Or(parts) | Self::NotIn(parts) => {
+                parts.iter().map(|part| part.extent_max(gap)).fold(0, usize::saturating_add)
+            }
+            Self::Not(_) => 0,
+            Self::Placed(inside, _) => inside.extent_max(gap),
+            Self::Occurs(inside, times) => inside.extent_max(gap).saturating_mul(times.min.unwrap_or(0)),
+        })
     }
 
     fn holds(&self, text: &mut Text<'_>) -> Result<bool> {
@@ -244,135 +195,118 @@ impl Part {
                 false
             }
             Self::Not(inside) => !deeper(|| inside.holds(text))?,
-            Self::Placed(..) => {
-                let held = text.budget.held_bytes();
-                let found = self.matches(text, usize::MAX).map(|ways| !ways.is_empty());
-                text.budget.shrink_to(held);
-                found?
-            }
+            Self::Occurs(inside, times) => times.contains(inside.match_count(text)?),
+            Self::Placed(..) | Self::NotIn(_) => self.match_count(text)? > 0,
         })
     }
 
-    /// All ways to fulfil this part: for each the places of what was found, in the order of the selection. Ways that
-    /// extend over more than `extent_max` words may be left out.
-    fn matches(&self, text: &mut Text<'_>, extent_max: usize) -> Result<Vec<Vec<Span>>> {
-        Ok(match self {
-            Self::Phrases(phrases, are_all) => {
-                let ways = |phrase: &Phrase| {
+    fn match_count(&self, text: &mut Text<'_>) -> Result<usize> {
+        let Self::Phrases(phrases, are_all) = self else {
+            let held = text.budget.held_bytes();
+            let count = self.occurrences(text)?.len();
+            text.budget.shrink_to(held);
+            return Ok(count);
+        };
+        let counts = phrases.iter().map(|phrase| Ok(phrase.spans(text)?.len())).collect::<Result<Vec<usize>>>()?;
+        let combine = if *are_all { usize::saturating_mul } else { usize::saturating_add };
+        Ok(counts.into_iter().reduce(combine).unwrap_or(0))
+    }
+
+    fn add_hits(&self, text: &mut Text<'_>, hits: &mut Vec<Span>) -> Result<()> {
+        match self {
+            Self::Phrases(phrases, _) => {
+                for phrase in phrases {
                     let spans = phrase.spans(text)?;
-                    spans.into_iter().map(|span| held_way(&[], &[span], text.budget)).collect::<Result<Vec<_>>>()
-                };
-                let found = phrases.iter().map(ways).collect::<Result<Vec<_>>>()?;
-                if *are_all { combined(found, extent_max, text.budget)? } else { found.into_iter().flatten().collect() }
+                    text.budget.hold(size_of_val(spans.as_slice()) as u64)?;
+                    hits.extend(spans);
+                }
+            }
+            Self::And(parts) | Self::Or(parts) => {
+                for part in parts {
+                    deeper(|| part.add_hits(text, hits))?;
+                }
+            }
+            Self::Not(_) => {}
+            Self::Occurs(inside, _) => {
+                if self.holds(text)? {
+                    inside.add_hits(text, hits)?;
+                }
+            }
+            Self::Placed(..) | Self::NotIn(_) => {
+                hits.extend(self.occurrences(text)?.into_iter().flat_map(|one| one.spans))
+            }
+        }
+        Ok(())
+    }
+
+    /// The matches that no negation rejects.
+    fn occurrences(&self, text: &mut Text<'_>) -> Result<Vec<Match>> {
+        let mut matches = self.matches(text, Scope::WHOLE_TEXT)?;
+        matches.retain(Match::holds);
+        Ok(matches)
+    }
+
+    fn matches(&self, text: &mut Text<'_>, scope: Scope) -> Result<Vec<Match>> {
+        deeper(|| self.matches_here(text, scope))
+    }
+
+    fn matches_here(&self, text: &mut Text<'_>, scope: Scope) -> Result<Vec<Match>> {
+        let budget = text.budget;
+        match self {
+            Self::Phrases(phrases, are_all) => {
+                let mut found = Vec::new();
+                for phrase in phrases {
+                    let spans = phrase.spans(text)?;
+                    found.push(spans.into_iter().map(|span| Match::at(span, budget)).collect::<Result<Vec<_>>>()?);
+                }
+                if *are_all {
+                    combined(found, scope.extent_max, budget)
+                } else {
+                    Ok(found.into_iter().flatten().collect())
+                }
             }
             Self::And(parts) => {
-                let found =
-                    parts.iter().map(|part| deeper(|| part.matches(text, extent_max))).collect::<Result<Vec<_>>>()?;
-                combined(found, extent_max, text.budget)?
+                let found = parts.iter().map(|part| part.matches(text, scope)).collect::<Result<Vec<_>>>()?;
+                combined(found, scope.extent_max, budget)
             }
             Self::Or(parts) => {
                 let mut all = Vec::new();
                 for part in parts {
-                    all.extend(deeper(|| part.matches(text, extent_max))?);
+                    all.extend(part.matches(text, scope)?);
                 }
-                all
+                Ok(all)
             }
-            // What is not there has no place.
-            Self::Not(inside) => {
-                if deeper(|| inside.holds(text))? {
-                    Vec::new()
-                } else {
-                    vec![Vec::new()]
+            Self::Not(inside) => Ok(vec![Match::excluding(inside.occurrences(text)?, 0)]),
+            Self::Occurs(_, times) if times.min > Some(times.max) => Ok(Vec::new()),
+            Self::Occurs(inside, times) => {
+                let all = inside.occurrences(text)?;
+                let enough = chosen(&all, times.min.unwrap_or(0), scope.extent_max, budget)?;
+                let not_too_many = Match::excluding(all, times.max);
+                enough.iter().map(|one| one.and(&not_too_many, budget)).collect()
+            }
+            Self::NotIn(parts) => {
+                let Some((wanted, others)) = parts.split_first() else { return Ok(Vec::new()) };
+                let mut matches = wanted.matches(text, scope)?;
+                for other in others {
+                    matches = not_in(matches, other.occurrences(text)?, budget)?;
                 }
+                Ok(matches)
             }
             Self::Placed(inside, places) => {
-                let mut phrases = Vec::new();
-                inside.wanted_phrases(&mut phrases);
-                let extent_max = places.iter().map(|place| place.extent_max(&phrases)).fold(extent_max, usize::min);
-                let mut ways = deeper(|| inside.matches(text, extent_max))?;
-                let words = text.words.len();
-                ways.retain(|way| places.iter().all(|place| place.fits(way, words)));
-                ways
-            }
-        })
-    }
-}
-
-/// From the first to the last word of a way. `None` for the empty way of a negation.
-fn extent(way: &[Span]) -> Option<Span> {
-    way.iter().copied().reduce(|(first, last), other| (first.min(other.0), last.max(other.1)))
-}
-
-/// Joins two ways, and charges the result to the query: combinations can outnumber the words by far.
-fn held_way(begun: &[Span], more: &[Span], budget: &QueryBudget) -> Result<Vec<Span>> {
-    // The list of ways may have twice the capacity that it needs.
-    budget.hold((2 * size_of::<Vec<Span>>() + size_of_val(begun) + size_of_val(more)) as u64)?;
-    budget.charge(1)?;
-    Ok([begun, more].concat())
-}
-
-/// Every combination of one way of each part whose ways start within `extent_max` words of each other.
-fn combined(parts: Vec<Vec<Vec<Span>>>, extent_max: usize, budget: &QueryBudget) -> Result<Vec<Vec<Span>>> {
-    if parts.is_empty() {
-        return Ok(Vec::new());
-    }
-    let start = |way: &Vec<Span>| extent(way).map(|(first, _)| first);
-    let mut all = vec![Vec::new()];
-    for mut ways in parts {
-        ways.sort_by_cached_key(start);
-        let (empty, placed) = ways.split_at(ways.partition_point(Vec::is_empty));
-        let from = |position: usize| placed.partition_point(|way| start(way) < Some(position));
-        let mut longer = Vec::new();
-        for begun in &all {
-            let near = match extent(begun) {
-                Some((first, last)) => {
-                    let range = from((last + 1).saturating_sub(extent_max))..from(first.saturating_add(extent_max));
-                    placed.get(range).unwrap_or_default()
+                let extent_max = |place: &Place| match place {
+                    Place::Window(size) => *size,
+                    Place::Distance(bounds) => inside.extent_max(bounds.max),
+                    Place::EntireContent => inside.extent_max(0),
+                    Place::Ordered | Place::AtStart | Place::AtEnd => usize::MAX,
+                };
+                let extent_max = places.iter().map(extent_max).fold(scope.extent_max, usize::min);
+                let mut matches = inside.matches(text, Scope { extent_max, is_filtered: true })?;
+                for (at, place) in places.iter().enumerate() {
+                    let is_last = !scope.is_filtered && at + 1 == places.len();
+                    matches =
+                        Filter { place: *place, word_count: text.word_count(), is_last, budget }.apply(matches)?;
                 }
-                None => placed,
-            };
-            for way in empty.iter().chain(near) {
-                longer.push(held_way(begun, way, budget)?);
-            }
-        }
-        all = longer;
-    }
-    Ok(all)
-}
-
-impl Place {
-    /// The most words over which a way of these phrases can extend and still fit.
-    fn extent_max(&self, phrases: &[&Phrase]) -> usize {
-        match self {
-            Self::Window(most) => *most,
-            Self::Distance(_, most) => {
-                phrases.iter().map(|phrase| phrase.words.len().saturating_add(*most)).fold(0, usize::saturating_add)
-            }
-            Self::EntireContent => phrases.iter().map(|phrase| phrase.words.len()).sum(),
-            Self::Ordered | Self::AtStart | Self::AtEnd => usize::MAX,
-        }
-    }
-
-    /// Whether what was found in a text of so many words is where it has to be.
-    fn fits(&self, way: &[Span], words: usize) -> bool {
-        let mut sorted = way.to_vec();
-        sorted.sort_unstable();
-        let (Some((first, _)), Some(last)) = (sorted.first(), sorted.iter().map(|(_, last)| *last).max()) else {
-            return true;
-        };
-        match self {
-            Self::Ordered => way.windows(2).all(|pair| pair[0].0 <= pair[1].0),
-            Self::Window(most) => last - first < *most,
-            Self::Distance(least, most) => sorted.windows(2).all(|pair| {
-                // Words that overlap have no distance.
-                let between = pair[1].0.checked_sub(pair[0].1 + 1);
-                between.is_some_and(|between| (*least..=*most).contains(&between))
-            }),
-            Self::AtStart => *first == 0,
-            Self::AtEnd => last + 1 == words,
-            Self::EntireContent => {
-                let covers = |next: usize| sorted.iter().any(|(first, last)| (*first..=*last).contains(&next));
-                (0..words).all(covers)
+                Ok(matches)
             }
         }
     }
@@ -382,11 +316,16 @@ impl Place {
 mod tests {
     use super::*;
     use crate::fulltext::language::Language;
+    use crate::fulltext::selection::MatchOptions;
 
     const TEXT: &str = "Wireless headphones with noise-canceling; the wireless range is ten metres.";
 
     fn word(value: usize) -> Selection {
         Selection::Words { value, which: Which::Any, options: MatchOptions::default() }
+    }
+
+    fn distance(min: usize, max: usize) -> Place {
+        Place::Distance(Bounds { min: (min > 0).then_some(min), max })
     }
 
     #[track_caller]
@@ -452,8 +391,8 @@ mod tests {
             (Place::Ordered, ["range", "headphones"], false),
             (Place::Window(2), ["wireless", "range"], true),
             (Place::Window(2), ["headphones", "range"], false),
-            (Place::Distance(0, 2), ["headphones", "canceling"], true),
-            (Place::Distance(3, 9), ["headphones", "canceling"], false),
+            (distance(0, 2), ["headphones", "canceling"], true),
+            (distance(3, 9), ["headphones", "canceling"], false),
             (Place::AtStart, ["wireless", "ten"], true),
             (Place::AtEnd, ["wireless", "ten"], false),
             (Place::EntireContent, ["wireless", "ten"], false),
@@ -479,12 +418,39 @@ mod tests {
         };
         assert_eq!(finds(Place::Window(8)), Ok(true));
         assert_eq!(finds(Place::Window(7)), Ok(false));
-        assert_eq!(finds(Place::Distance(0, 2)), Ok(true));
-        assert_eq!(finds(Place::Distance(0, 1)), Ok(false));
+        assert_eq!(finds(distance(0, 2)), Ok(true));
+        assert_eq!(finds(distance(0, 1)), Ok(false));
         assert_eq!(finds(Place::AtEnd), Err("PXLM0004".to_owned()));
     }
 
     proptest::proptest! {
+        #[test]
+        fn a_negation_in_a_window_holds_if_some_window_lacks_the_word(letters in "[abc]{0,10}", size in 1usize..6) {
+            let inside = Selection::And(vec![word(0), Selection::Not(Box::new(word(1)))]);
+            let selection = Selection::Placed(Box::new(inside), vec![Place::Window(size)]);
+            let search = Search::new(&selection, &[vec!["a".into()], vec!["b".into()]]).unwrap();
+            // A window may extend beyond the text.
+            let padded = format!("ccccc{letters}ccccc");
+            let expected = padded.as_bytes().windows(size).any(|window| window.contains(&b'a') && !window.contains(&b'b'));
+            let text: String = letters.chars().flat_map(|letter| [letter, ' ']).collect();
+            assert_eq!(search.finds(&text, &QueryBudget::default()).unwrap(), expected);
+        }
+
+        #[test]
+        fn stemming_and_wildcards_never_lose_a_hit(text in "[aeésSßł図ไก3'–, ]{1,8}") {
+            let plain = MatchOptions::default();
+            let finds = |search: &str, options: MatchOptions| {
+                let selection = Selection::Words { value: 0, which: Which::Any, options };
+                Search::new(&selection, &[vec![search.to_owned()]]).unwrap().finds(&text, &QueryBudget::default()).unwrap()
+            };
+            let search = text.trim_end_matches(|c: char| !c.is_alphanumeric()).replace('é', "e").replace('ß', "SS");
+            assert_eq!(finds(&search, plain), !search.is_empty());
+            if !search.is_empty() {
+                assert!(finds(&search, MatchOptions { stemming: Some(true), language: Language::find("fr"), ..plain }));
+                assert!(finds(&format!("{search}.*"), MatchOptions { wildcards: Some(true), ..plain }));
+            }
+        }
+
         #[test]
         fn leaving_out_distant_combinations_changes_no_result(
             text in "([abc] ){0,12}",
@@ -496,9 +462,10 @@ mod tests {
             let values: Vec<Vec<String>> = texts.into_iter().map(|text| vec![text]).collect();
             let budget = QueryBudget::default();
             let mut words = Text::new(&text, &budget).unwrap();
-            let all = Search::new(&inside, &values).unwrap().0.matches(&mut words, usize::MAX).unwrap();
-            for place in [Place::Window(size), Place::Distance(size / 2, size), Place::EntireContent] {
-                let expected = all.iter().any(|way| place.fits(way, words.words.len()));
+            let all = Search::new(&inside, &values).unwrap().0.matches(&mut words, Scope::WHOLE_TEXT).unwrap();
+            for place in [Place::Window(size), distance(size / 2, size), Place::EntireContent] {
+                let filter = Filter { place, word_count: words.word_count(), is_last: false, budget: &budget };
+                let expected = filter.apply(all.clone()).unwrap().iter().any(Match::holds);
                 let search = Search::new(&Selection::Placed(Box::new(inside.clone()), vec![place]), &values).unwrap();
                 assert_eq!(search.finds(&text, &budget).unwrap(), expected, "{search:?}");
             }

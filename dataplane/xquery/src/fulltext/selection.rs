@@ -1,7 +1,8 @@
 //! What a full-text search looks for: words, how they are combined, and how they are compared.
 
 use super::language::Language;
-use super::words::{Form, words};
+use super::phrase::Phrase;
+use super::words::Form;
 use crate::stack::deeper;
 
 /// How words are compared, as far as a selection says so. What is missing comes from the parentheses around it.
@@ -14,6 +15,29 @@ pub struct MatchOptions {
     pub diacritics_sensitive: Option<bool>,
     /// Leave out words that say little in the language. Any word may then stand in their place.
     pub stop_words: Option<bool>,
+    pub fuzziness: Option<Fuzziness>,
+}
+
+/// How many characters may be inserted, deleted, replaced or swapped with their neighbor.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Fuzziness {
+    /// One in words of four characters or more, and two from eight on.
+    ByLength,
+    Errors(usize),
+}
+
+/// Inclusive bounds for a distance or a number of occurrences.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Bounds {
+    /// `None` differs from zero because overlapping phrases have a negative distance.
+    pub min: Option<usize>,
+    pub max: usize,
+}
+
+impl Bounds {
+    pub(super) fn contains(self, number: usize) -> bool {
+        (self.min.unwrap_or(0)..=self.max).contains(&number)
+    }
 }
 
 impl MatchOptions {
@@ -27,6 +51,7 @@ impl MatchOptions {
             case_sensitive: self.case_sensitive.or(outer.case_sensitive),
             diacritics_sensitive: self.diacritics_sensitive.or(outer.diacritics_sensitive),
             stop_words: self.stop_words.or(outer.stop_words),
+            fuzziness: self.fuzziness.or(outer.fuzziness),
         }
     }
 
@@ -42,6 +67,11 @@ impl MatchOptions {
             diacritics_sensitive: self.diacritics_sensitive.unwrap_or(false),
             stems_of: self.stemming.unwrap_or(false).then(|| self.language()),
         }
+    }
+
+    /// The form without stemming.
+    pub(super) fn spelling(&self) -> Form {
+        Form { stems_of: None, ..self.form() }
     }
 }
 
@@ -67,7 +97,7 @@ pub enum Place {
     /// Within so many words.
     Window(usize),
     /// With at least and at most so many words between them.
-    Distance(usize, usize),
+    Distance(Bounds),
     AtStart,
     AtEnd,
     EntireContent,
@@ -86,6 +116,9 @@ pub enum Selection {
     Or(Vec<Self>),
     Not(Box<Self>),
     Placed(Box<Self>, Vec<Place>),
+    Occurs(Box<Self>, Bounds),
+    /// The matches of the first part that are not inside a match of a later one.
+    NotIn(Vec<Self>),
 }
 
 impl Selection {
@@ -101,8 +134,10 @@ impl Selection {
     fn inherit(&mut self, outer: MatchOptions) {
         deeper(|| match self {
             Self::Words { options, .. } => *options = options.or(outer),
-            Self::And(parts) | Self::Or(parts) => parts.iter_mut().for_each(|part| part.inherit(outer)),
-            Self::Not(inside) | Self::Placed(inside, _) => inside.inherit(outer),
+            Self::And(parts) | Self::Or(parts) | Self::NotIn(parts) => {
+                parts.iter_mut().for_each(|part| part.inherit(outer))
+            }
+            Self::Not(inside) | Self::Placed(inside, _) | Self::Occurs(inside, _) => inside.inherit(outer),
         });
     }
 }
@@ -111,9 +146,11 @@ impl Selection {
 impl Drop for Selection {
     fn drop(&mut self) {
         match self {
-            Self::And(parts) | Self::Or(parts) if !parts.is_empty() => deeper(|| parts.clear()),
-            Self::Not(inside) | Self::Placed(inside, _) => deeper(|| **inside = Self::And(Vec::new())),
-            Self::And(_) | Self::Or(_) | Self::Words { .. } => {}
+            Self::And(parts) | Self::Or(parts) | Self::NotIn(parts) if !parts.is_empty() => deeper(|| parts.clear()),
+            Self::Not(inside) | Self::Placed(inside, _) | Self::Occurs(inside, _) => {
+                deeper(|| **inside = Self::And(Vec::new()))
+            }
+            Self::And(_) | Self::Or(_) | Self::NotIn(_) | Self::Words { .. } => {}
         }
     }
 }
@@ -122,8 +159,8 @@ impl Drop for Selection {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum NeededWord {
     Word(String),
-    /// Words with this stem.
-    Stem(Language, String),
+    /// Words with one of these stems.
+    Stem(Language, Vec<String>),
     /// Words that begin like this.
     Prefix(String),
 }
@@ -135,46 +172,18 @@ pub fn needed_words(selection: &Selection, values: &[Vec<String>]) -> Vec<Needed
         Selection::And(parts) => parts.iter().flat_map(|part| deeper(|| needed_words(part, values))).collect(),
         // Which of them is there is not known.
         Selection::Or(_) | Selection::Not(_) => Vec::new(),
-        Selection::Placed(inside, _) => deeper(|| needed_words(inside, values)),
+        Selection::Occurs(_, Bounds { min: None | Some(0), .. }) => Vec::new(),
+        Selection::Placed(inside, _) | Selection::Occurs(inside, _) => deeper(|| needed_words(inside, values)),
+        Selection::NotIn(parts) => parts.first().map(|part| deeper(|| needed_words(part, values))).unwrap_or_default(),
         Selection::Words { value, which, options } => {
             let texts = values.get(*value).map(Vec::as_slice).unwrap_or_default();
-            let all = || texts.iter().flat_map(|text| needed_of(text, options)).collect();
-            match (which, texts) {
-                (Which::All | Which::AllWords | Which::Phrase, _) | (Which::Any, [_]) => all(),
-                (Which::AnyWord, [text]) if split(text, options).len() == 1 => all(),
-                (Which::Any | Which::AnyWord, _) => Vec::new(),
+            let phrases = Phrase::all_of(texts, *which, options).unwrap_or_default();
+            if phrases.len() > 1 && matches!(which, Which::Any | Which::AnyWord) {
+                return Vec::new();
             }
+            phrases.iter().flat_map(Phrase::needed_words).collect()
         }
     }
-}
-
-/// The words of a searched text. With wildcards, their signs belong to the words.
-pub(super) fn split<'a>(text: &'a str, options: &MatchOptions) -> Vec<&'a str> {
-    let ends_word = |c: char| c.is_whitespace() || c.is_ascii_punctuation() && !".?*+{},\\'_".contains(c);
-    match options.wildcards {
-        Some(true) => text.split(ends_word).filter(|word| !word.is_empty()).collect(),
-        Some(false) | None => words(text).collect(),
-    }
-}
-
-fn needed_of(text: &str, options: &MatchOptions) -> Vec<NeededWord> {
-    let kept = |word: &str| Form::default().of(word).into_owned();
-    let is_left_out =
-        |word: &&str| options.stop_words == Some(true) && options.language().is_stop_word(&word.to_lowercase());
-    let needed = |word: &str| match (options.wildcards, options.stemming) {
-        (Some(true), _) => {
-            let known = word.split(['.', '\\']).next().unwrap_or_default();
-            // The beginning has to be one word by itself, or an index has it in parts.
-            let is_whole = words(known).eq([known]);
-            (is_whole && known.len() < word.len()).then(|| NeededWord::Prefix(kept(known)))
-        }
-        (_, Some(true)) => {
-            let form = Form { stems_of: Some(options.language()), ..Form::default() };
-            Some(NeededWord::Stem(options.language(), form.of(word).into_owned()))
-        }
-        _ => Some(NeededWord::Word(kept(word))),
-    };
-    split(text, options).into_iter().filter(|word| !is_left_out(word)).filter_map(needed).collect()
 }
 
 #[cfg(test)]
@@ -195,7 +204,10 @@ mod tests {
         assert_eq!(needed(Which::All, plain, &["noise", "sound"]), [word("noise"), word("sound")]);
         assert_eq!(needed(Which::AnyWord, plain, &["a b"]), []);
         let stems = MatchOptions { stemming: Some(true), ..plain };
-        assert_eq!(needed(Which::Any, stems, &["Running"]), [NeededWord::Stem(Language::ENGLISH, "run".to_owned())]);
+        assert_eq!(
+            needed(Which::Any, stems, &["Running"]),
+            [NeededWord::Stem(Language::ENGLISH, vec!["run".to_owned()])]
+        );
         let wild = MatchOptions { wildcards: Some(true), ..plain };
         assert_eq!(needed(Which::Any, wild, &["Wire.* .+ing"]), [NeededWord::Prefix("wire".to_owned())]);
         let short = MatchOptions { stop_words: Some(true), ..plain };

@@ -5,19 +5,23 @@ use super::limits::{KEPT_BYTES_MAX, SEARCH_BYTES_PER_WORD, SEARCHES_KEPT_MAX};
 use super::signature::{FunctionEntry, function};
 use crate::context::FULL_TEXT_NAMESPACE as FT;
 use crate::eval::CallContext;
+use crate::fulltext::markup::SearchedText;
 use crate::fulltext::search::SearchKey;
 use crate::fulltext::words::{Form, words};
 use crate::fulltext::{Language, Search, plain};
-use crate::syntax::{SELECT, parse_selection};
+use crate::syntax::{SELECT, SELECT_WITHOUT, parse_selection};
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{Atomic, Item, QueryBudget, Sequence, size};
+use phoenixmldb_xdm::{Atomic, Item, Node, QueryBudget, Sequence, Str, size};
 use std::sync::Arc;
 
 pub(super) const TABLE: &[FunctionEntry] = &[
     function(FT, "contains", &["item()*", "xs:string"], "xs:boolean", contains),
     function(FT, SELECT, &["item()*", "xs:string", "item()*"], "xs:boolean", select).required(2).variadic(),
+    function(FT, SELECT_WITHOUT, &["item()*", "node()*", "xs:string", "item()*"], "xs:boolean", select_without)
+        .required(3)
+        .variadic(),
     function(FT, "score", &["item()*", "xs:string"], "xs:double*", score),
-    function(FT, "tokenize", &["xs:string?"], "xs:string*", tokenize),
+    function(FT, "tokenize", &["item()?"], "xs:string*", tokenize),
     function(FT, "stem", &["xs:string?", "xs:string"], "xs:string", stem).required(1),
     function(FT, "is-stop-word", &["xs:string", "xs:string"], "xs:boolean", is_stop_word).required(1),
 ];
@@ -51,37 +55,64 @@ fn kept(
     Ok(search)
 }
 
-fn finds(search: &Search, items: &Sequence, budget: &QueryBudget) -> Result<bool> {
+/// Calls `f` with the text in which each item is searched. That of a node lacks its `ignored` descendants.
+pub(super) fn each_searched_text(
+    budget: &QueryBudget,
+    items: &Sequence,
+    ignored: &[Node],
+    mut f: impl FnMut(&str) -> Result<()>,
+) -> Result<()> {
+    for item in items.iter() {
+        let Item::Node(node) = &item else {
+            each_text(budget, &Sequence::One(item), &mut f)?;
+            continue;
+        };
+        budget.charge((u64::from(node.tree.size(node.pre)) + ignored.len() as u64) / NODES_PER_STEP)?;
+        let of_tree = ignored.iter().filter(|other| Arc::ptr_eq(&other.tree, &node.tree));
+        let mut rows: Vec<u32> = of_tree.map(|other| other.pre).collect();
+        rows.sort_unstable();
+        f(&SearchedText::of(node, &rows).text)?;
+    }
+    Ok(())
+}
+
+/// Visited nodes that count as one step of work.
+const NODES_PER_STEP: u64 = 16;
+
+fn finds(search: &Search, items: &Sequence, ignored: &[Node], budget: &QueryBudget) -> Result<Sequence> {
     let mut found = false;
-    each_text(budget, items, |text| {
+    each_searched_text(budget, items, ignored, |text| {
         found = found || search.finds(text, budget)?;
         Ok(())
     })?;
-    Ok(found)
+    Ok(boolean(found))
 }
 
-fn simple(ctx: &mut CallContext<'_>, args: &Args) -> Result<Arc<Search>> {
-    let read = |(text, _): &SearchKey| {
+/// Compiles a search in search-box syntax.
+pub(super) fn plain_search(ctx: &mut CallContext<'_>, text: &str) -> Result<Arc<Search>> {
+    let read = |_: &SearchKey| {
         let (selection, values) = plain::parse(text)?;
         Search::new(&selection, &values)
     };
     // No selection begins with a blank, so that the two kinds of keys differ.
-    kept(ctx, (format!(" {}", args.text_or_empty(1)?).into(), Vec::new()), read)
+    kept(ctx, (format!(" {text}").into(), Vec::new()), read)
 }
 
-fn contains(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
-    let args = Args::new(args);
-    let search = simple(ctx, &args)?;
-    Ok(boolean(finds(&search, args.get(0), &ctx.evaluator.dynamic.budget)?))
+fn simple(ctx: &mut CallContext<'_>, args: &Args) -> Result<Arc<Search>> {
+    plain_search(ctx, &args.text_or_empty(1)?)
 }
 
-fn select(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
-    let args = Args::new(args);
+/// Compiles a selection with the values of its texts.
+pub(super) fn selection_search<'a>(
+    ctx: &mut CallContext<'_>,
+    selection: Str,
+    arguments: impl Iterator<Item = &'a Sequence>,
+) -> Result<Arc<Search>> {
     let mut values = Vec::new();
     let mut bytes = 0;
-    for at in 2..args.count() {
+    for argument in arguments {
         let mut texts = Vec::new();
-        each_text(&ctx.evaluator.dynamic.budget, args.get(at), |text| {
+        each_searched_text(&ctx.evaluator.dynamic.budget, argument, &[], |text| {
             bytes += size_of::<String>() + text.len();
             ctx.fits(bytes)?;
             texts.push(text.to_owned());
@@ -89,9 +120,26 @@ fn select(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         })?;
         values.push(texts);
     }
-    let key = (args.text_or_empty(1)?, values);
-    let search = kept(ctx, key, |(text, values)| Search::new(&parse_selection(text)?, values))?;
-    Ok(boolean(finds(&search, args.get(0), &ctx.evaluator.dynamic.budget)?))
+    kept(ctx, (selection, values), |(text, values)| Search::new(&parse_selection(text)?, values))
+}
+
+fn contains(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let search = simple(ctx, &args)?;
+    finds(&search, args.get(0), &[], &ctx.evaluator.dynamic.budget)
+}
+
+fn select(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let search = selection_search(ctx, args.text_or_empty(1)?, (2..args.count()).map(|at| args.get(at)))?;
+    finds(&search, args.get(0), &[], &ctx.evaluator.dynamic.budget)
+}
+
+fn select_without(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let search = selection_search(ctx, args.text_or_empty(2)?, (3..args.count()).map(|at| args.get(at)))?;
+    let ignored: Vec<Node> = args.get(1).iter().filter_map(|item| item.as_node().cloned()).collect();
+    finds(&search, args.get(0), &ignored, &ctx.evaluator.dynamic.budget)
 }
 
 /// How much the frequency of a word in a text counts, and its length (Robertson and Zaragoza, The Probabilistic Relevance Framework:
@@ -106,7 +154,7 @@ fn score(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let budget = &ctx.evaluator.dynamic.budget;
     let mut counted = Vec::new();
     let mut bytes = 0;
-    each_text(budget, args.get(0), |text| {
+    each_searched_text(budget, args.get(0), &[], |text| {
         let (counts, length) = search.count(text, budget)?;
         bytes += size_of::<(Vec<usize>, usize)>() + size_of_val(counts.as_slice());
         ctx.fits(bytes)?;
@@ -134,10 +182,14 @@ fn score(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 }
 
 fn tokenize(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
-    let text = Args::new(args).text_or_empty(0)?;
-    // Each token takes an item and a text.
-    ctx.fits(words(&text).count().saturating_mul(2 * size::ITEM_BYTES as usize))?;
-    Ok(strings(words(&text).map(|word| Form::default().of(word).into_owned())))
+    let mut tokens = Vec::new();
+    each_searched_text(&ctx.evaluator.dynamic.budget, &args[0], &[], |text| {
+        // Each token takes an item and a text.
+        ctx.fits((tokens.len() + words(text).count()).saturating_mul(2 * size::ITEM_BYTES as usize))?;
+        tokens.extend(words(text).map(|word| Form::default().of(word).into_owned()));
+        Ok(())
+    })?;
+    Ok(strings(tokens))
 }
 
 fn language(args: &Args, at: usize) -> Result<Language> {

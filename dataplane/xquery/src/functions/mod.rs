@@ -17,6 +17,7 @@ mod focus;
 pub(crate) mod format;
 mod fulltext;
 mod higher_order;
+mod highlight;
 mod json;
 pub mod limits;
 mod lookup;

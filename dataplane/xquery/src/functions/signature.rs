@@ -146,6 +146,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::errors::TABLE,
     super::focus::TABLE,
     super::fulltext::TABLE,
+    super::highlight::TABLE,
     super::higher_order::TABLE,
     super::json::TABLE,
     super::lookup::TABLE,

@@ -81,6 +81,8 @@ pub(crate) struct Declarations {
     /// The static context of the main module, which fragments have too.
     pub(super) context: Arc<StaticContext>,
     pub(super) span_shifts: Vec<u32>,
+    /// As in [`crate::Options`].
+    pub(crate) shards_search: bool,
     /// Those of the functions, then those of the variables.
     traits: Vec<Traits>,
 }
@@ -92,6 +94,7 @@ impl Declarations {
             globals: program.globals.clone(),
             context: program.context.clone(),
             span_shifts: program.span_shifts(),
+            shards_search: true,
             traits: vec![Traits::default(); program.functions.len() + program.globals.len()],
         };
         let functions = (0..this.functions.len()).map(Declaration::Function);

@@ -90,6 +90,11 @@ impl Cursor<'_> {
         })
     }
 
+    /// Parses a `UnionExpr`.
+    pub(super) fn union_expr(&mut self) -> Result<Expr> {
+        self.nested(|this| this.binary(Infix::Union.level()))
+    }
+
     /// Parses binary operators of at least this precedence.
     fn binary(&mut self, least: u8) -> Result<Expr> {
         let start = {

@@ -239,7 +239,7 @@ impl Cursor<'_> {
             }
             return Ok(ExprKind::FunctionRef { name, arity: arity.into() });
         }
-        if let Some(call) = self.contains_call(&name)? {
+        if let Some(call) = self.search_call(&name)? {
             return Ok(call);
         }
         let args = self.arguments()?;
