@@ -144,7 +144,7 @@ impl Executor {
 
     #[must_use]
     pub fn metrics(&self) -> Vec<Family> {
-        let Caches { counters, documents, values, projections, .. } = &*self.caches;
+        let Caches { counters, documents, values, projections, positions, .. } = &*self.caches;
         let counter =
             |name, help, value: &AtomicU64| Family::counter(name, help).with(&[], value.load(Ordering::Relaxed));
         let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);

@@ -62,8 +62,15 @@ pub(crate) struct CandidateCount {
 }
 
 pub(crate) fn choose(situation: &Situation) -> AccessPath {
-    let Situation { ignores_content, has_positions, summary_answers, projection, candidates, has_ordering_index, documents } =
-        *situation;
+    let Situation {
+        ignores_content,
+        has_positions,
+        summary_answers,
+        projection,
+        candidates,
+        has_ordering_index,
+        documents,
+    } = *situation;
     if ignores_content {
         return AccessPath::KeysOnly;
     }

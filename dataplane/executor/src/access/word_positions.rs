@@ -108,7 +108,8 @@ fn segment(
             return Ok(false);
         };
         let fields = run_over(&mut runner, &tree)?;
-        let fits = fields.iter().all(|field| field.as_node().is_some_and(|node| builder.add(document.name, node, bytes_max)));
+        let fits =
+            fields.iter().all(|field| field.as_node().is_some_and(|node| builder.add(document.name, node, bytes_max)));
         Ok(fits && Instant::now() < until)
     })?;
     Ok(is_complete.then(|| builder.finish()))

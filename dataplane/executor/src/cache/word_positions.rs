@@ -8,7 +8,7 @@ use super::container::HeapSize;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::Node;
 use phoenixmldb_xquery::distribute::text_search::Subject;
-use phoenixmldb_xquery::fulltext::positions::{Positions, PositionsBuilder, WordQuery};
+use phoenixmldb_xquery::fulltext::inverted::{Positions, PositionsBuilder, WordQuery};
 use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use phoenixmldb_xquery::fulltext::words::Form;
 use std::collections::BTreeSet;

@@ -13,21 +13,21 @@
 use super::plan::{Clause, Op, Plan, Predicate, Slot, Step, StepTest};
 use super::{Compiler, builtins, dependencies};
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE};
-use crate::functions::ranking::{RELEVANCE, STATISTICS};
+use crate::functions::ranking::{RELEVANCE, STATISTICS, TEXT_WITHOUT};
 use crate::limits::SCORED_OPERATIONS_MAX;
 use crate::planner::expressions::{
     Mention, bound_slots, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
 };
 use crate::stack::deeper;
-use crate::syntax::SELECT;
 use crate::syntax::ast::Span;
+use crate::syntax::{SELECT, SELECT_WITHOUT};
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::KindTest;
 use phoenixmldb_xdm::{QName, Sequence};
 use std::collections::HashMap;
 
-/// A call of `ft:select` or `ft:contains`.
+/// A `contains text` expression, or a call of `ft:contains`.
 pub(crate) struct SearchCall {
     pub(crate) searched: Plan,
     /// The selection and its texts, or the empty sequence and a search string.
@@ -36,11 +36,17 @@ pub(crate) struct SearchCall {
 
 impl SearchCall {
     pub(crate) fn of(plan: &Plan) -> Option<Self> {
-        let Op::CallBuiltin(builtin, arguments, _) = &plan.op else { return None };
+        let Op::CallBuiltin(builtin, arguments, context) = &plan.op else { return None };
         let (searched, rest) = arguments.split_first()?;
         let search = match (builtin.entry.namespace, builtin.entry.local) {
             (FULL_TEXT_NAMESPACE, SELECT) => rest.to_vec(),
             (FULL_TEXT_NAMESPACE, "contains") => [&[Plan::from(Op::Const(Sequence::Empty))][..], rest].concat(),
+            (FULL_TEXT_NAMESPACE, SELECT_WITHOUT) => {
+                let (parts, search) = arguments.split_at_checked(2)?;
+                let texts = builtins::find(&QName::new("", FULL_TEXT_NAMESPACE, TEXT_WITHOUT), 2)?;
+                let searched = Plan { op: Op::CallBuiltin(texts, parts.to_vec(), context.clone()), span: plan.span };
+                return Some(Self { searched, search: search.to_vec() });
+            }
             _ => return None,
         };
         Some(Self { searched: searched.clone(), search })
@@ -147,7 +153,8 @@ impl Compiler {
         let mut terms = Vec::new();
         for Site { filtered, call, levels } in sites {
             let Some(levels) = levels else { continue };
-            let parent = Step::Axis { axis: Axis::Parent, test: StepTest::Kind(KindTest::Node), predicates: Vec::new() };
+            let parent =
+                Step::Axis { axis: Axis::Parent, test: StepTest::Kind(KindTest::Node), predicates: Vec::new() };
             let mut item = Plan::from(Op::Local(*slot));
             if levels > 0 {
                 item = Plan::from(Op::Path(Some(Box::new(item)), vec![parent; levels]));
@@ -208,7 +215,13 @@ impl Compiler {
     }
 
     /// Adds the searches in the predicates of a path or filter, and of the `let` variable that it starts from.
-    fn sites(&mut self, plan: &Plan, mut levels: Option<usize>, clauses: &[Clause], found: &mut Vec<Site>) -> Result<()> {
+    fn sites(
+        &mut self,
+        plan: &Plan,
+        mut levels: Option<usize>,
+        clauses: &[Clause],
+        found: &mut Vec<Site>,
+    ) -> Result<()> {
         let base = match &plan.op {
             Op::Local(slot) => match binding(clauses, *slot) {
                 Some(Clause::Let { value, .. }) => Some(value),

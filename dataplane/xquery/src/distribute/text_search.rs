@@ -19,7 +19,7 @@ use super::reduction::Reduction;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{SearchCall, dependencies, reads};
 use crate::context::DynamicContext;
-use crate::fulltext::positions::WordQuery;
+use crate::fulltext::inverted::WordQuery;
 use crate::fulltext::ranking::{Bm25, Statistics};
 use crate::fulltext::{Search, plain};
 use crate::functions::ranking::{BM25, RELEVANCE, STATISTICS, arguments_of};

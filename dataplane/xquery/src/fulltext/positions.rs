@@ -1,333 +1,282 @@
-//! An inverted index in memory: where each term occurs in a list of texts.
+//! The matches of a selection with their positions, and the filters on them (Full Text 3.0, §4.2).
 //!
-//! The words of all texts are numbered consecutively, so an occurrence takes four bytes, and the text that it belongs to
-//! follows from its number.
+//! A match has the spans that it includes, and the negations that still reject it. A positional filter drops matches
+//! whose spans do not fit, and narrows each negation to the occurrences that do.
 
-use super::markup::searched_text;
-use super::words::{Form, words};
-use hashbrown::HashMap;
-use phoenixmldb_xdm::Node;
-use std::borrow::Cow;
+use super::phrase::COMPARISONS_PER_STEP;
+use super::selection::{Bounds, Place};
+use super::text::Span;
+use phoenixmldb_xdm::QueryBudget;
+use phoenixmldb_xdm::error::Result;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
 
-/// Words in a row. Each has the terms of which the text needs one, or is `None` if any word will do.
-pub(super) type TermPhrase = Vec<Option<Vec<String>>>;
+#[derive(Clone, Default, Debug)]
+pub(super) struct Match {
+    /// In the order of the selection.
+    pub(super) spans: Vec<Span>,
+    negations: Vec<Negation>,
+}
 
-/// Which phrases a text has to contain.
+/// More occurrences than a selection allows.
+#[derive(Clone, Debug)]
+struct Negation {
+    occurrences: Rc<Occurrences>,
+    /// Zero for `ftnot`, and the upper bound for `occurs`.
+    allowed: usize,
+    /// How many spans of the match precede it in the selection.
+    position: usize,
+}
+
+/// Matches that can be looked up by position.
 #[derive(Debug)]
-pub(super) enum Formula {
-    /// An index into the phrases.
-    Phrase(usize),
-    All(Vec<Self>),
-    Any(Vec<Self>),
-    Not(Box<Self>),
-}
-
-impl Formula {
-    fn holds(&self, counts: &[usize]) -> bool {
-        match self {
-            Self::Phrase(phrase) => counts[*phrase] > 0,
-            Self::All(parts) => parts.iter().all(|part| part.holds(counts)),
-            Self::Any(parts) => parts.iter().any(|part| part.holds(counts)),
-            Self::Not(inside) => !inside.holds(counts),
-        }
-    }
-
-    /// Adds the phrases that count for a score: those that are not negated.
-    fn add_scored(&self, scored: &mut Vec<usize>) {
-        match self {
-            Self::Phrase(phrase) => scored.push(*phrase),
-            Self::All(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.add_scored(scored)),
-            Self::Not(_) => {}
-        }
-    }
-}
-
-/// A search that positions can answer: a Boolean combination of phrases whose words are all in one form.
-#[derive(Debug)]
-pub struct WordQuery {
-    form: Form,
-    phrases: Vec<TermPhrase>,
-    formula: Formula,
-    scored: Vec<usize>,
-}
-
-impl WordQuery {
-    /// `None`: a text without any of the phrases matches, and positions do not list those.
-    pub(super) fn new(form: Form, phrases: Vec<TermPhrase>, formula: Formula) -> Option<Self> {
-        let mut scored = Vec::new();
-        formula.add_scored(&mut scored);
-        let matches_without_phrases = formula.holds(&vec![0; phrases.len()]);
-        (!matches_without_phrases).then_some(Self { form, phrases, formula, scored })
-    }
-
-    #[must_use]
-    pub const fn form(&self) -> Form {
-        self.form
-    }
-
-    #[must_use]
-    pub fn scored_phrases(&self) -> usize {
-        self.scored.len()
-    }
-}
-
-/// A text that contains some phrase of a query.
-pub struct Candidate<'a> {
-    /// Texts are numbered in the order in which they were added.
-    pub text: usize,
-    /// How often it contains each scored phrase, as [`Search::count`](super::Search::count) reports it.
-    pub counts: &'a [usize],
-    pub is_match: bool,
-}
-
-/// Memory of a term in the builder, besides its text and its positions, in bytes: a table entry and two allocations.
-const BUILDER_TERM_BYTES: usize = 80;
-
-pub struct PositionsBuilder {
-    form: Form,
-    terms: HashMap<String, Vec<u32>>,
-    starts: Vec<u32>,
-    bytes: usize,
-}
-
-impl PositionsBuilder {
-    #[must_use]
-    pub fn new(form: Form) -> Self {
-        Self { form, terms: HashMap::new(), starts: vec![0], bytes: 0 }
-    }
-
-    /// Adds the text of a node. Returns false, and must not be finished, if all texts take more than `bytes_max`.
-    pub fn add(&mut self, node: &Node, bytes_max: usize) -> bool {
-        // Every word takes at least four bytes, so this keeps the numbers of the words in range.
-        let bytes_max = bytes_max.min(u32::MAX as usize);
-        let text = searched_text(node);
-        let mut position = self.starts.last().copied().unwrap_or(0);
-        for word in words(&text) {
-            for term in self.form.terms(word) {
-                self.bytes += size_of::<u32>();
-                if let Some(positions) = self.terms.get_mut(&*term) {
-                    positions.push(position);
-                } else {
-                    self.bytes += BUILDER_TERM_BYTES + term.len();
-                    self.terms.insert(term.into_owned(), vec![position]);
-                }
-            }
-            if self.bytes > bytes_max {
-                return false;
-            }
-            position += 1;
-        }
-        self.starts.push(position);
-        self.bytes += size_of::<u32>();
-        self.bytes <= bytes_max
-    }
-
-    #[must_use]
-    pub fn finish(self) -> Positions {
-        let mut sorted: Vec<(String, Vec<u32>)> = self.terms.into_iter().collect();
-        sorted.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        let mut found = Positions {
-            spellings: String::with_capacity(sorted.iter().map(|(term, _)| term.len()).sum()),
-            terms: Vec::with_capacity(sorted.len()),
-            positions: Vec::with_capacity(sorted.iter().map(|(_, positions)| positions.len()).sum()),
-            starts: self.starts,
-        };
-        for (term, positions) in sorted {
-            let spelling = Extent::of(found.spellings.len(), term.len());
-            found.terms.push(Term { spelling, positions: Extent::of(found.positions.len(), positions.len()) });
-            found.spellings.push_str(&term);
-            found.positions.extend(positions);
-        }
-        found
-    }
-}
-
-/// A range that takes half the memory of a `Range<usize>`. The builder's limit keeps it within 32 bits.
-#[derive(Clone, Copy)]
-struct Extent {
-    start: u32,
-    end: u32,
-}
-
-impl Extent {
-    const fn of(start: usize, length: usize) -> Self {
-        Self { start: start as u32, end: (start + length) as u32 }
-    }
-
-    const fn range(self) -> std::ops::Range<usize> {
-        self.start as usize..self.end as usize
-    }
-}
-
-struct Term {
-    spelling: Extent,
-    positions: Extent,
-}
-
-/// How often a text contains a phrase.
 struct Occurrences {
-    text: usize,
-    count: usize,
+    /// Ordered by their start.
+    all: Vec<Match>,
+    /// The largest distance from the start of one to its end.
+    extent_max: usize,
 }
 
-pub struct Positions {
-    spellings: String,
-    /// Sorted by their spelling.
-    terms: Vec<Term>,
-    /// Ascending for each term.
-    positions: Vec<u32>,
-    /// The number of the first word of each text, and the number of all words.
-    starts: Vec<u32>,
+impl Occurrences {
+    fn new(mut all: Vec<Match>) -> Self {
+        all.sort_by_cached_key(Match::start);
+        let extent_max = all.iter().filter_map(Match::extent).map(|(first, last)| last - first).max().unwrap_or(0);
+        Self { all, extent_max }
+    }
+
+    /// Those that start in a range, and those without a position.
+    fn starting_in(&self, range: RangeInclusive<usize>) -> impl Iterator<Item = &Match> {
+        let (empty, placed) = self.all.split_at(self.all.partition_point(|one| one.spans.is_empty()));
+        let from = placed.partition_point(|one| one.start() < Some(*range.start()));
+        let to = placed.partition_point(|one| one.start() <= Some(*range.end()));
+        empty.iter().chain(placed.get(from..to).unwrap_or_default())
+    }
 }
 
-impl Positions {
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        let numbers = self.positions.capacity() + self.starts.capacity();
-        self.spellings.capacity() + self.terms.capacity() * size_of::<Term>() + numbers * size_of::<u32>()
+impl Match {
+    pub(super) fn at(span: Span, budget: &QueryBudget) -> Result<Self> {
+        Self { spans: vec![span], negations: Vec::new() }.held(budget)
     }
 
-    /// The number of words in a text.
-    #[must_use]
-    pub fn length(&self, text: usize) -> usize {
-        (self.starts[text + 1] - self.starts[text]) as usize
+    /// The match that requires at most `allowed` of these occurrences.
+    pub(super) fn excluding(occurrences: Vec<Self>, allowed: usize) -> Self {
+        let is_violated = occurrences.len() > allowed;
+        let negation =
+            is_violated.then(|| Negation { occurrences: Rc::new(Occurrences::new(occurrences)), allowed, position: 0 });
+        Self { spans: Vec::new(), negations: Vec::from_iter(negation) }
     }
 
-    fn of_term(&self, term: &str) -> &[u32] {
-        match self.terms.binary_search_by(|known| self.spellings[known.spelling.range()].cmp(term)) {
-            Ok(at) => &self.positions[self.terms[at].positions.range()],
-            Err(_) => &[],
+    /// Whether no negation rejects it.
+    pub(super) fn holds(&self) -> bool {
+        self.negations.is_empty()
+    }
+
+    /// From its first to its last word. `None` if it only negates.
+    fn extent(&self) -> Option<Span> {
+        self.spans.iter().copied().reduce(|(first, last), other| (first.min(other.0), last.max(other.1)))
+    }
+
+    fn start(&self) -> Option<usize> {
+        self.extent().map(|(first, _)| first)
+    }
+
+    /// Charges it to the query: combinations can outnumber the words by far.
+    fn held(self, budget: &QueryBudget) -> Result<Self> {
+        // The list of matches may have twice the capacity that it needs.
+        let bytes = 2 * size_of::<Self>() + size_of_val(&*self.spans) + size_of_val(&*self.negations);
+        budget.hold(bytes as u64)?;
+        budget.charge(1)?;
+        Ok(self)
+    }
+
+    pub(super) fn and(&self, other: &Self, budget: &QueryBudget) -> Result<Self> {
+        let shifted =
+            |negation: &Negation| Negation { position: negation.position + self.spans.len(), ..negation.clone() };
+        let negations = self.negations.iter().cloned().chain(other.negations.iter().map(shifted)).collect();
+        Self { spans: [self.spans.as_slice(), other.spans.as_slice()].concat(), negations }.held(budget)
+    }
+}
+
+/// Every combination of one match of each part, as far as they start within `extent_max` words of each other.
+pub(super) fn combined(parts: Vec<Vec<Match>>, extent_max: usize, budget: &QueryBudget) -> Result<Vec<Match>> {
+    if parts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut all = vec![Match::default()];
+    for part in parts {
+        let part = Occurrences::new(part);
+        let mut longer = Vec::new();
+        for begun in &all {
+            let near = begun.extent().map_or(0..=usize::MAX, |(first, last)| {
+                (last + 1).saturating_sub(extent_max)..=first.saturating_add(extent_max).saturating_sub(1)
+            });
+            for next in part.starting_in(near) {
+                longer.push(begun.and(next, budget)?);
+            }
+        }
+        all = longer;
+    }
+    Ok(all)
+}
+
+/// Every choice of `count` different matches that start within `extent_max` words of each other.
+pub(super) fn chosen(matches: &[Match], count: usize, extent_max: usize, budget: &QueryBudget) -> Result<Vec<Match>> {
+    if count > matches.len() {
+        return Ok(Vec::new());
+    }
+    let mut sorted: Vec<&Match> = matches.iter().collect();
+    sorted.sort_by_cached_key(|one| one.start());
+    // Each with the index from which it can be continued.
+    let mut all = vec![(Match::default(), 0)];
+    for remaining in (0..count).rev() {
+        let mut longer = Vec::new();
+        for (begun, from) in &all {
+            let end = begun.start().map_or(usize::MAX, |first| first.saturating_add(extent_max));
+            let candidates = sorted[..sorted.len() - remaining].iter().enumerate().skip(*from);
+            for (at, next) in candidates.take_while(|(_, next)| next.start() < Some(end)) {
+                longer.push((begun.and(next, budget)?, at + 1));
+            }
+        }
+        all = longer;
+    }
+    Ok(all.into_iter().map(|(one, _)| one).collect())
+}
+
+/// The matches whose words are not all part of one of the `others`.
+pub(super) fn not_in(matches: Vec<Match>, others: Vec<Match>, budget: &QueryBudget) -> Result<Vec<Match>> {
+    let others = Occurrences::new(others);
+    let mut kept = Vec::new();
+    for one in matches {
+        let (first, last) = one.extent().unwrap_or_default();
+        let mut is_covered = false;
+        for other in others.starting_in(last.saturating_sub(others.extent_max)..=first) {
+            budget.charge(1)?;
+            if one.spans.iter().all(|(first, last)| (*first..=*last).all(|word| covers(&other.spans, word))) {
+                is_covered = true;
+                break;
+            }
+        }
+        if !is_covered {
+            kept.push(one);
         }
     }
+    Ok(kept)
+}
 
-    fn of_word(&self, terms: &[String]) -> Cow<'_, [u32]> {
-        if let [term] = terms {
-            return Cow::Borrowed(self.of_term(term));
-        }
-        let mut all: Vec<u32> = terms.iter().flat_map(|term| self.of_term(term)).copied().collect();
-        all.sort_unstable();
-        all.dedup();
-        Cow::Owned(all)
-    }
+fn covers(spans: &[Span], word: usize) -> bool {
+    spans.iter().any(|(first, last)| (*first..=*last).contains(&word))
+}
 
-    /// Starts from the rarest word of the phrase, and looks for the others beside it.
-    fn of_phrase(&self, phrase: &TermPhrase) -> Vec<Occurrences> {
-        let known = (0_u32..).zip(phrase).filter_map(|(offset, terms)| Some((offset, self.of_word(terms.as_deref()?))));
-        let mut known: Vec<(u32, Cow<'_, [u32]>)> = known.collect();
-        known.sort_by_key(|(_, positions)| positions.len());
-        let Some(((offset, rarest), others)) = known.split_first() else { return Vec::new() };
-        let mut found: Vec<Occurrences> = Vec::new();
-        let mut text = 0;
-        for first in rarest.iter().filter_map(|position| position.checked_sub(*offset)) {
-            if !others.iter().all(|(offset, positions)| positions.binary_search(&(first + offset)).is_ok()) {
+/// Whether the number of words between two spans is within bounds. It is negative if they overlap.
+fn is_at_distance(one: Span, other: Span, bounds: Bounds) -> bool {
+    let between = one.max(other).0.checked_sub(one.min(other).1 + 1);
+    between.map_or(bounds.min.is_none(), |between| bounds.contains(between))
+}
+
+/// Applies one positional filter to the matches in a text.
+pub(super) struct Filter<'a> {
+    pub(super) place: Place,
+    pub(super) word_count: usize,
+    /// No further filter can lift a negation, so rejected matches need not be kept.
+    pub(super) is_last: bool,
+    pub(super) budget: &'a QueryBudget,
+}
+
+impl Filter<'_> {
+    pub(super) fn apply(&self, matches: Vec<Match>) -> Result<Vec<Match>> {
+        let mut kept = Vec::new();
+        for one in matches.into_iter().filter(|one| self.fits(&one.spans)) {
+            let Some((first, last)) = one.extent().filter(|_| !one.holds()) else {
+                kept.push(one);
                 continue;
-            }
-            if first >= self.starts[text + 1] {
-                text = self.starts.partition_point(|start| *start <= first) - 1;
-            }
-            if first as usize + phrase.len() > self.starts[text + 1] as usize {
-                continue;
-            }
-            match found.last_mut() {
-                Some(last) if last.text == text => last.count += 1,
-                _ => found.push(Occurrences { text, count: 1 }),
+            };
+            match self.place {
+                Place::AtStart | Place::AtEnd | Place::EntireContent => kept.push(one),
+                Place::Ordered => {
+                    let is_in_order = |position: usize, (start, _): Span| {
+                        let (before, after) = one.spans.split_at(position);
+                        before.last().is_none_or(|span| span.0 <= start)
+                            && after.first().is_none_or(|span| start <= span.0)
+                    };
+                    let near = |negation: &Negation| {
+                        let (before, after) = one.spans.split_at(negation.position);
+                        before.last().map_or(0, |span| span.0)..=after.first().map_or(usize::MAX, |span| span.0)
+                    };
+                    kept.extend(self.narrowed(&one, near, is_in_order)?);
+                }
+                Place::Distance(bounds) => {
+                    let near = |negation: &Negation| {
+                        let reach = bounds.max.saturating_add(1);
+                        first.saturating_sub(reach).saturating_sub(negation.occurrences.extent_max)
+                            ..=last.saturating_add(reach)
+                    };
+                    let is_near = |_: usize, span: Span| one.spans.iter().any(|own| is_at_distance(*own, span, bounds));
+                    kept.extend(self.narrowed(&one, near, is_near)?);
+                }
+                Place::Window(size) => kept.extend(self.in_windows(&one, (first, last), size)?),
             }
         }
-        found
+        Ok(kept)
     }
 
-    /// Visits the texts that contain any phrase of a query, in order. The query has to be in the form of the positions.
-    pub fn each_candidate(&self, query: &WordQuery, visit: &mut dyn FnMut(Candidate<'_>)) {
-        let lists: Vec<Vec<Occurrences>> = query.phrases.iter().map(|phrase| self.of_phrase(phrase)).collect();
-        let mut rests: Vec<&[Occurrences]> = lists.iter().map(Vec::as_slice).collect();
-        let mut counts = vec![0; rests.len()];
-        let mut scored = Vec::new();
-        while let Some(text) = rests.iter().filter_map(|rest| Some(rest.first()?.text)).min() {
-            for (count, rest) in counts.iter_mut().zip(&mut rests) {
-                let remaining = *rest;
-                *count = 0;
-                if let Some((first, later)) = remaining.split_first()
-                    && first.text == text
-                {
-                    *count = first.count;
-                    *rest = later;
+    /// A match as seen through the windows around it: the leftmost, and each that has just passed a negated occurrence.
+    fn in_windows(&self, one: &Match, (first, last): Span, size: usize) -> Result<Vec<Match>> {
+        let leftmost = (last + 1).saturating_sub(size);
+        let passed = one.negations.iter().flat_map(|negation| negation.occurrences.starting_in(leftmost..=first));
+        let later = passed.filter_map(Match::start).filter(|start| *start < first);
+        let mut found = Vec::new();
+        for end in std::iter::once(last).chain(later.map(|start| start.saturating_add(size))) {
+            let start = end.checked_sub(size).map_or(0, |before| before + 1);
+            match self.narrowed(one, |_| start..=end, |_, span| start <= span.0 && span.1 <= end)? {
+                Some(narrowed) if narrowed.holds() => return Ok(vec![narrowed]),
+                narrowed => found.extend(narrowed),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Keeps the negated occurrences of which all spans count, given the position of the negation. They start in `near`.
+    fn narrowed(
+        &self,
+        one: &Match,
+        near: impl Fn(&Negation) -> RangeInclusive<usize>,
+        counts: impl Fn(usize, Span) -> bool,
+    ) -> Result<Option<Match>> {
+        let mut negations = Vec::new();
+        for negation in &one.negations {
+            let mut left = Vec::new();
+            for (compared, occurrence) in negation.occurrences.starting_in(near(negation)).enumerate() {
+                if compared.is_multiple_of(COMPARISONS_PER_STEP) {
+                    self.budget.charge(1)?;
+                }
+                if occurrence.spans.iter().all(|span| counts(negation.position, *span)) {
+                    left.push(occurrence);
+                    if self.is_last && left.len() > negation.allowed {
+                        return Ok(None);
+                    }
                 }
             }
-            scored.clear();
-            scored.extend(query.scored.iter().map(|phrase| counts[*phrase]));
-            visit(Candidate { text, counts: &scored, is_match: query.formula.holds(&counts) });
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fulltext::Search;
-    use crate::syntax::parse_selection;
-    use phoenixmldb_xdm::{ParseOptions, QueryBudget, parse_xml};
-
-    const WORDS: &str = "((a|the|run|Runs|running|café|cafés|cafe) ){0,6}";
-
-    fn search(selection: &str, texts: &[String]) -> Search {
-        let values: Vec<Vec<String>> = texts.iter().map(|text| vec![text.clone()]).collect();
-        Search::new(&parse_selection(selection).unwrap(), &values).unwrap()
-    }
-
-    fn node(text: &str) -> Node {
-        Node::root_of(&parse_xml(format!("<p>{text}</p>").as_bytes(), &ParseOptions::default()).unwrap())
-    }
-
-    #[test]
-    fn searches_that_need_the_texts_have_no_word_query() {
-        let texts = ["a.*".to_owned(), "b".to_owned()];
-        assert!(search("{0} ftand ftnot {1}", &texts).word_query().is_some());
-        for selection in [
-            "ftnot {0}",
-            "{0} ftor ftnot {1}",
-            "{0} using wildcards",
-            "{0} ftand {1} ordered",
-            "{0} ftand {1} using stemming",
-        ] {
-            assert!(search(selection, &texts).word_query().is_none(), "{selection}");
-        }
-    }
-
-    #[test]
-    fn a_builder_stops_at_its_limit() {
-        let text = node(&"word ".repeat(1_000));
-        assert!(PositionsBuilder::new(Form::default()).add(&text, 5_000));
-        assert!(!PositionsBuilder::new(Form::default()).add(&text, 3_000));
-    }
-
-    proptest::proptest! {
-        #[test]
-        fn positions_find_and_count_what_a_search_of_the_texts_does(
-            texts in proptest::collection::vec(WORDS, 0..8),
-            wanted in proptest::collection::vec("(a|the|run|runs|cafés|cafe)( (a|the|run|café)){0,2}", 2),
-            selection in proptest::sample::select(vec![
-                "{0}",
-                "{0} all words",
-                "{0} any word ftand ftnot {1}",
-                "{0} ftor {1}",
-                "({0} ftand {1}) using stemming",
-                "{0} using stop words default",
-                "{0} using case sensitive using diacritics sensitive",
-            ]),
-        ) {
-            let search = search(selection, &wanted);
-            let query = search.word_query().unwrap();
-            let mut builder = PositionsBuilder::new(query.form());
-            assert!(texts.iter().all(|text| builder.add(&node(text), usize::MAX)));
-            let positions = builder.finish();
-            let mut found = vec![(false, vec![0; query.scored_phrases()]); texts.len()];
-            positions.each_candidate(&query, &mut |one| found[one.text] = (one.is_match, one.counts.to_vec()));
-            let budget = QueryBudget::default();
-            for (number, text) in texts.iter().enumerate() {
-                let (counts, length) = search.count(text, &budget).unwrap();
-                assert_eq!(found[number], (search.finds(text, &budget).unwrap(), counts), "{text}");
-                assert_eq!(positions.length(number), length);
+            if left.len() > negation.allowed {
+                let left = left.into_iter().map(|one| one.clone().held(self.budget)).collect::<Result<_>>()?;
+                negations.push(Negation { occurrences: Rc::new(Occurrences::new(left)), ..*negation });
             }
+        }
+        Match { spans: one.spans.clone(), negations }.held(self.budget).map(Some)
+    }
+
+    fn fits(&self, spans: &[Span]) -> bool {
+        let mut sorted = spans.to_vec();
+        sorted.sort_unstable();
+        let (Some((first, _)), Some(last)) = (sorted.first(), sorted.iter().map(|(_, last)| *last).max()) else {
+            return true;
+        };
+        match self.place {
+            Place::Ordered => spans.is_sorted_by_key(|span| span.0),
+            Place::Window(size) => last - first < size,
+            Place::Distance(bounds) => sorted.windows(2).all(|pair| is_at_distance(pair[0], pair[1], bounds)),
+            Place::AtStart => *first == 0,
+            Place::AtEnd => last + 1 == self.word_count,
+            Place::EntireContent => (0..self.word_count).all(|word| covers(spans, word)),
         }
     }
 }

@@ -120,7 +120,8 @@ impl Planner {
             return;
         }
         let context = &self.declarations.context;
-        let statistics = || full_text_call(STATISTICS, vec![local(scores.items), empty(), scores.search.clone()], context);
+        let statistics =
+            || full_text_call(STATISTICS, vec![local(scores.items), empty(), scores.search.clone()], context);
         each_plan_mut(plan, &mut |plan| {
             if scores.is_read_at(plan, position) {
                 let arguments = vec![local(item), local(scores.slot), empty(), scores.search.clone()];
