@@ -49,6 +49,8 @@ mod index_order_test;
 mod projection_test;
 #[cfg(test)]
 mod values_test;
+#[cfg(test)]
+mod words_test;
 
 pub use cache::Caches;
 pub use executor::{Execution, Executor};

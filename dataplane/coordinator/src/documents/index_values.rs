@@ -24,6 +24,7 @@ use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
 use phoenixmldb_xquery::fulltext::words::{Form, words};
 use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// Adds the postings for the indexes of the container.
@@ -253,15 +254,15 @@ impl ValueCollector {
 
     /// Adds the value of the element that has just ended.
     fn add_element(&mut self, element: &IndexedElement) {
-        let mut searched = None;
+        let mut searched: Option<Cow<'_, str>> = None;
         for target in &element.targets {
             let (index, postings) = &mut self.found[target.place];
-            let value: &str = if matches!(index.definition.value_type(), IndexType::Text { .. }) {
-                searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from))
+            if matches!(index.definition.value_type(), IndexType::Text { .. }) {
+                let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
+                add_postings(index, postings, text, target.is_additional);
             } else {
-                &self.text[element.from..]
-            };
-            add_postings(index, postings, value, target.is_additional);
+                add_postings(index, postings, &self.text[element.from..], target.is_additional);
+            }
         }
     }
 
@@ -476,6 +477,13 @@ mod tests {
         ];
         let definitions = ["n as text", "n as text in en without stop words"];
         assert_eq!(entries(&definitions, "<a><n>The Élan runs.</n></a>"), expected.into());
+    }
+
+    #[test]
+    fn a_text_index_of_an_earlier_tokenizer_is_unused_and_matches_everything() {
+        let old = [DeclaredIndex { words_version: 1, ..declared(1, "n as text") }];
+        assert!(indexed_conditions(&old, &conditions("$D/a[n contains text 'x']")).is_empty());
+        assert_eq!(entries_in(old.to_vec(), "<a><n>x</n></a>"), BTreeSet::from([Posting::any(IndexKey(1))]));
     }
 
     #[test]

@@ -14,7 +14,8 @@ CodeMirror.defineMode("xquery", () => xqueryMode);
 const MODES = { xquery: "xquery", xml: "xml", json: "application/json", text: "null" };
 
 const COMMON_FUNCTIONS = `avg collection concat contains count current-date current-dateTime data dbxml:metadata
-  distinct-values doc document-uri empty ends-with exists format-date format-number ft:contains ft:score head last
+  distinct-values doc document-uri empty ends-with exists format-date format-number ft:contains ft:mark ft:score
+  ft:snippets head last
   local-name lower-case map:keys map:merge matches max min name normalize-space not number parse-json position replace
   reverse round serialize sort starts-with string string-join string-length subsequence substring substring-after
   substring-before sum tail tokenize upper-case xs:date xs:dateTime xs:decimal xs:integer`.split(/\s+/);

@@ -158,7 +158,9 @@ impl Markup {
             text.to_mut().replace_range(range, &resolved);
         }
         let bytes = text.as_bytes();
-        let is_needed = |at: &usize| *at < bytes.len() && !bytes[at - 1..=*at].iter().any(u8::is_ascii_whitespace);
+        let is_needed = |at: &usize| {
+            *at < bytes.len() && text.is_char_boundary(*at) && !bytes[at - 1..=*at].iter().any(u8::is_ascii_whitespace)
+        };
         let mut spaces: Vec<usize> = self.breaks.range(start + 1..).map(|at| at - start).filter(is_needed).collect();
         if spaces.is_empty() {
             return SearchedText { text, spaces };
@@ -184,6 +186,7 @@ fn resolve_escapes(text: &str) -> String {
         let (character, length) = match digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()) {
             Some(code) => (char::from_u32(code).filter(|c| *c != PADDING).unwrap_or(' '), 6),
             None if text[at + 1..].starts_with('\\') => ('\\', 2),
+            None if text[at + 1..].starts_with(['b', 'f', 'n', 'r', 't']) => (' ', 2),
             None => ('\\', 1),
         };
         resolved.push(character);
@@ -226,7 +229,7 @@ impl<'a> SearchedText<'a> {
         if is_text && tree.parent(node.pre).is_some_and(is_escaped_value) {
             return Self { text: Cow::from(resolve_escapes(value)), spaces: Vec::new() };
         }
-        if last == node.pre {
+        if last == node.pre || last == node.pre + 1 && tree.kind(last) == NodeKind::Text {
             return Self { text: Cow::from(value), spaces: Vec::new() };
         }
         let mut markup = Markup { is_json: is_json(tree), ..Markup::default() };

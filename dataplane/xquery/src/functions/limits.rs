@@ -31,4 +31,4 @@ pub const REGEX_BYTES_PER_BYTE: usize = 512;
 pub const REGEX_BYTES_PER_ESCAPE: usize = 8 << 10;
 
 /// Memory of one word or operator in a compiled full-text search, in bytes: its nodes in the selection and in the search.
-pub const SEARCH_BYTES_PER_WORD: usize = 256;
+pub const SEARCH_BYTES_PER_WORD: usize = 768;
