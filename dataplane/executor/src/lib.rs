@@ -51,6 +51,8 @@ mod projection_test;
 mod search_test;
 #[cfg(test)]
 mod values_test;
+#[cfg(test)]
+mod words_test;
 
 pub use cache::Caches;
 pub use executor::{Execution, Executor};
