@@ -4,7 +4,7 @@ export const KEYWORDS = new Set(
   `after and array as ascending at before by case cast castable catch collation contains copy declare default delete
   descending div element else empty eq every except external first for ftand ftnot ftor function ge greatest group gt idiv
   if import in insert instance intersect into is last le least let lt map mod modify module namespace ne node nodes of
-  option or order rename replace return satisfies some stable switch text then to treat try typeswitch union updating
+  option or order rename replace return satisfies score some stable switch text then to treat try typeswitch union updating
   using value variable version where with xquery`.split(/\s+/),
 );
 
