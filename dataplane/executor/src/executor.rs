@@ -144,7 +144,7 @@ impl Executor {
 
     #[must_use]
     pub fn metrics(&self) -> Vec<Family> {
-        let Caches { counters, documents, values, projections, .. } = &*self.caches;
+        let Caches { counters, documents, values, projections, positions, .. } = &*self.caches;
         let counter =
             |name, help, value: &AtomicU64| Family::counter(name, help).with(&[], value.load(Ordering::Relaxed));
         let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);
@@ -190,6 +190,7 @@ impl Executor {
                 values.bytes(),
             ),
             gauge("phoenixmldb_projections_bytes", "Memory used by cached projections.", projections.bytes()),
+            gauge("phoenixmldb_word_positions_bytes", "Memory used by cached word positions.", positions.bytes()),
             counter(
                 "phoenixmldb_skipped_blocks_total",
                 "Blocks of large documents that queries skipped because they did not need them.",

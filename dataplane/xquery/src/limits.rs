@@ -73,6 +73,12 @@ pub const TYPE_DEPTH_MAX: usize = 64;
 /// Longest word with wildcards, in characters and wildcards. Matching takes this many passes over a word.
 pub const WILDCARD_PIECES_MAX: usize = 1_000;
 
+/// Longest word that a fuzzy search compares inexactly, in characters. The comparison takes quadratic time.
+pub const FUZZY_WORD_CHARS_MAX: usize = 64;
+
+/// Largest edit distance of a fuzzy search, in edits. With more, most words match each other.
+pub const FUZZY_ERRORS_MAX: usize = 4;
+
 /// Values in all conditions of a fragment, in bytes: every reference to a variable copies its values again. Later
 /// comparisons give no condition.
 pub const CONDITION_COPIES_BYTES_MAX: usize = 32 << 20;
@@ -120,6 +126,14 @@ pub const BATCH_DOCUMENTS_MAX: usize = 2_048;
 
 /// Documents that a scan evaluates together, in bytes of their text. They are in memory at the same time.
 pub const BATCH_BYTES_MAX: u64 = 8 << 20;
+
+/// Operations that the compiler copies for the score variables of one query, in operations: thousands of ordinary
+/// searches. Each level of nested score variables multiplies the copies.
+pub const SCORED_OPERATIONS_MAX: usize = 100_000;
+
+/// Words and operators of a search that is answered from the positions of words, in words. Each text with any of the
+/// words is checked against all of them.
+pub const WORD_QUERY_PARTS_MAX: usize = 256;
 
 /// Cost of a request to all shards, in documents that could be fetched instead.
 pub const REQUEST_COST_DOCUMENTS: usize = 100;

@@ -50,7 +50,9 @@ const DATABASE: &str = "metadata 1 2";
 const MANAGEMENT: &str = "containers 0, copy 2 3, delete 1 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3";
 /// The error code that sets the status of an HTTP response.
 const ENDPOINTS: &str = "http 1";
-const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, score 2, select 2 3 4 5 6 7, stem 1 2, tokenize 1";
+const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, mark 2 3, score 2, select 2 3 4 5 6 7, \
+                         select-without 3 4 5 6 7, snippets 2 3, stem 1 2, tokenize 1, add-statistics 1, \
+                         bm25 3 4 5 6 7, relevance 3 4 5 6 7, statistics 2 3 4 5 6 7, text-without 2";
 /// The same function, for queries that call it without a prefix.
 const UNPREFIXED: &str = "doc-metadata 2";
 

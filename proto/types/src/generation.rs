@@ -42,6 +42,8 @@ pub enum Feature {
     Folders,
     /// The metadata key `dbxml:version` in query fragments.
     VersionMetadata,
+    /// The second full-text tokenizer, and the search syntax that came with it, in query fragments and index builds.
+    WordsVersion2,
 }
 
 impl Feature {
@@ -57,6 +59,7 @@ impl Feature {
             Self::Leases | Self::AnchorLastCommits => 11,
             Self::ContainerRenames => 11,
             Self::BinaryDocuments => 11,
+            Self::WordsVersion2 => 11,
         }
     }
 
@@ -78,6 +81,7 @@ impl Feature {
             Self::AnchorLastCommits => "a commit that ends on its anchor shard",
             Self::ContainerRenames => "renaming a container",
             Self::BinaryDocuments => "a binary document",
+            Self::WordsVersion2 => "a full-text search on the shards",
         }
     }
 }

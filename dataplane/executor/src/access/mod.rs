@@ -9,6 +9,7 @@
 //! | `json_order` | where the order of an index differs from that of JSON values |
 //! | `path_summary` | counts nodes, or rules out every document |
 //! | `projection` | builds and updates the cached parts of all documents |
+//! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
 pub(crate) mod candidates;
@@ -19,3 +20,4 @@ pub(crate) mod learner;
 pub(crate) mod path_summary;
 pub(crate) mod projection;
 pub(crate) mod scan;
+pub(crate) mod word_positions;
