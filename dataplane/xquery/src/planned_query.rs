@@ -377,3 +377,22 @@ impl OperatorTree {
         parameters.for_each(|parameter| self.labelled("parameter", parameter, depth + 1));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::NoResolver;
+    use phoenixmldb_xdm::atomic::Moment;
+
+    #[test]
+    fn shards_search_only_when_all_find_the_same_words() {
+        for shards_search in [true, false] {
+            let query = "count(collection('c')/p[. contains text 'word'])";
+            let options = Options { shards_search, ..Options::default() };
+            let planned = PlannedQuery::compile(query, &options, &NoResolver).unwrap();
+            let lines = planned.operators(&DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver))).unwrap();
+            let mut details = lines.iter().filter_map(|line| line.operator.as_ref()).flat_map(|line| &line.details);
+            assert_eq!(details.any(|detail| detail.contains("select(")), shards_search, "{lines:?}");
+        }
+    }
+}

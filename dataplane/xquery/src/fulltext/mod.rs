@@ -6,6 +6,7 @@
 //! | [`markup`] | which markup ends a word |
 //! | [`words`] | where words end, and in which form they are compared |
 //! | [`selection`] | what is looked for, and which words a text needs for it |
+//! | `options` | how the words of a selection are compared |
 //! | [`search`] | looks for it |
 //! | `text` | the words of a searched text |
 //! | `phrase` | compares them with the words of the search |
@@ -23,6 +24,7 @@ pub mod excerpts;
 mod greek;
 pub mod language;
 pub mod markup;
+mod options;
 mod phrase;
 pub mod plain;
 mod positions;

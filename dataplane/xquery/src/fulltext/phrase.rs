@@ -4,7 +4,7 @@
 //! or diacritics only removes matches, and stemming, wildcards and fuzziness only add them.
 
 use super::language::Language;
-use super::selection::{Fuzziness, MatchOptions, NeededWord, Which};
+use super::options::{Fuzziness, MatchOptions, NeededWord, Which};
 use super::text::{Span, Text, Token};
 use super::wildcard::{self, Piece, QueryWord, Wildcard};
 use super::words::{Form, stems};

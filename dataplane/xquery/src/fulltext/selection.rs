@@ -1,30 +1,8 @@
 //! What a full-text search looks for: words, how they are combined, and how they are compared.
 
-use super::language::Language;
+pub use super::options::{Fuzziness, MatchOptions, NeededWord, Which};
 use super::phrase::Phrase;
-use super::words::Form;
 use crate::stack::deeper;
-
-/// How words are compared, as far as a selection says so. What is missing comes from the parentheses around it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct MatchOptions {
-    pub stemming: Option<bool>,
-    pub language: Option<Language>,
-    pub wildcards: Option<bool>,
-    pub case_sensitive: Option<bool>,
-    pub diacritics_sensitive: Option<bool>,
-    /// Leave out words that say little in the language. Any word may then stand in their place.
-    pub stop_words: Option<bool>,
-    pub fuzziness: Option<Fuzziness>,
-}
-
-/// How many characters may be inserted, deleted, replaced or swapped with their neighbor.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fuzziness {
-    /// One in words of four characters or more, and two from eight on.
-    ByLength,
-    Errors(usize),
-}
 
 /// Inclusive bounds for a distance or a number of occurrences.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,55 +16,6 @@ impl Bounds {
     pub(super) fn contains(self, number: usize) -> bool {
         (self.min.unwrap_or(0)..=self.max).contains(&number)
     }
-}
-
-impl MatchOptions {
-    /// These options, and those of `outer` where these say nothing.
-    #[must_use]
-    pub fn or(self, outer: Self) -> Self {
-        Self {
-            stemming: self.stemming.or(outer.stemming),
-            language: self.language.or(outer.language),
-            wildcards: self.wildcards.or(outer.wildcards),
-            case_sensitive: self.case_sensitive.or(outer.case_sensitive),
-            diacritics_sensitive: self.diacritics_sensitive.or(outer.diacritics_sensitive),
-            stop_words: self.stop_words.or(outer.stop_words),
-            fuzziness: self.fuzziness.or(outer.fuzziness),
-        }
-    }
-
-    #[must_use]
-    pub fn language(&self) -> Language {
-        self.language.unwrap_or(Language::ENGLISH)
-    }
-
-    #[must_use]
-    pub fn form(&self) -> Form {
-        Form {
-            case_sensitive: self.case_sensitive.unwrap_or(false),
-            diacritics_sensitive: self.diacritics_sensitive.unwrap_or(false),
-            stems_of: self.stemming.unwrap_or(false).then(|| self.language()),
-        }
-    }
-
-    /// The form without stemming.
-    pub(super) fn spelling(&self) -> Form {
-        Form { stems_of: None, ..self.form() }
-    }
-}
-
-/// How many of the given texts, or of their words, have to be there.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Which {
-    /// One text, with its words in a row.
-    #[default]
-    Any,
-    AnyWord,
-    /// Each text, with its words in a row.
-    All,
-    AllWords,
-    /// All texts in a row.
-    Phrase,
 }
 
 /// Where the words that were found have to be.
@@ -155,16 +84,6 @@ impl Drop for Selection {
     }
 }
 
-/// A word that a text has to have, in the form in which indexes keep it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum NeededWord {
-    Word(String),
-    /// Words with one of these stems.
-    Stem(Language, Vec<String>),
-    /// Words that begin like this.
-    Prefix(String),
-}
-
 /// Words without which a selection finds nothing. It may need more. `values` has the texts.
 #[must_use]
 pub fn needed_words(selection: &Selection, values: &[Vec<String>]) -> Vec<NeededWord> {
@@ -189,6 +108,7 @@ pub fn needed_words(selection: &Selection, values: &[Vec<String>]) -> Vec<Needed
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fulltext::language::Language;
 
     fn needed(which: Which, options: MatchOptions, texts: &[&str]) -> Vec<NeededWord> {
         let values = [texts.iter().map(|&text| text.to_owned()).collect()];
