@@ -5,7 +5,7 @@
 
 use super::inverted::TermPhrase;
 use super::language::Language;
-use super::selection::{Fuzziness, MatchOptions, NeededWord, Which};
+use super::options::{Fuzziness, MatchOptions, NeededWord, Which};
 use super::text::{Span, Text, Token};
 use super::wildcard::{self, Piece, QueryWord, Wildcard};
 use super::words::{Form, stems};
