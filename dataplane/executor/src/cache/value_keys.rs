@@ -185,7 +185,15 @@ struct OpenElement {
 impl<'a> KeyCollector<'a> {
     pub(crate) fn new(source: &'a ValueSource) -> Self {
         let markup = matches!(source.compared_as, ComparedAs::Word | ComparedAs::Stem(_)).then(Markup::default);
-        Self { source, keys: Keys::new(), parents: Vec::new(), open: Vec::new(), text: String::new(), markup, unescaper: Unescaper::default() }
+        Self {
+            source,
+            keys: Keys::new(),
+            parents: Vec::new(),
+            open: Vec::new(),
+            text: String::new(),
+            markup,
+            unescaper: Unescaper::default(),
+        }
     }
 
     /// Returns the keys of the document, and is then ready for the next one.

@@ -1,6 +1,5 @@
 //! Cuts the passages around the hits out of a text.
 
-use super::words::PADDING;
 use std::ops::Range;
 
 /// A passage, as alternating runs of context and hits. It begins and ends with context, which may be empty.
@@ -8,7 +7,7 @@ pub type Excerpt = Vec<String>;
 
 /// Characters that must not reach a page or a terminal: a bidirectional control would reorder the text after an excerpt.
 fn is_dropped(c: char) -> bool {
-    matches!(c, PADDING | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
+    matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// Collapses white space and control characters into single spaces, and moves the hits accordingly.

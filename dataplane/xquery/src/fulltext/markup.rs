@@ -1,5 +1,4 @@
-//! Derives the searched text of a node: its string value, with a space wherever markup ends a word, and with JSON
-//! escapes resolved.
+//! Derives the searched text of a node: its string value, with a space wherever markup ends a word.
 //!
 //! ```text
 //!  <tags><_>brass</_><_>vintage</_></tags>     brass vintage     siblings in element-only content
@@ -9,11 +8,9 @@
 //!
 //! The evaluator, indexes and caches all decide with [`Markup`], so they find the same words.
 
-use super::words::PADDING;
 use phoenixmldb_xdm::{Node, NodeKind, QName, Tree};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 /// What the local name of an element says about it in HTML, DocBook, DITA, JATS, TEI and office documents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +49,6 @@ struct OpenElement {
     /// The role of the last child element that had text.
     previous_child: Option<Role>,
     is_mixed: bool,
-    is_escaped: bool,
 }
 
 /// Records where markup ends words. The caller sends it every element of a document or subtree, and accumulates the
@@ -64,17 +60,11 @@ pub struct Markup {
     breaks: BTreeSet<usize>,
     /// Offsets that become breaks unless their parent turns out to have mixed content.
     between_siblings: Vec<usize>,
-    /// The texts with JSON escapes, in order.
-    escaped: Vec<Range<usize>>,
 }
 
 /// Events do not say that a document is JSON, but the name of its root element does.
 fn is_json_root(name: &QName) -> bool {
     name.uri.is_empty() && matches!(&*name.local, "map" | "array")
-}
-
-fn says_escaped(name: &QName, value: &str) -> bool {
-    value == "true" && name.uri.is_empty() && name.local == "escaped"
 }
 
 impl Markup {
@@ -92,13 +82,11 @@ impl Markup {
             first_gap: self.between_siblings.len(),
             previous_child: None,
             is_mixed: false,
-            is_escaped: false,
         });
     }
 
     pub fn attribute(&mut self, name: &QName, value: &str) {
         let Some(element) = self.open.last_mut() else { return };
-        element.is_escaped |= says_escaped(name, value);
         // TEI marks a line break inside a word this way.
         if value == "no" && name.local == "break" {
             element.role = Role::Formatting;
@@ -121,9 +109,6 @@ impl Markup {
         if element.start == offset {
             return;
         }
-        if element.is_escaped && element.previous_child.is_none() {
-            self.escaped.push(element.start..offset);
-        }
         let Some(parent) = self.open.last_mut() else { return };
         if let Some(previous) = parent.previous_child.replace(element.role) {
             let is_running_text = !self.is_json && matches!(parent.role, Role::Paragraph | Role::Formatting);
@@ -137,7 +122,6 @@ impl Markup {
     pub fn clear(&mut self) {
         self.breaks.clear();
         self.between_siblings.clear();
-        self.escaped.clear();
         // Once an element starts at zero, so do all around it.
         for element in self.open.iter_mut().rev().take_while(|element| element.start > 0) {
             element.start = 0;
@@ -151,12 +135,7 @@ impl Markup {
         self.apply(Cow::from(&text[start..]), start).text
     }
 
-    fn apply<'a>(&self, mut text: Cow<'a, str>, start: usize) -> SearchedText<'a> {
-        for range in &self.escaped[self.escaped.partition_point(|range| range.start < start)..] {
-            let range = range.start - start..range.end - start;
-            let resolved = resolve_escapes(&text[range.clone()]);
-            text.to_mut().replace_range(range, &resolved);
-        }
+    fn apply<'a>(&self, text: Cow<'a, str>, start: usize) -> SearchedText<'a> {
         let bytes = text.as_bytes();
         let is_needed = |at: &usize| {
             *at < bytes.len() && text.is_char_boundary(*at) && !bytes[at - 1..=*at].iter().any(u8::is_ascii_whitespace)
@@ -177,38 +156,12 @@ impl Markup {
     }
 }
 
-/// Resolves the escapes of a stored JSON string, and pads each to its former length.
-fn resolve_escapes(text: &str) -> String {
-    let mut resolved = String::with_capacity(text.len());
-    while let Some(at) = text[resolved.len()..].find('\\').map(|at| at + resolved.len()) {
-        resolved.push_str(&text[resolved.len()..at]);
-        let digits = text[at + 1..].strip_prefix('u').and_then(|rest| rest.get(..4));
-        let (character, length) = match digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()) {
-            Some(code) => (char::from_u32(code).filter(|c| *c != PADDING).unwrap_or(' '), 6),
-            None if text[at + 1..].starts_with('\\') => ('\\', 2),
-            None if text[at + 1..].starts_with(['b', 'f', 'n', 'r', 't']) => (' ', 2),
-            None => ('\\', 1),
-        };
-        resolved.push(character);
-        resolved.extend(std::iter::repeat_n(PADDING, length - character.len_utf8()));
-    }
-    resolved.push_str(&text[resolved.len()..]);
-    resolved
-}
-
 /// The searched text of a node.
 #[derive(Debug)]
 pub struct SearchedText<'a> {
     pub text: Cow<'a, str>,
     /// The offsets of the spaces that stand for markup, ascending.
     spaces: Vec<usize>,
-}
-
-fn has_escapes(tree: &Tree, element: u32) -> bool {
-    let rows = element + 1..=element + tree.size(element);
-    let mut attributes = rows.take_while(|row| tree.kind(*row) == NodeKind::Attribute);
-    attributes
-        .any(|row| tree.names().get(tree.name_id(row)).is_some_and(|name| says_escaped(name, tree.string_value(row))))
 }
 
 fn is_json(tree: &Tree) -> bool {
@@ -223,12 +176,6 @@ impl<'a> SearchedText<'a> {
         let tree = &*node.tree;
         let value = node.string_value();
         let last = node.pre + tree.size(node.pre);
-        let is_text = node.kind() == NodeKind::Text;
-        let is_escaped_value =
-            |parent: u32| tree.string_value(parent).len() == value.len() && has_escapes(tree, parent);
-        if is_text && tree.parent(node.pre).is_some_and(is_escaped_value) {
-            return Self { text: Cow::from(resolve_escapes(value)), spaces: Vec::new() };
-        }
         if last == node.pre || last == node.pre + 1 && tree.kind(last) == NodeKind::Text {
             return Self { text: Cow::from(value), spaces: Vec::new() };
         }
@@ -294,7 +241,7 @@ mod tests {
         for (document, expected) in [
             (r#"{"name": "Lamp", "tags": ["brass", "old"], "n": 1, "m": 2}"#, "lamp brass old 1 2"),
             (r#"{"p": {"b": "x", "i": "y"}}"#, "x y"),
-            (r#"["a\u0001b", "C:\\new\u001bline"]"#, "a b c new line"),
+            (r#"["a\u0000b", "C:\\new\u001bline"]"#, "a b c new line"),
             ("<r><a>x</a><empty/><b>y</b></r>", "x y"),
             ("<p>har<corr>b</corr>our</p>", "harbour"),
             ("<x><y>har</y><z>b</z>our</x>", "harbour"),
@@ -308,13 +255,5 @@ mod tests {
             let found: Vec<_> = words(&text).map(|word| Form::default().of(word)).collect();
             assert_eq!(found.join(" "), expected, "{document}");
         }
-    }
-
-    #[test]
-    fn resolving_escapes_keeps_the_length() {
-        for text in [r"a\u0041\\u0041", r"\", r"\u12", r"\ud800é\uffff", r"\uéé", r"\u0000"] {
-            assert_eq!(resolve_escapes(text).len(), text.len(), "{text}");
-        }
-        assert_eq!(resolve_escapes(r"a\u0041\\u0041").replace(PADDING, ""), r"aA\u0041");
     }
 }

@@ -16,9 +16,6 @@ use unicode_segmentation::{UWordBoundIndices, UnicodeSegmentation};
 /// The version of tokenization and normalization. Queries ignore an index of another version, which may lack words.
 pub const WORDS_VERSION: u32 = 2;
 
-/// Pads a resolved JSON escape to its stored length, so that offsets stay valid. XML text cannot contain it.
-pub(super) const PADDING: char = '\0';
-
 /// The words of a text, in order. For a node, see [`searched_text`](super::markup::searched_text).
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     word_ranges(text).map(|range| &text[range])
@@ -44,7 +41,7 @@ fn is_letter(c: char) -> bool {
 /// Characters without significance, such as the soft hyphen and the Arabic tatweel. A zero-width space separates words.
 fn is_ignorable(c: char) -> bool {
     if c.is_ascii() {
-        return c == PADDING;
+        return false;
     }
     c == '\u{640}' || c != '\u{200b}' && CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c)
 }
@@ -67,7 +64,7 @@ impl WordRanges<'_> {
                     && bytes[end - 1].is_ascii_digit()
                     && bytes.get(end + 1).is_some_and(u8::is_ascii_digit)
             };
-            if byte.is_ascii_alphanumeric() || byte == PADDING as u8 || is_in_number() {
+            if byte.is_ascii_alphanumeric() || is_in_number() {
                 end += 1;
             } else if let Some(c) = self.text[end..].chars().next().filter(|c| !c.is_ascii() && continues_word(*c)) {
                 end += c.len_utf8();
@@ -159,7 +156,7 @@ fn without_diacritics(word: &str) -> String {
 
 /// NFKC without ignorable characters; with `folds_case`, NFKC_Casefold.
 fn normalized(word: &str, folds_case: bool) -> Cow<'_, str> {
-    if word.bytes().all(|byte| byte.is_ascii() && byte != PADDING as u8) {
+    if word.is_ascii() {
         let changes = folds_case && word.bytes().any(|byte| byte.is_ascii_uppercase());
         return if changes { Cow::from(word.to_ascii_lowercase()) } else { Cow::from(word) };
     }
