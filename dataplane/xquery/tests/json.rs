@@ -164,3 +164,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn searches_see_strings_with_their_escapes_resolved() {
+    let cases = [
+        (r#"/map/m/(., text()) ! (. contains text "a red x")"#, "true true"),
+        (r#"string(ft:snippets(/map/m, "x"))"#, r"a red x C:\tmp"),
+    ];
+    check(r#"{"m":"a\u001bred\u0000x C:\\tmp"}"#, "text", &cases);
+}
