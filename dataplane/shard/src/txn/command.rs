@@ -18,7 +18,7 @@ pub struct Intent {
 }
 
 /// The documents of a container whose names start with a prefix, including those that do not exist yet.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Hash, Eq, PartialOrd, Ord, Debug)]
 pub struct NameRange {
     pub container: ContainerId,
     /// Empty for the whole container.

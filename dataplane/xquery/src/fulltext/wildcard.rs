@@ -210,7 +210,7 @@ impl Wildcard {
         for letter in ComposingNormalizerBorrowed::new_nfc().normalize(word).chars() {
             let written = letter.to_string();
             let folded = self.form.of(&written);
-            normalized.push_str(if folded.chars().nth(1).is_some() { written.as_str() } else { &*folded });
+            normalized.push_str(if folded.chars().nth(1).is_some() { written.as_str() } else { &folded });
         }
         normalized
     }
