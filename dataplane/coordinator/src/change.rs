@@ -11,7 +11,7 @@ use crate::error::CoordinatorError;
 use crate::shards::router::Router;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};
 use std::collections::BTreeMap;
 
 /// Identifies a document as the shards do.
@@ -25,6 +25,20 @@ impl DocumentKey {
     /// Whether the document is in a folder, or anywhere in the container if `folder` is empty.
     pub(crate) fn is_in(&self, container: ContainerId, folder: &str) -> bool {
         self.container == container && self.name.as_str().starts_with(folder)
+    }
+
+    /// The container in which the document was found by the name `known_as`. Error: it has since been deleted or
+    /// renamed. The indexes and the shard key of its successor must not be applied to the document.
+    pub(crate) fn present_container(
+        &self,
+        router: &Router,
+        known_as: &ContainerName,
+    ) -> Result<MapContainer, CoordinatorError> {
+        let present = router.container(known_as)?;
+        if present.id != self.container {
+            return Err(CoordinatorError::ContainerDropped { container: self.container });
+        }
+        Ok(present)
     }
 }
 
@@ -99,6 +113,10 @@ mod tests {
 
     /// Four shards. The top two bits of a hash are the number of its shard.
     fn router() -> Router {
+        router_with(Vec::new())
+    }
+
+    fn router_with(containers: Vec<MapContainer>) -> Router {
         let shard = |(id, range)| Shard { id: ShardId(id), range, replicas: Vec::new(), epoch: Epoch(1) };
         let map = ClusterMap {
             cluster_id: ClusterId::parse("c").unwrap(),
@@ -110,7 +128,7 @@ mod tests {
                 ..ShardMap::default()
             },
             nodes: Vec::new(),
-            containers: Vec::new(),
+            containers,
             next_container: 1,
             removed: [].into(),
             settings: Settings::default(),
@@ -120,6 +138,28 @@ mod tests {
             generation: phoenixmldb_types::GENERATION,
         };
         Router::new(NodeName::parse("n").unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe())
+    }
+
+    #[test]
+    fn a_document_is_not_taken_for_one_of_the_container_that_has_taken_over_its_name() {
+        let name = |text: &str| ContainerName::parse(text).unwrap();
+        let router = router_with(vec![MapContainer {
+            name: name("orders"),
+            id: ContainerId(2),
+            created_ms: 0,
+            strip_whitespace: false,
+            shard_key_path: None,
+            indexes: Default::default(),
+            index_changes: Default::default(),
+            original_name: Some(name("staging")),
+        }]);
+        let found = |id: u64, known_as: &str| {
+            let key = DocumentKey { container: ContainerId(id), name: DocumentName::parse("o1.xml").unwrap() };
+            key.present_container(&router, &name(known_as)).map(|container| container.id)
+        };
+        assert!(matches!(found(2, "orders"), Ok(ContainerId(2))));
+        assert!(matches!(found(1, "orders"), Err(CoordinatorError::ContainerDropped { container: ContainerId(1) })));
+        assert!(matches!(found(2, "staging"), Err(CoordinatorError::ContainerNotFound { .. })));
     }
 
     fn at(shard: u64, low: u64) -> Placement {

@@ -61,7 +61,7 @@ pub enum CoordinatorError {
     #[error("{0}")]
     Denied(#[from] Denied),
     /// The shards have dropped the container. The map of this node may still list it.
-    #[error("the container was deleted")]
+    #[error("the container was deleted or renamed")]
     ContainerDropped { container: ContainerId },
     #[error("document {container}/{document} does not exist")]
     DocumentNotFound { container: String, document: String },

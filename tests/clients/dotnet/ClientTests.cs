@@ -87,6 +87,45 @@ internal static class ClientTests
         Equal(new Sale("é", 1.5m), (await Client.GetDocumentAsync("forms", "json")).FromJson<Sale>());
     }
 
+    public static async Task BinaryDocumentsKeepTheirBytesAndMediaType()
+    {
+        byte[] bytes = [0x89, 0x00, 0xFF, 0x0D, 0x0A];
+        await Client.CreateContainerAsync("binary");
+        Equal("image/png", (await Client.PutBinaryAsync("binary", "a.png", bytes, "image/png")).MediaType);
+        await Client.PutBinaryAsync("binary", "b.png", new UnseekableStream(bytes), "image/png");
+        foreach (string name in new[] { "a.png", "b.png" })
+        {
+            BinaryDocument read = await Client.GetBinaryAsync("binary", name);
+            Equal("8900FF0D0A", Convert.ToHexString(read.Content.ToArray()));
+            Equal("image/png", read.Info.MediaType);
+        }
+
+        await Client.PutBinaryAsync("binary", "broken.xml", Encoding.UTF8.GetBytes("<a>"), "application/xml");
+        Equal("<a>", (await Client.GetDocumentAsync("binary", "broken.xml")).Content);
+        Check((await Client.PutDocumentAsync("binary", "a.png", "<a/>")).MediaType is null);
+        await ThrowsAsync<ArgumentException>(() => Client.PutBinaryAsync("binary", "c", bytes, "png"));
+    }
+
+    public static async Task CopiesAndMovesKeepMetadataAndOverwriteOnlyOnRequest()
+    {
+        const string name = "it's {$x}.xml";
+        await Client.CreateContainerAsync("inbox");
+        await Client.CreateContainerAsync("outbox");
+        var metadata = new Dictionary<string, string> { ["by"] = "ann" };
+        await Client.PutDocumentAsync("inbox", name, "<a/>", new PutOptions { Metadata = metadata });
+        await Client.PutDocumentAsync("outbox", "b.xml", "<old/>");
+        await Client.CopyDocumentAsync("inbox", name, "copy.xml");
+        Equal("<a/>", (await Client.GetDocumentAsync("inbox", "copy.xml")).Content);
+
+        var options = new TransferOptions { ToContainer = "outbox" };
+        await ThrowsAsync<DocumentExistsException>(() => Client.MoveDocumentAsync("inbox", name, "b.xml", options));
+        await Client.MoveDocumentAsync("inbox", name, "b.xml", options with { Overwrite = true });
+        Equal("<a/>", (await Client.GetDocumentAsync("outbox", "b.xml")).Content);
+        Equal("ann", (await Client.GetMetadataAsync("outbox", "b.xml"))["by"]);
+        await ThrowsAsync<DocumentNotFoundException>(() => Client.CopyDocumentAsync("inbox", name, "c.xml"));
+        await ThrowsAsync<ArgumentException>(() => Client.CopyDocumentAsync("inbox/a", "b.xml", "c.xml"));
+    }
+
     public static async Task AStreamOfUnknownLengthIsUploadedAndDownloaded()
     {
         byte[] xml = Encoding.UTF8.GetBytes($"<a>{new string('é', 1 << 20)}</a>");

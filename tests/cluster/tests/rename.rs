@@ -1,8 +1,11 @@
 //! A renamed container keeps its documents, wherever they are placed, and its previous name can be reused.
 
+use phoenixmldb_client::documents::{PutOptions, ReadOptions};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::{cli, ok, single, stored};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 
 const DOCUMENTS: usize = 20;
 
@@ -18,6 +21,18 @@ async fn assert_orders(client: &Client, container: &str) {
     let found = client.query(&query).await.unwrap();
     let uris: Vec<&str> = found.items.iter().map(|item| item.text.as_str()).collect();
     assert_eq!(uris, [format!("phoenixmldb:///{container}/o3")]);
+}
+
+/// The document is larger than what the node and the connection buffer, so blocks are fetched after the rename.
+async fn a_download_outlasts_a_rename(client: &Client) {
+    let mut content = vec![0_u8; 32 << 20];
+    SmallRng::seed_from_u64(1).fill_bytes(&mut content);
+    client.create_container("films", ContainerOptions::default(), false).await.unwrap();
+    client.put_binary("films", "a.mp4", "video/mp4", content.clone(), PutOptions::default()).await.unwrap();
+    let download = client.stream_document("films", "a.mp4", ReadOptions::default()).await.unwrap();
+    client.rename_container("films", "videos").await.unwrap();
+    client.create_container("films", ContainerOptions::default(), false).await.unwrap();
+    assert!(download.whole().await.unwrap().content[..] == content[..]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,4 +79,5 @@ async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() 
         assert_eq!(stored(client, "keyed", "pending").await.as_deref(), Some("<pending/>"));
         assert_eq!(stored(client, "plain", "pending").await, None);
     }
+    Box::pin(a_download_outlasts_a_rename(&client)).await;
 }

@@ -40,6 +40,7 @@ async fn answers(client: &Client, container: &str) -> Vec<String> {
         told(refusal(client.list_documents(container, "", 10, "").await)),
         told(refusal(client.get_container(container).await)),
         told(refusal(client.delete_container(container, false).await)),
+        told(refusal(client.rename_container(container, "orders-old").await)),
         told(refusal(client.create_container(container, options(), false).await)),
         told(query(format!("count(collection('{container}'))")).await),
         told(query(format!("doc('{container}/a.xml')")).await),
@@ -108,6 +109,29 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
         assert!(outside.code == Code::QueryDynamic && outside.message.contains("file://"), "{outside:?}");
     }
     assert_eq!(bob.query("count(collection('orders')/o)").await.unwrap().items[0].text, "1");
+    Box::pin(a_rename_needs_every_permission_on_both_names(&anna, &bob)).await;
+}
+
+async fn a_rename_needs_every_permission_on_both_names(anna: &Client, bob: &Client) {
+    let all = ["get", "put", "delete", "query", "container"];
+    let grant = |name: &str, missing: &str| {
+        let held: Vec<&str> = all.into_iter().filter(|permission| *permission != missing).collect();
+        format!("{}:{name}", held.join(","))
+    };
+    for missing in all {
+        for (lacking, complete) in [("orders", "sold"), ("sold", "orders")] {
+            anna.set_role("clerk", vec![grant(lacking, missing), grant(complete, "")]).await.unwrap();
+            let denied = refusal(bob.rename_container("orders", "sold").await);
+            assert_eq!(denied.code, Code::PermissionDenied, "{missing}:{lacking}");
+            assert!(denied.message.contains(missing) && denied.message.ends_with(lacking), "{}", denied.message);
+        }
+    }
+    anna.set_role("clerk", vec![grant("orders", ""), grant("sold", "")]).await.unwrap();
+    // The refusal must not reveal whether a hidden name is in use.
+    for new_name in ["salaries", "nonsense"] {
+        assert_eq!(refusal(bob.rename_container("orders", new_name).await).code, Code::PermissionDenied);
+    }
+    assert_eq!(bob.rename_container("orders", "sold").await.unwrap().name, "sold");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -163,7 +163,10 @@ impl Coordinator {
                 placed_by: encoded.placement.map(|placement| placement.hash),
                 media_type: encoded.media_type.clone(),
             };
-            infos.push((place, DocumentInfo { container: container.name.clone(), stored, shard }));
+            infos.push((
+                place,
+                DocumentInfo { container: container.name.clone(), container_id: container.id, stored, shard },
+            ));
             documents.push((name, encoded));
         }
         let precondition = if self.is_verbatim() { Precondition::Absent } else { Precondition::Any };

@@ -33,7 +33,8 @@ impl Coordinator {
             let here = next.take_while(|(block, at)| *at == from || !block.is_empty());
             return Ok(here.map(|(block, _)| block.clone()).collect());
         };
-        let (container, name) = (self.router().container(&info.container)?.id, info.stored.name.clone());
+        let container = info.container_id;
+        let name = info.stored.name.clone();
         let request = BlocksRequest { container, name, version, places, is_repair: false, wanted: None };
         self.ask_for_blocks(info.shard, &request, deadline).await
     }

@@ -62,7 +62,7 @@ impl Coordinator {
             read: self.strong_point(None, limit).await?.read,
         };
         let pages = self.pages(request, deadline).await?;
-        let (listed, more) = merge_pages(&container.name, pages, DIRECTORY_REPAIR_PAGE_ENTRIES as usize);
+        let (listed, more) = merge_pages(&container.name, container.id, pages, DIRECTORY_REPAIR_PAGE_ENTRIES as usize);
         let next = match listed.last().filter(|_| more) {
             Some(last) => format!("{pass}/{}", last.stored.name),
             None if pass == DOCUMENTS => format!("{ENTRIES}/"),

@@ -124,7 +124,12 @@ impl Coordinator {
         let (version, written) = write.answer(self.retry_conflicts(write, place, deadline, attempt).await?)?;
         let (name, created, placed_by) = (document.name.clone(), written.created_ts, Some(to.hash));
         let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
-        Ok(DocumentInfo { container: container.clone(), stored, shard: self.router().locate_hash(to.hash)?.id })
+        Ok(DocumentInfo {
+            container: container.clone(),
+            container_id: document.container.id,
+            stored,
+            shard: self.router().locate_hash(to.hash)?.id,
+        })
     }
 
     /// Puts documents of one container in one transaction. `first` describes the first of them, and `to` is its

@@ -155,7 +155,7 @@ impl Coordinator {
             Some(_) => list(self.find_same_container(container, token.map(|token| token.container)).await?).await?,
             None => self.with_container(container, list).await?,
         };
-        let (merged, has_more) = merge_pages(container, pages, usize::MAX);
+        let (merged, has_more) = merge_pages(container, id, pages, usize::MAX);
         let mut listed =
             Listed { documents: Vec::new(), folders: Vec::new(), next: String::new(), served: point.served };
         let previous = token.and_then(|token| folders.of(token.after));
@@ -203,6 +203,7 @@ impl Coordinator {
 /// The first `count` documents of all pages, and whether there are more.
 pub(super) fn merge_pages(
     container: &ContainerName,
+    container_id: ContainerId,
     pages: Vec<(ShardId, ShardPage)>,
     count: usize,
 ) -> (Vec<DocumentInfo>, bool) {
@@ -217,7 +218,7 @@ pub(super) fn merge_pages(
         {
             complete_to = Some(last.name.clone());
         }
-        let info = |stored| DocumentInfo { container: container.clone(), stored, shard };
+        let info = |stored| DocumentInfo { container: container.clone(), container_id, stored, shard };
         documents.extend(page.documents.into_iter().map(info));
     }
     documents.sort_by(|a, b| a.stored.name.cmp(&b.stored.name));

@@ -34,6 +34,6 @@ impl Coordinator {
         let shard = self.router().locate(document.container, &name)?.id;
         let (created, placed_by) = (written.created_ts, None);
         let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
-        Ok(DocumentInfo { container, stored, shard })
+        Ok(DocumentInfo { container, container_id: document.container.id, stored, shard })
     }
 }

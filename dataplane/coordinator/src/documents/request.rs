@@ -6,7 +6,7 @@ use crate::shards::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::document_hash;
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId};
 
 #[derive(Clone, Debug)]
 pub struct PutRequest<'a> {
@@ -81,6 +81,8 @@ pub struct GetRequest<'a> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DocumentInfo {
     pub container: ContainerName,
+    /// Further blocks are fetched by this number, because the container may be renamed during a download.
+    pub container_id: ContainerId,
     pub stored: Stored,
     pub shard: ShardId,
 }

@@ -9,7 +9,7 @@ use crate::shards::transport::ContentWanted;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::{ContainerName, MapContainer};
 use phoenixmldb_xdm::Tree;
 use phoenixmldb_xdm::error::{Result, fail};
 use std::fmt;
@@ -77,10 +77,15 @@ impl ClusterReader {
         }
     }
 
+    /// Error: the container has been deleted or renamed since the query found the document.
+    pub(super) fn container_at(&self, address: &Address) -> Fetched<MapContainer> {
+        address.key.present_container(self.coordinator.router(), &address.container)
+    }
+
     /// A document as the query's transaction sees it, on whichever shard it is.
     pub(super) fn existing(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
         let ReadScope { read, deadline, .. } = self.scope;
-        let container = self.coordinator.router().container(&address.container)?;
+        let container = self.container_at(address)?;
         let document = DocumentRef { container: &container, name: &address.key.name };
         match self.scope.writes.get(&address.key).map(|write| &write.change) {
             Some(Change::Delete) => Ok(None),
@@ -101,7 +106,7 @@ impl ClusterReader {
 
     /// As [`Self::existing`], but like `fn:doc` it finds nothing outside the shard to which the query is restricted.
     pub(super) fn visible(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
-        let only = self.restricted_shard(&self.coordinator.router().container(&address.container)?)?;
+        let only = self.restricted_shard(&self.container_at(address)?)?;
         Ok(self.existing(address, wanted)?.filter(|(info, _)| only.is_none_or(|only| only == info.shard)))
     }
 

@@ -20,7 +20,7 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, MediaType, Metadata, Timestamp};
+use phoenixmldb_types::{Feature, MediaType, Metadata, Timestamp};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate};
 use phoenixmldb_xdm::serialize::Parameters;
@@ -58,7 +58,7 @@ impl ChangeSet<'_> {
         let reader = self.reader;
         for (address, expected) in &self.updates.required_versions {
             let actual = reader.existing(address, ContentWanted::Nothing)?.map(|(info, _)| info.stored.version.0);
-            let container = reader.coordinator.router().container(&address.container)?;
+            let container = reader.container_at(address)?;
             check_version(DocumentRef { container: &container, name: &address.key.name }, *expected, actual)?;
         }
         Ok(())
@@ -72,7 +72,11 @@ impl ChangeSet<'_> {
                 return Err(address.not_found());
             }
         }
-        self.changes.extend(self.deleted.iter().map(|address| (address.clone(), Change::Delete)));
+        for address in &self.deleted {
+            // After a rename, a put under the new name would be a second change of the same document.
+            self.reader.container_at(address)?;
+            self.changes.insert(address.clone(), Change::Delete);
+        }
         Ok(())
     }
 
@@ -119,7 +123,7 @@ impl ChangeSet<'_> {
                 };
                 content.metadata = Some(change.apply(self.reader, before)?);
             }
-            let change = self.reader.put(&address.container, &address.key, content, None)?;
+            let change = self.reader.put(address, content, None)?;
             self.add(address, change)?;
         }
         Ok(())
@@ -135,7 +139,7 @@ impl ChangeSet<'_> {
             if let Some(change) = updates.metadata.get(&address) {
                 content.metadata = Some(change.apply(self.reader, self.metadata_at(&address)?)?);
             }
-            let change = self.reader.put(&address.container, &address.key, content, before)?;
+            let change = self.reader.put(&address, content, before)?;
             self.add(&address, change)?;
         }
         for (address, change) in &updates.metadata {
@@ -233,7 +237,7 @@ impl ChangeSet<'_> {
         let ClusterReader { coordinator, runtime, scope, .. } = self.reader;
         let (info, mut content) = self.fetched(self.reader.required(address, ContentWanted::Whole))?;
         content.metadata = Some(change.apply(self.reader, content.metadata.take().unwrap_or_default())?);
-        let container = self.fetched(coordinator.router().container(&address.container))?;
+        let container = self.fetched(self.reader.container_at(address))?;
         let indexed = coordinator.with_fetched_postings(&container, &info, content, scope.deadline);
         let content = self.fetched(runtime.block_on(indexed))?;
         let is_stored = info.stored.version != Timestamp::ZERO && content.is_whole();
@@ -289,15 +293,9 @@ impl ClusterReader {
 
     /// The change that stores new content of a document, with its postings and its placement. Blocks of the content
     /// `before` are not written again.
-    fn put(
-        &self,
-        container: &ContainerName,
-        key: &DocumentKey,
-        content: EncodedDocument,
-        before: Option<&EncodedDocument>,
-    ) -> Result<Change> {
-        let placed = self.coordinator.router().container(container).and_then(|container| {
-            let document = DocumentRef { container: &container, name: &key.name };
+    fn put(&self, address: &Address, content: EncodedDocument, before: Option<&EncodedDocument>) -> Result<Change> {
+        let placed = self.container_at(address).and_then(|container| {
+            let document = DocumentRef { container: &container, name: &address.key.name };
             let content = with_placement(document, with_postings(&container, content)?)?;
             // With another shard key the document may go to a shard that has none of its blocks.
             let hash = |content: &EncodedDocument| content.placement.map(|placement| placement.hash);

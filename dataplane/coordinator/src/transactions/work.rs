@@ -185,7 +185,7 @@ impl Coordinator {
             placed_by: written.placement.map(|placement| placement.hash),
             media_type: written.media_type.clone(),
         };
-        Ok(DocumentInfo { container: container.clone(), stored, shard })
+        Ok(DocumentInfo { container: container.clone(), container_id: document.container.id, stored, shard })
     }
 
     /// Reads a document in a transaction.
@@ -357,8 +357,9 @@ impl Coordinator {
             shards.push(shard.id);
         }
         let map = self.router().map()?;
-        for (_, write) in &mut changes {
-            let indexes = map.container(&write.container).into_iter().flat_map(|known| &known.index_changes.added);
+        for (key, write) in &mut changes {
+            let container = map.containers.iter().find(|known| known.id == key.container);
+            let indexes = container.into_iter().flat_map(|known| &known.index_changes.added);
             let automatic: Vec<_> = indexes.filter(|index| index.is_automatic()).map(|index| index.key).collect();
             if !automatic.is_empty() {
                 guard.buffer().allow_for_automatic(&mut write.change, &automatic);
