@@ -5,8 +5,9 @@
 //! metadata, a deleted container, and transactions that were open at the end. That of dd45701 adds typed and full-text
 //! indexes, shared blocks, a stored module, a user, and a full and an incremental backup.
 
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, single, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, single, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::path::Path;
 use std::process::Command;
@@ -87,4 +88,62 @@ async fn data_and_backups_of_the_second_release_open_whole() {
     let [since, full] = ["since.tar", "full.tar"].map(|file| released.join(file).display().to_string());
     drop(ok(&cli(&at, &["restore", "--from", &since, "--base", &full])));
     check_export(&at, &released, &fresh.path().join("exported"));
+}
+
+/// Searches `books/large.xml`, which takes dozens of blocks. Its 12,000 paragraphs read "The runner number N was running
+/// home.", except for number 7000, "A changed paragraph."
+async fn check_searches(client: &Client, when: &str) {
+    for (query, expected) in [
+        ("count(collection('books')//p[. contains text 'run' using stemming])", "11999"),
+        ("collection('books')//p[. contains text 'changed paragraph']/string(@n)", "7000"),
+        ("collection('books')//p[ft:contains(., 'runner 11999')]/string(@n)", "11999"),
+        ("count(collection('books')//p[. contains text 'number 7000'])", "0"),
+        ("count(collection('books')/book[. contains text 'home the runner number 11999'])", "1"),
+        (
+            "subsequence(for $p score $s in collection('books')//p[. contains text 'changed' ftor '42'] \
+             order by $s descending return string($p/@n), 1, 5)",
+            "7000 42",
+        ),
+        (
+            "ft:mark(doc('books/large.xml')/book/p[. contains text '11999'], 'home')",
+            r#"<p n="11999">The runner number 11999 was running <mark>home</mark>.</p>"#,
+        ),
+    ] {
+        let result = client.query(query).await.unwrap_or_else(|error| panic!("{when}: {query}: {error}"));
+        let texts: Vec<String> = result.items.into_iter().map(|item| item.text).collect();
+        assert_eq!(texts.join(" "), expected, "{when}: {query}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_text_index_of_the_first_tokenizer_is_rebuilt_once_all_nodes_are_upgraded() {
+    let _turn = turn().await;
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
+    let folder = tempfile::tempdir().unwrap();
+    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
+    let index = async |client: &Client| client.list_indexes("books").await.unwrap().remove(0);
+
+    // While the third node is down, the cluster cannot know that it has been upgraded, and leaves the index alone.
+    cluster.nodes[..2].iter_mut().for_each(|node| node.start().unwrap());
+    let majority = client(cluster.endpoints()[..2].to_vec());
+    until("two nodes answer queries", || async { majority.query("count(collection('books'))").await.is_ok() }).await;
+    check_searches(&majority, "before the rebuild").await;
+    let released = index(&majority).await;
+    assert_eq!((released.definition.as_str(), released.version), ("p as text in en", 1));
+
+    let all = formed(&mut cluster).await;
+    until("searches use the index", || async {
+        let result = all.query("collection('books')//p[. contains text 'changed']/string(@n)").await.unwrap();
+        assert_eq!(Vec::from_iter(result.items.iter().map(|item| item.text.as_str())), ["7000"]);
+        result.summary.shards.iter().any(|shard| shard.found_by.contains("the index p"))
+    })
+    .await;
+    until("the index is listed as rebuilt", || async {
+        let rebuilt = index(&all).await;
+        rebuilt.version > released.version && rebuilt.state == "complete"
+    })
+    .await;
+    check_searches(&all, "after the rebuild").await;
 }
