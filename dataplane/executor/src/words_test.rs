@@ -112,3 +112,24 @@ fn an_index_selects_the_words_that_markup_separates() {
     let answer = replica.ask("count($D//o[t contains text 'n7']/..)");
     assert_eq!((answer.result.unwrap().as_str(), answer.summary.documents), ("1", 1));
 }
+
+#[test]
+fn an_index_looks_up_the_words_that_markup_separates_in_a_search_term() {
+    let text = |number: usize| format!("<o><t>brass n{number}</t></o>");
+    let replica = Replica::with_indexes(&["t as text"], false).with_documents(100, text);
+    let fragment = "declare variable $q := <q><_>brass</_><_>n7</_></q>; count($D//o[t contains text { $q }]/..)";
+    assert_eq!(replica.ask(fragment).result.as_deref(), Ok("1"));
+}
+
+#[test]
+fn the_words_of_a_document_do_not_depend_on_its_neighbours_in_a_projection() {
+    let json = r#"{"p": {"b": "t", "i": "wo"}}"#;
+    let xml = "<r><p><b>t</b><i>wo</i></p></r>";
+    for documents in [[json, xml], [xml, json]] {
+        let replica = Replica::new().with_documents(100, |number| documents[number % 2].to_owned());
+        for _ in 0..2 {
+            let answer = replica.ask("count($D//p[count(ft:tokenize(.)) = 2])");
+            assert_eq!((answer.result.as_deref(), answer.summary.found_by.as_str()), (Ok("50"), "cached projection"));
+        }
+    }
+}

@@ -170,6 +170,21 @@ fn searches_see_strings_with_their_escapes_resolved() {
     let cases = [
         (r#"/map/m/(., text()) ! (. contains text "a red x")"#, "true true"),
         (r#"string(ft:snippets(/map/m, "x"))"#, r"a red x C:\tmp"),
+        (r#"for $m score $s in /map/m[. contains text "x" without content none] return $s > 0"#, "true"),
     ];
     check(r#"{"m":"a\u001bred\u0000x C:\\tmp"}"#, "text", &cases);
+}
+
+#[test]
+fn highlighted_strings_can_be_written_as_xml() {
+    let cases = [
+        ("ft:mark(/map/m, 'red')", "<m>a <mark>red</mark> x</m>"),
+        ("ft:mark(/map/m, 'red x' phrase)", "<m>a <mark>red x</mark></m>"),
+    ];
+    check(r#"{"m":"a\u001bred\u0000x"}"#, "xml", &cases);
+}
+
+#[test]
+fn a_number_is_accepted_as_a_csv_delimiter() {
+    check(r#"{"d":0}"#, "text", &[("csv-to-arrays('a0b', map { 'field-delimiter': /map/d })?*", "a b")]);
 }

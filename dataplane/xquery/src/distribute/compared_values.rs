@@ -6,7 +6,7 @@
 use super::nodes::Conversion;
 use super::requirements::{Relation, Test};
 use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, typed_number};
-use crate::fulltext::{NeededWord, Search, needed_words, plain};
+use crate::fulltext::{NeededWord, Search, needed_words, plain, searched_text};
 use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS_MAX};
 use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare::Op;
@@ -186,9 +186,13 @@ fn words(test: &Test, values: &[Sequence]) -> Option<Vec<Accepted>> {
     let Item::Function(Function::Array(arguments)) = arguments.single()? else { return None };
     let mut room_bytes = CONDITION_SEARCH_BYTES_MAX;
     let mut text = |item: Item| {
-        let text = item.string_value().ok()?;
+        let text = match &item {
+            // In a selection, markup ends the words of a search term as it does those of a searched node.
+            Item::Node(node) if test.relation == Relation::Selection => searched_text(node).into_owned(),
+            other => other.string_value().ok()?.to_string(),
+        };
         room_bytes = room_bytes.checked_sub(text.len() + 1)?;
-        Some(text.to_string())
+        Some(text)
     };
     let mut texts: Vec<Vec<String>> =
         arguments.iter().map(|member| member.iter().map(&mut text).collect()).collect::<Option<_>>()?;

@@ -62,7 +62,7 @@ pub struct Markup {
     between_siblings: Vec<usize>,
 }
 
-/// Events do not say that a document is JSON, but the name of its root element does.
+/// The events of a tree do not say that it is JSON, but the name of its root element does.
 fn is_json_root(name: &QName) -> bool {
     name.uri.is_empty() && matches!(&*name.local, "map" | "array")
 }
@@ -164,8 +164,11 @@ pub struct SearchedText<'a> {
     spaces: Vec<usize>,
 }
 
-fn is_json(tree: &Tree) -> bool {
-    let root = (0..tree.len()).find(|row| tree.kind(*row) == NodeKind::Element);
+/// Looks at the node's own root element, because a projection holds many documents in one tree.
+fn is_json(tree: &Tree, row: u32) -> bool {
+    let is_element = |row: &u32| tree.kind(*row) == NodeKind::Element;
+    let outermost = std::iter::successors(Some(row), |row| tree.parent(*row)).filter(is_element).last();
+    let root = outermost.or_else(|| (row..tree.len()).find(is_element));
     tree.is_json() || root.and_then(|row| tree.names().get(tree.name_id(row))).is_some_and(is_json_root)
 }
 
@@ -179,7 +182,7 @@ impl<'a> SearchedText<'a> {
         if last == node.pre || last == node.pre + 1 && tree.kind(last) == NodeKind::Text {
             return Self { text: Cow::from(value), spaces: Vec::new() };
         }
-        let mut markup = Markup { is_json: is_json(tree), ..Markup::default() };
+        let mut markup = Markup { is_json: is_json(tree, node.pre), ..Markup::default() };
         // Stands for the parent, which a document node with several child elements lacks.
         markup.push(&QName::default(), 0);
         let mut last_rows: Vec<u32> = Vec::new();

@@ -11,7 +11,7 @@ use crate::fulltext::markup::SearchedText;
 use phoenixmldb_xdm::builder::text_tree;
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
-use phoenixmldb_xdm::names::is_ncname;
+use phoenixmldb_xdm::names::{find_non_xml_char, is_ncname, is_xml_char};
 use phoenixmldb_xdm::tree::ROW_BYTES;
 use phoenixmldb_xdm::{EventSink, Function, Item, Node, NodeKind, QName, Sequence, SinkError, TreeBuilder};
 use std::ops::Range;
@@ -66,19 +66,23 @@ struct Marker<'a> {
 type Sent = std::result::Result<(), SinkError>;
 
 impl Marker<'_> {
-    fn unmarked(&mut self, text: &str) -> Sent {
-        if text.is_empty() { Ok(()) } else { self.out.text(text) }
+    fn characters(&mut self, text: &str) -> Sent {
+        if find_non_xml_char(text).is_none() {
+            return self.out.text(text);
+        }
+        // The copy is XML, which cannot hold every character of a JSON string.
+        self.out.text(&text.replace(|c: char| !is_xml_char(c), " "))
     }
 
     fn marked(&mut self, text: &str) -> Sent {
         if text.trim().is_empty() {
-            return self.unmarked(text);
+            return self.characters(text);
         }
         self.out.start_element(self.name)?;
         if self.has_default_namespace.last() == Some(&true) {
             self.out.namespace("", "")?;
         }
-        self.out.text(text)?;
+        self.characters(text)?;
         self.out.end_element()
     }
 }
@@ -120,7 +124,7 @@ impl EventSink for Marker<'_> {
         let mut copied = 0;
         while let Some(hit) = self.hits.first().filter(|hit| hit.start < self.offset).cloned() {
             let from = hit.start.saturating_sub(start);
-            self.unmarked(&text[copied..from])?;
+            self.characters(&text[copied..from])?;
             copied = hit.end.min(self.offset) - start;
             self.marked(&text[from..copied])?;
             if hit.end > self.offset {
@@ -128,7 +132,7 @@ impl EventSink for Marker<'_> {
             }
             self.hits = &self.hits[1..];
         }
-        self.unmarked(&text[copied..])
+        self.characters(&text[copied..])
     }
 
     fn comment(&mut self, text: &str) -> Sent {

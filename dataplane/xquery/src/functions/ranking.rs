@@ -139,8 +139,7 @@ fn text_without(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequen
     each_searched_text(&ctx.evaluator.dynamic.budget, &args[0], &ignored, |text| {
         bytes += size::ITEM_BYTES as usize + text.len();
         ctx.fits(bytes)?;
-        // The padding of resolved JSON escapes is not a character that a string may have.
-        texts.push(text.replace('\0', ""));
+        texts.push(text.to_owned());
         Ok(())
     })?;
     Ok(strings(texts))

@@ -36,7 +36,7 @@ fn flag(name: &str, values: &[Atomic]) -> Result<bool> {
 }
 
 fn character(name: &str, values: &[Atomic]) -> Result<char> {
-    let [Atomic::String(text, _) | Atomic::Untyped(text)] = values else {
+    let [Atomic::String(text, _) | Atomic::Untyped(text) | Atomic::JsonNumber(text)] = values else {
         return Err(wrong_type(name, "a single string"));
     };
     text.parse().map_err(|_| fail("FOCV0002", format!("option {name} must be one character, not {}", quoted(text))))
