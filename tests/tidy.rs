@@ -96,6 +96,7 @@ const NATURAL_CIRCLES: &[(&str, &[&str], &str)] = &[
             "flattened",
             "function",
             "item",
+            "json_values",
             "node",
             "path_summary",
             "path_values",

@@ -7,12 +7,11 @@ use crate::limits::{EVENT_TEXT_BYTES_MAX, EVENTS_MAX};
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
-use crate::renames::VacatedName;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
-    Access, CallId, ClusterId, ClusterMap, ContainerName, GroupId, MapContainer, MapNode, NodeName, RaftId, Security,
-    Settings, ShardId, ShardMap, UnfinishedRestore,
+    Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, GroupId, MapContainer, MapNode, NodeName,
+    RaftId, Security, Settings, ShardId, ShardMap, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -157,6 +156,14 @@ pub struct ClusterState {
     pub next_event: u64,
     /// Version of the cluster map: counts the changes that nodes have to know.
     pub version: u64,
+}
+
+/// The reservation of a container's previous name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct VacatedName {
+    pub container: ContainerId,
+    /// The first version of the cluster map in which the container does not have the name.
+    pub map_version: u64,
 }
 
 impl ClusterState {

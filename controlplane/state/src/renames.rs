@@ -4,21 +4,12 @@
 //! the previous name of a container were reused at once, such a node would read and write the wrong container. The name
 //! therefore stays reserved until every data node has stored a map with the rename.
 
-use crate::cluster::ClusterState;
+use crate::cluster::{ClusterState, VacatedName};
 use crate::limits::CONTAINERS_MAX;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_types::{ContainerId, ContainerName};
-use serde::{Deserialize, Serialize};
-
-/// The reservation of a container's previous name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct VacatedName {
-    pub container: ContainerId,
-    /// The first version of the cluster map in which the container does not have the name.
-    pub map_version: u64,
-}
 
 /// Fails if a node may still take the name for that of another container than `taker`.
 pub(crate) fn check_released(

@@ -73,7 +73,7 @@ pub(crate) fn shard_changes(
     write: &Write,
     entry: Option<Placement>,
 ) -> Result<Vec<(ShardId, ShardChange)>, CoordinatorError> {
-    let directory = router.locate_key(key, &write.container)?.id;
+    let directory = router.locate_by_id(key.container, &key.name, &write.container)?.id;
     let shard = |placement: Placement| Ok::<_, CoordinatorError>(router.locate_hash(placement.hash)?.id);
     let (document, move_out) = (|| ShardChange::Document(key.clone()), || ShardChange::MoveOut(key.clone()));
     let directory_entry = |entry| (directory, ShardChange::DirectoryEntry(key.clone(), entry));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_is_not_taken_for_one_of_the_container_that_has_taken_over_its_name() {
+    fn a_reused_container_name_does_not_redirect_an_earlier_write() {
         let name = |text: &str| ContainerName::parse(text).unwrap();
         let router = router_with(vec![MapContainer {
             name: name("orders"),
@@ -179,7 +179,7 @@ mod tests {
     ) {
         let (router, write) = (router(), Write { container: ContainerName::parse("orders").unwrap(), change });
         let key = DocumentKey { container: ContainerId(1), name: DocumentName::parse("o1.xml").unwrap() };
-        let directory = router.locate_key(&key, &write.container).unwrap().id;
+        let directory = router.locate_by_id(key.container, &key.name, &write.container).unwrap().id;
         let found = shard_changes(&router, &key, &write, entry).unwrap();
         assert_eq!(found, expected(directory, key));
     }

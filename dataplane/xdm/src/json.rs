@@ -22,7 +22,8 @@ pub use crate::input::is_json;
 use crate::cursor::{Cursor, ParseError};
 use crate::error::{bounded, quoted};
 use crate::events::{EventSink, SinkError};
-use crate::json_escapes::{escaped, unescaped};
+use crate::json_escapes::{ESCAPED, escaped, unescaped};
+use crate::json_values::TYPE;
 use crate::names::{QName, is_name_char, is_name_start, is_ncname};
 use crate::node::Node;
 use crate::parse::{ParseOptions, parse_xml};
@@ -32,16 +33,10 @@ use crate::{Str, TreeBuilder, limits};
 use hashbrown::HashMap;
 use json_event_parser::{JsonEvent, LowLevelJsonParser, LowLevelJsonSerializer, SliceJsonParser};
 use std::borrow::Cow;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 /// Name of the elements for items of an array.
 pub(crate) const ITEM: &str = "_";
-
-/// Name of the attribute that says that a text keeps its JSON escapes.
-pub(crate) const ESCAPED: &str = "escaped";
-
-/// Name of the attribute that gives the JSON type.
-pub(crate) static TYPE: LazyLock<QName> = LazyLock::new(|| QName::local("type"));
 
 /// Parses a document into a tree: as JSON if [`is_json`] says so, otherwise as XML.
 pub fn parse_document(bytes: &[u8], options: &ParseOptions) -> Result<Arc<Tree>, ParseError> {

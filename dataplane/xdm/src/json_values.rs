@@ -1,8 +1,12 @@
 //! The nodes of JSON documents whose typed value is not just their text: numbers and `null`.
 
 use crate::atomic::json_number;
-use crate::json::TYPE;
+use crate::names::QName;
 use crate::tree::{NodeKind, Tree};
+use std::sync::LazyLock;
+
+/// Name of the attribute that gives the JSON type.
+pub(crate) static TYPE: LazyLock<QName> = LazyLock::new(|| QName::local("type"));
 
 /// A JSON value that is atomized differently from XML.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

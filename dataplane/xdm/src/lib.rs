@@ -35,6 +35,7 @@ pub mod item;
 pub mod json;
 pub mod json_escapes;
 pub mod json_keys;
+pub mod json_markup;
 pub mod json_values;
 pub mod limits;
 pub mod names;

@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster get orders o1.xml
-  phoenixmldb-cluster get users u1.json --format xml
   phoenixmldb-cluster get site logo.png > logo.png
   phoenixmldb-cluster get orders o1.xml --json | jq -r .version
   phoenixmldb-cluster get orders o1.xml --consistency stale")]

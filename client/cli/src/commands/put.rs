@@ -25,7 +25,6 @@ use std::path::{Path, PathBuf};
 Examples:
   phoenixmldb-cluster put orders o1.xml order.xml
   echo '<order/>' | phoenixmldb-cluster put orders o2.xml
-  phoenixmldb-cluster put users u1.json user.json
   phoenixmldb-cluster put site logo.png logo.png --binary
   phoenixmldb-cluster put orders o1.xml order.xml --if-version 470718909188407299")]
 pub(crate) struct Put {

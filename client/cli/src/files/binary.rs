@@ -1,7 +1,6 @@
 //! Which files are binary documents, and which media types they get.
 
-use crate::files::content::Content;
-use crate::files::listing::{DOCUMENTS, Looking, ends_in, kind_of};
+use crate::files::content::ends_in;
 use crate::files::place::{Counter, Place};
 use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::MEDIA_TYPE_BYTES_MAX;
@@ -20,8 +19,13 @@ pub fn by_extension(name: &str) -> Option<&'static str> {
     if ends_in(name, &XQUERY) { Some("application/xquery") } else { mime_guess::from_path(Path::new(name)).first_raw() }
 }
 
+/// Whether a file must keep its bytes even if it is well-formed.
+pub(super) fn is_verbatim_text(name: &str) -> bool {
+    ends_in(name, &TEXTS) || ends_in(name, &XQUERY)
+}
+
 /// The media type that `export` has written beside a file.
-fn exported(beside: &Place) -> Result<String, String> {
+pub(super) fn exported(beside: &Place) -> Result<String, String> {
     let read = |file: &mut dyn BufRead| std::io::read_to_string(file.take(2 * MEDIA_TYPE_BYTES_MAX as u64));
     let text = beside.read(&Counter::default(), read).flatten();
     let text = text.map_err(|error| format!("its media type cannot be read: {error}"))?;
@@ -29,33 +33,10 @@ fn exported(beside: &Place) -> Result<String, String> {
     parsed.map(|media_type| media_type.to_string()).map_err(|error| error.to_string())
 }
 
-/// The media type of a file that is to be a binary document: `export` has written it as one, or `--all` is given and the
-/// file is not XML or JSON. `beside` is the file in which `export` has put the media type. Error: that file is not valid.
-pub fn media_type_of(
-    place: &Place,
-    name: &str,
-    beside: Option<&Place>,
-    looking: Looking<'_>,
-) -> Result<Option<String>, String> {
-    if let Some(beside) = beside {
-        return exported(beside).map(Some);
-    }
-    if !looking.takes_all || ends_in(name, &DOCUMENTS) {
-        return Ok(None);
-    }
-    if place.head().is_ok_and(|head| Content::of(&head) == Content::AppleDouble) {
-        return Ok(None);
-    }
-    let is_binary = ends_in(name, &TEXTS)
-        || ends_in(name, &XQUERY)
-        || kind_of(place, name, Looking { splits: false, ..looking }).is_err();
-    Ok(is_binary.then(|| by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::listing::Listing;
+    use crate::files::listing::{Listing, Looking};
     use crate::files::naming::Naming;
 
     #[test]

@@ -140,6 +140,11 @@ pub fn whole(file: &mut dyn BufRead) -> Result<Vec<u8>, String> {
     Err(format!("it exceeds the document size limit of {STREAMED_DOCUMENT_BYTES_MAX} bytes; {next}"))
 }
 
+pub(super) fn ends_in(name: &str, endings: &[&str]) -> bool {
+    let ending = name.rsplit('/').next().and_then(|file| file.rsplit_once('.'));
+    ending.is_some_and(|(_, own)| endings.iter().any(|known| own.eq_ignore_ascii_case(known)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use crate::files::archive::{Archive, Entry, spool};
 use crate::files::binary;
-use crate::files::content::{Content, begins_with_array, declares_xml, has_values, whole};
+use crate::files::content::{Content, begins_with_array, declares_xml, ends_in, has_values, whole};
 use crate::files::extended;
 use crate::files::limits::{HEAD_BYTES, XZ_KIB_MAX};
 use crate::files::members;
@@ -12,7 +12,7 @@ use crate::files::place::{Counter, Place, Unpacked};
 use crate::files::settings::Settings;
 use crate::output::quoted;
 use lzma_rust2::XzReader;
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{DocumentName, MediaType};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::parse_document;
 use std::collections::HashMap;
@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 
 /// Endings of files that are meant to be documents: the cluster reports those that are not well-formed. All other files
 /// are documents if they are well-formed.
-pub(super) const DOCUMENTS: [&str; 31] = [
+const DOCUMENTS: [&str; 31] = [
     "xml", "json", "atom", "collada", "dae", "dita", "ditamap", "docbook", "fo", "geojson", "gml", "gpx", "jsonld",
     "kml", "mathml", "mei", "musicxml", "owl", "rdf", "rng", "rss", "sch", "svg", "tei", "wsdl", "xhtml", "xlf",
     "xliff", "xsd", "xsl", "xslt",
@@ -117,11 +117,6 @@ pub struct Looking<'a> {
     pub counter: &'a Counter,
 }
 
-pub(super) fn ends_in(name: &str, endings: &[&str]) -> bool {
-    let ending = name.rsplit('/').next().and_then(|file| file.rsplit_once('.'));
-    ending.is_some_and(|(_, own)| endings.iter().any(|known| own.eq_ignore_ascii_case(known)))
-}
-
 /// Whether each line of a file is a document, by its ending.
 #[must_use]
 pub fn has_lines(path: &Path) -> bool {
@@ -148,8 +143,30 @@ fn kind_to_split(name: &str, head: &[u8], has_values: bool) -> Kind {
     if has_values || (ends_in(name, &VALUES) && !begins_with_array(head)) { Kind::Values } else { Kind::Split }
 }
 
+/// The media type of a file that is to be a binary document: `export` has written it as one, or `--all` is given and the
+/// file is not XML or JSON. `beside` is the file in which `export` has put the media type. Error: that file is not valid.
+fn media_type_of(
+    place: &Place,
+    name: &str,
+    beside: Option<&Place>,
+    looking: Looking<'_>,
+) -> Result<Option<String>, String> {
+    if let Some(beside) = beside {
+        return binary::exported(beside).map(Some);
+    }
+    if !looking.takes_all || ends_in(name, &DOCUMENTS) {
+        return Ok(None);
+    }
+    if place.head().is_ok_and(|head| Content::of(&head) == Content::AppleDouble) {
+        return Ok(None);
+    }
+    let is_binary =
+        binary::is_verbatim_text(name) || kind_of(place, name, Looking { splits: false, ..looking }).is_err();
+    Ok(is_binary.then(|| binary::by_extension(name).unwrap_or(MediaType::UNKNOWN).to_owned()))
+}
+
 /// How documents lie in a file of a folder or an archive. Error: why the file is none.
-pub(super) fn kind_of(place: &Place, path: &str, looking: Looking<'_>) -> Result<Kind, String> {
+fn kind_of(place: &Place, path: &str, looking: Looking<'_>) -> Result<Kind, String> {
     let splits = looking.splits;
     // What cannot be read is reported when its turn comes.
     let Ok(head) = place.head() else { return Ok(Kind::Whole) };
@@ -423,7 +440,7 @@ impl Listing {
 
     /// Adds or refuses a file if it is to be a binary document, and returns whether it is.
     fn add_binary(&mut self, found: Found, media_type_file: Option<&Place>, looking: Looking<'_>) -> bool {
-        match binary::media_type_of(&found.place, &found.name, media_type_file, looking) {
+        match media_type_of(&found.place, &found.name, media_type_file, looking) {
             Ok(None) => return false,
             Ok(media_type) => self.add(Found { media_type, ..found }, looking.naming),
             Err(why) => self.refuse(&found.path, why),

@@ -1,6 +1,6 @@
 //! Binary documents in queries. They have no tree, so they are read as bytes, and listed apart from the collection.
 
-use crate::documents::request::{DocumentInfo, DocumentRef};
+use crate::documents::request::DocumentRef;
 use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_MAX};
 use crate::query::reader::{ClusterReader, Fetched};
@@ -16,7 +16,7 @@ use phoenixmldb_xdm::{Node, Str};
 use std::sync::atomic::Ordering;
 
 /// What a name stands for.
-pub(crate) enum Found {
+enum Found {
     Nothing,
     Tree(Node),
     Binary,
@@ -28,19 +28,14 @@ pub(crate) struct BinaryContent {
     pub(crate) media_type: Option<MediaType>,
 }
 
-/// Error: the document is binary, and so has no tree.
-pub(crate) fn refuse_binary(info: &DocumentInfo) -> Fetched<()> {
-    let Some(media_type) = &info.stored.media_type else { return Ok(()) };
-    Err(CoordinatorError::BinaryDocument {
-        container: info.container.to_string(),
-        document: info.stored.name.to_string(),
-        media_type: media_type.to_string(),
-    })
-}
-
 impl ClusterReader {
+    /// Whether a name stands for a document of any format.
+    pub(crate) async fn has_document(&self, container: &str, name: &str) -> Fetched<bool> {
+        Ok(!matches!(self.fetch_any(container, name).await?, Found::Nothing))
+    }
+
     /// As [`Self::fetch_document`], for a document that may be binary.
-    pub(crate) async fn fetch_any(&self, container: &str, name: &str) -> Fetched<Found> {
+    async fn fetch_any(&self, container: &str, name: &str) -> Fetched<Found> {
         match self.fetch_document(container, name).await {
             Err(CoordinatorError::BinaryDocument { .. }) => Ok(Found::Binary),
             found => Ok(found?.map_or(Found::Nothing, Found::Tree)),

@@ -5,11 +5,10 @@
 
 use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
-use crate::documents::request::DocumentRef;
+use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::error::{CoordinatorError, byte_offset};
 use crate::kept_trees::{KeptTree, KeptTrees};
 use crate::limits::{FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
-use crate::query::binary::{Found, refuse_binary};
 use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
 use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
@@ -94,6 +93,16 @@ pub(crate) struct ClusterReader {
     /// Whether the query has got a document or a collection that it has asked for.
     pub(crate) has_fetched: AtomicBool,
     failure: Mutex<Option<CoordinatorError>>,
+}
+
+/// Error: the document is binary, and so has no tree.
+fn refuse_binary(info: &DocumentInfo) -> Fetched<()> {
+    let Some(media_type) = &info.stored.media_type else { return Ok(()) };
+    Err(CoordinatorError::BinaryDocument {
+        container: info.container.to_string(),
+        document: info.stored.name.to_string(),
+        media_type: media_type.to_string(),
+    })
 }
 
 impl ClusterReader {
@@ -324,7 +333,7 @@ impl ClusterReader {
     pub(crate) async fn place(&self, uri: &str) -> Fetched<Option<(String, String)>> {
         let Some((container, name)) = self.split_uri(uri) else { return Ok(None) };
         let may_be_relative = is_absolute(uri) && container == MODULES_CONTAINER && namespace_of(&name).is_none();
-        if may_be_relative && matches!(self.fetch_any(&container, &name).await?, Found::Nothing) {
+        if may_be_relative && !self.has_document(&container, &name).await? {
             return Ok(self.split_uri(&name));
         }
         Ok(Some((container, name)))

@@ -3,7 +3,6 @@
 //! The shard map comes from the control plane. The leaders come from the answers of the replicas, which know an
 //! election's result before the control plane does, and still know it while the control plane is down.
 
-use crate::change::DocumentKey;
 use crate::error::CoordinatorError;
 use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS};
 use crate::shards::shared_probe::SharedProbe;
@@ -118,10 +117,15 @@ impl Router {
 
     /// As [`Self::locate`], for a document that was looked up earlier in the container `known_as`. That name may stand
     /// for another container by now, so it counts only if the container is deleted, which any shard will report.
-    pub(crate) fn locate_key(&self, key: &DocumentKey, known_as: &ContainerName) -> Result<Shard, CoordinatorError> {
+    pub(crate) fn locate_by_id(
+        &self,
+        id: ContainerId,
+        document: &DocumentName,
+        known_as: &ContainerName,
+    ) -> Result<Shard, CoordinatorError> {
         let map = self.map()?;
-        let container = map.containers.iter().find(|container| container.id == key.container);
-        self.locate_hash(document_hash(container.map_or(known_as, MapContainer::placement_name), &key.name))
+        let container = map.containers.iter().find(|container| container.id == id);
+        self.locate_hash(document_hash(container.map_or(known_as, MapContainer::placement_name), document))
     }
 
     /// The shard whose range contains a hash.

@@ -111,7 +111,10 @@ impl Coordinator {
             let parts = match entries.contains_key(key) {
                 true => shard_changes(self.router(), key, write, entry(key))?,
                 false => {
-                    vec![(self.router().locate_key(key, &write.container)?.id, ShardChange::Document(key.clone()))]
+                    vec![(
+                        self.router().locate_by_id(key.container, &key.name, &write.container)?.id,
+                        ShardChange::Document(key.clone()),
+                    )]
                 }
             };
             if buffer.first_written.as_ref() == Some(key) {
@@ -159,7 +162,7 @@ impl Coordinator {
     ) -> Result<BTreeMap<ShardId, ReadSet>, CoordinatorError> {
         let mut by_shard: BTreeMap<ShardId, ReadSet> = BTreeMap::new();
         for (key, container_name) in &reads.documents {
-            let name_shard = self.router().locate_key(key, container_name)?.id;
+            let name_shard = self.router().locate_by_id(key.container, &key.name, container_name)?.id;
             let mut add = |shard: ShardId, container: ContainerId| {
                 by_shard.entry(shard).or_default().documents.push((container, key.name.clone()));
             };

@@ -352,7 +352,9 @@ impl Coordinator {
             let shard = match &write.change {
                 Change::Put(EncodedDocument { placement: Some(to), .. }) => self.router().locate_hash(to.hash)?,
                 // The shard of the name. If a shard key places the document, the commit looks its shard up there.
-                Change::Put(_) | Change::Delete => self.router().locate_key(key, &write.container)?,
+                Change::Put(_) | Change::Delete => {
+                    self.router().locate_by_id(key.container, &key.name, &write.container)?
+                }
             };
             shards.push(shard.id);
         }

@@ -10,7 +10,7 @@
 //! The order comes from a declared index, or from a projection. Neither decides a result: only what the fragment itself finds in a document
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen.
 
-use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers};
+use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
 use crate::cache::projection::Projection;
 use crate::cache::sorted_column::rank;
 use crate::error::{Result, failed};
@@ -129,11 +129,6 @@ impl Chosen<'_> {
         }
         Ok(true)
     }
-}
-
-pub(super) fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
-    let (rank, name) = posting::read_key(key).map_err(failed)?;
-    Ok((rank.ok_or_else(|| failed("a posting in the value range has no value"))?, name))
 }
 
 /// The texts that may be NaN: it may have white space around it.

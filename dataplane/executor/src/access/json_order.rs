@@ -3,16 +3,21 @@
 //! An index has each value as a text and as a double, without its JSON type. Queries sort JSON numbers by their exact
 //! values and before all texts, and see strings without the escapes that older postings have.
 
-use super::index_order::ranked;
 use crate::error::{Result, failed};
 use crate::limits::ORDERED_DOCUMENTS_MAX;
-use phoenixmldb_store::posting::Rank;
+use phoenixmldb_store::posting::{self, Rank};
 use phoenixmldb_store::{Cf, Snapshot};
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::escaped_ranges;
 use phoenixmldb_xdm::{Atomic, ValueRange};
 use phoenixmldb_xquery::distribute::value_order::{KeyType, ValueOrder, WantedValues};
 use std::ops::Range;
+
+pub(super) fn ranked(key: &[u8]) -> Result<(Rank, DocumentName)> {
+    let (rank, name) = posting::read_key(key).map_err(failed)?;
+    Ok((rank.ok_or_else(|| failed("a posting in the value range has no value"))?, name))
+}
 
 /// Whether the rank of a key suffices to skip the documents behind it.
 pub(super) fn is_ranked(order: &ValueOrder, key: &Atomic) -> bool {

@@ -163,7 +163,7 @@ pub(crate) struct Hit<'a> {
 
 #[derive(Default)]
 pub(crate) struct WordPositions {
-    /// The oldest first.
+    /// Ordered from old to new, because merging starts with the small, recent ones.
     parts: Vec<Part>,
 }
 

@@ -27,7 +27,7 @@ pub use parameters::{Method, Parameters};
 use crate::error::{Error, Result, fail};
 use crate::function::Function;
 use crate::item::Item;
-use crate::json_escapes::with_escapes;
+use crate::json_markup::with_escapes;
 use crate::names::find_non_xml_char;
 use crate::node::Node;
 use crate::sequence::Sequence;

@@ -5,7 +5,7 @@
 
 use crate::Doctype;
 use crate::events::{EventSink, SinkError};
-use crate::json_escapes::with_escapes;
+use crate::json_markup::with_escapes;
 use crate::names::QName;
 use crate::node::Node;
 use crate::tree::{NodeKind, Tree};

@@ -9,7 +9,7 @@ use super::{Content, json_type, stays_id};
 use crate::builder::text_tree;
 use crate::error::{Result, fail};
 use crate::events::{EventSink, SinkError};
-use crate::json_escapes::without_escapes;
+use crate::json_markup::without_escapes;
 use crate::limits::{XML_ATTRIBUTES_MAX, XML_NAMESPACES_MAX};
 use crate::names::QName;
 use crate::tree::{NodeKind, Tree};

@@ -11,7 +11,9 @@
 
 use super::Content;
 use super::changes::{Changes, Final, TreeChanges, name_of};
-use crate::json::{ESCAPED, ITEM, TYPE};
+use crate::json::ITEM;
+use crate::json_escapes::ESCAPED;
+use crate::json_values::TYPE;
 use crate::names::QName;
 use crate::tree::{NodeKind, Tree};
 

@@ -403,7 +403,7 @@ impl<S: EventSink> Builder<S> {
             NodeKind::Element | NodeKind::Text | NodeKind::Comment | NodeKind::ProcessingInstruction => {}
         }
         // The copy is XML, in which a JSON string may need escapes.
-        let escaped = phoenixmldb_xdm::json_escapes::with_escapes(node);
+        let escaped = phoenixmldb_xdm::json_markup::with_escapes(node);
         let node = &*escaped;
         let tree = &node.tree;
         self.content()?;

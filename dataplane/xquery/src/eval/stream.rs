@@ -12,7 +12,7 @@ use crate::compile::plan::{Op, Plan, Program};
 use crate::context::DynamicContext;
 use crate::query::{Produced, Receiver};
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::json_escapes::with_escapes;
+use phoenixmldb_xdm::json_markup::with_escapes;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::serialize::{self, Method, Parameters};
 use phoenixmldb_xdm::{EventSink, Flattened, Function, Item, Node, NodeKind, QueryBudget, Sequence};

@@ -38,8 +38,7 @@ Examples:
   phoenixmldb-cluster import orders ./orders
   phoenixmldb-cluster import users users.ndjson more/*.json --prefix 2026/
   phoenixmldb-cluster import products products.csv --csv --name '{/map/sku}.json'
-  phoenixmldb-cluster import news feed.xml --split /feed/entry
-  phoenixmldb-cluster import orders orders.zip --name '{/order/@id}.xml'")]
+  phoenixmldb-cluster import news feed.xml --split /feed/entry")]
 pub(crate) struct Import {
     /// Container name
     container: String,
