@@ -105,7 +105,9 @@ async fn json_and_binary_documents_survive_export_and_backup() {
         let binary = Box::pin(fill(&client, container, seed)).await;
         let stored = contents(&client, container).await;
         assert_eq!(stored.len(), 48);
-        binary.iter().for_each(|(name, document)| assert!(stored[name] == *document, "{name}"));
+        for (name, document) in &binary {
+            assert!(stored.get(name) == Some(document), "{name} in {:?}", stored.keys());
+        }
 
         let copy = format!("{container}-copy");
         client.create_container(&copy, ContainerOptions::default(), false).await.unwrap();

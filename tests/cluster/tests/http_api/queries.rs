@@ -74,7 +74,7 @@ async fn csv_has_one_header_for_all_shards(api: &Api) {
     assert_eq!((page.headers["content-type"].as_str(), page.body.as_str()), ("text/csv; charset=utf-8", all));
     let sorted = "for $row in collection('table')/map order by number($row/n) return $row";
     assert_eq!(api.xquery("/v1/query?method=csv&offset=1&limit=1", sorted).await.body, "n,late note\n-7,\n");
-    problem(400, "function item", api.xquery("/v1/query?method=csv", "true#0").await);
+    problem(422, "function item", api.xquery("/v1/query?method=csv", "true#0").await);
 }
 
 async fn pages_of_a_result_read_one_snapshot(api: &Api) {
