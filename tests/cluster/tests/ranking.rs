@@ -3,8 +3,7 @@
 use phoenixmldb_client::TransactionOptions;
 use phoenixmldb_client::query::QueryResult;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
-use phoenixmldb_local::LocalCluster;
+use phoenixmldb_cluster_tests::{single, turn};
 
 fn texts(result: QueryResult) -> Vec<String> {
     result.items.into_iter().map(|item| item.text).collect()
@@ -25,8 +24,7 @@ fn top_five(articles: &str) -> String {
 async fn scores_depend_only_on_the_documents_that_a_query_sees() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 1, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+    let (_node, client) = single(folder.path()).await;
     let mut articles: Vec<String> = (10..50).map(|number| article(number, number % 4)).collect();
     let before = texts(client.query(&top_five(&format!("<r>{}</r>/a", articles.concat()))).await.unwrap());
     let stored = articles.clone();
