@@ -59,13 +59,13 @@ fn documents_of(hits: &[Hit<'_>]) -> Vec<DocumentName> {
     hits.chunk_by(|one, other| one.document == other.document).map(|hits| hits[0].document.clone()).collect()
 }
 
-/// Calls `visit` with the tree of each of the sorted documents, until it returns false.
+/// Calls `visit` with the tree of each of the documents in turn, until it returns false.
 fn each_tree(
     run: &ShardRun<'_>,
     names: &[DocumentName],
     mut visit: impl FnMut(&DocumentName, Arc<Tree>) -> Result<bool>,
 ) -> Result<()> {
-    let visited = run.reader.for_each(Some(names), |document| {
+    let visited = run.reader.for_each_listed(names, |document| {
         run.examine(document)?;
         visit(document.name, document.tree(&run.request().container_name, document.open()?)?)
     });
@@ -126,27 +126,33 @@ fn best(run: &ShardRun<'_>, query: &DocumentQuery, hits: &[Hit<'_>], items_max: 
     let mut winners: Vec<Winner> = Vec::new();
     let mut items = 0;
     let mut bytes = 0;
-    for index in ranked {
-        let hit = &hits[index];
+    let mut rest = &ranked[..];
+    while let Some(next) = rest.first() {
         // Further sort keys decide among equal scores.
-        let is_tied = sort_keys > 1 && winners.last().is_some_and(|last| hits[last.hit].score == hit.score);
+        let is_tied = sort_keys > 1 && winners.last().is_some_and(|last| hits[last.hit].score == hits[*next].score);
         if items >= items_max && !is_tied {
             break;
         }
-        if bytes >= FIRST_BYTES_KEPT_MAX {
-            return Ok(Outcome::Selected(documents_of(hits)));
-        }
-        each_tree(run, std::slice::from_ref(hit.document), |_, tree| {
-            let subject = Item::Node(Node { tree: tree.clone(), pre: hit.row });
-            let input = Sequence::from(vec![subject, Item::Atomic(Atomic::Double(hit.score))]);
+        // Most hits give one item, so this many are usually enough.
+        let wanted = items_max.saturating_sub(items).clamp(1, rest.len() as u64) as usize;
+        let batch = rest.split_off(..wanted).unwrap_or_default();
+        let names: Vec<DocumentName> = batch.iter().map(|index| hits[*index].document.clone()).collect();
+        let mut unread = batch.iter().copied();
+        each_tree(run, &names, |name, tree| {
+            let Some(index) = unread.find(|index| hits[*index].document == name) else { return Ok(false) };
+            let subject = Item::Node(Node { tree: tree.clone(), pre: hits[index].row });
+            let input = Sequence::from(vec![subject, Item::Atomic(Atomic::Double(hits[index].score))]);
             let tuples = runner.run(input).map_err(query_error)?;
             for result in tuples.iter() {
                 items += tuple(&result, sort_keys)?.1.len() as u64;
                 bytes += tree.bytes() as u64 + size::of_item(&result);
             }
             winners.extend((!tuples.is_empty()).then_some(Winner { hit: index, tree, tuples }));
-            Ok(true)
+            Ok(bytes < FIRST_BYTES_KEPT_MAX)
         })?;
+        if bytes >= FIRST_BYTES_KEPT_MAX {
+            return Ok(Outcome::Selected(documents_of(hits)));
+        }
     }
     winners.sort_by_key(|winner| winner.hit);
     let mut writer = Writer::new(run);

@@ -161,12 +161,31 @@ impl ShardReader {
     pub(crate) fn for_each(
         &self,
         names: Option<&[DocumentName]>,
-        mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
+        visit: impl FnMut(&Document<'_>) -> Result<bool>,
     ) -> Result<bool> {
         let listing = match names {
             Some(names) if names.len() <= SELECTED_DOCUMENTS_MIN => None,
             _ => self.cached_listing()?,
         };
+        self.visit_documents(names, listing, visit)
+    }
+
+    /// As [`Self::for_each`], but uses the cached listing however few the names are. That pays for a query that has to
+    /// follow the container's changes anyway.
+    pub(crate) fn for_each_listed(
+        &self,
+        names: &[DocumentName],
+        visit: impl FnMut(&Document<'_>) -> Result<bool>,
+    ) -> Result<bool> {
+        if names.is_empty() { Ok(true) } else { self.visit_documents(Some(names), self.cached_listing()?, visit) }
+    }
+
+    fn visit_documents(
+        &self,
+        names: Option<&[DocumentName]>,
+        listing: Option<Arc<Listing>>,
+        mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
+    ) -> Result<bool> {
         let mut new_listing = (names.is_none() && listing.is_none() && self.may_cache()).then(Listing::default);
         let mut start = 0;
         let mut after: Option<DocumentName> = None;
