@@ -122,7 +122,7 @@ fn an_index_looks_up_the_words_that_markup_separates_in_a_search_term() {
 }
 
 #[test]
-fn the_words_of_a_document_do_not_depend_on_its_neighbours_in_a_projection() {
+fn words_do_not_depend_on_other_documents_in_a_projection() {
     let json = r#"{"p": {"b": "t", "i": "wo"}}"#;
     let xml = "<r><p><b>t</b><i>wo</i></p></r>";
     for documents in [[json, xml], [xml, json]] {

@@ -141,7 +141,7 @@ impl Draw {
             });
             let name = parts.collect::<Vec<_>>().join("/");
             if let Ok(name) = DocumentName::parse(&name) {
-                return name.into();
+                return name.in_normal_form().unwrap_or(name).into();
             }
         }
     }

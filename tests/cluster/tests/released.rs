@@ -116,7 +116,7 @@ async fn check_searches(client: &Client, when: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_index_of_the_first_tokenizer_is_rebuilt_once_all_nodes_are_upgraded() {
+async fn an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded() {
     let _turn = turn().await;
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
     let folder = tempfile::tempdir().unwrap();
