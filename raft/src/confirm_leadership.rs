@@ -51,16 +51,28 @@ impl RaftGroup {
         if planted::on(Bug::ReadWithoutBarrier) {
             return self.leadership().map(drop).ok_or(GroupError::NotLeader { leader: self.leader() });
         }
-        let limit = Duration::from_millis(self.timing().election_timeout_max_ms * 2);
+        if let Some(commit_index) = self.unchallenged_commit_index() {
+            return self.wait_committed_applied(commit_index, Instant::now() + self.confirmation_limit()).await;
+        }
+        self.quorum_barrier().await
+    }
+
+    /// As [`Self::read_barrier`], but never relies on the lease. Success therefore also means that a majority has
+    /// answered since the call began.
+    #[boxed]
+    pub async fn quorum_barrier(&self) -> Result<(), GroupError> {
+        self.reaches_quorum()?;
+        let limit = self.confirmation_limit();
         let group = self.clone();
         let confirm = move || {
             let group = group.clone();
             async move { group.confirm_leadership(limit).await }
         };
-        if let Some(commit_index) = self.unchallenged_commit_index() {
-            return self.wait_committed_applied(commit_index, Instant::now() + limit).await;
-        }
         self.barriers().wait(confirm).await
+    }
+
+    fn confirmation_limit(&self) -> Duration {
+        Duration::from_millis(self.timing().election_timeout_max_ms * 2)
     }
 
     /// Whether a read barrier has nothing to wait for.

@@ -23,6 +23,15 @@ async fn a_lease_replaces_the_quorum_until_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_quorum_barrier_does_not_rely_on_the_lease() {
+    let (sim, leader) = with_leases().await;
+    sim.group(leader).quorum_barrier().await.unwrap();
+    sim.net.isolate(&[sim.nodes[leader].id]);
+    assert!(sim.group(leader).is_confirmed());
+    assert!(is_without_quorum(&sim.group(leader).quorum_barrier().await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn there_is_no_lease_until_every_node_understands_it() {
     let sim = Sim::start(7, Shape::default()).await;
     let leader = sim.write("first").await;

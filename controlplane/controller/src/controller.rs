@@ -180,7 +180,8 @@ impl Controller {
     /// one.
     #[boxed]
     pub async fn confirm_leader(&self) -> Result<(), PublicError> {
-        self.group.read_barrier().await.map_err(|error| self.control_error(&error))
+        // A lease outlasts the loss of the quorum, and a status must not report that cluster as working.
+        self.group.quorum_barrier().await.map_err(|error| self.control_error(&error))
     }
 
     /// Takes a heartbeat, and returns the version of the cluster map. A heartbeat of a node that has not registered is
