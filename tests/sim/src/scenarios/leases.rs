@@ -52,9 +52,12 @@ pub(super) async fn a_voter_that_is_voting_renews_no_lease(world: Arc<World>) {
     world.network.reconnect(1);
     world.network.cut(1, 3);
     world.network.cut(3, 1);
-    sleep(Duration::from_millis(PROMISE_MS)).await;
-    assert!(leader.leadership().is_some() && candidate.leadership().is_none(), "the election is still running");
-    assert!(!leader.is_confirmed(), "the lease rests on a voter that is electing a successor");
+    assert!(leader.leadership().is_some(), "node 1 has not heard of the election");
+    for _ in 0..5 * PROMISE_MS {
+        sleep(Duration::from_millis(1)).await;
+        assert!(!leader.is_confirmed(), "the lease rests on a voter that is electing a successor");
+    }
+    assert!(candidate.leadership().is_none(), "the election is still running");
 }
 
 pub(super) async fn an_answer_without_a_promise_renews_no_lease(world: Arc<World>) {
