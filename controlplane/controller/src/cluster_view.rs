@@ -218,9 +218,10 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
             let has_vote = led.is_none_or(|(_, report)| has_vote(report, replica.raft_id));
             // A new leader reports 0 for a replica until it answers. Only a new replica really has nothing.
             let is_empty = !has_vote && own.is_none_or(|report| report.last_index == 0);
-            // A replica that has been away may be silent towards the leader for a while, but knows its own position.
-            let far_behind =
-                own.map(|report| report.last_index).filter(|last| leader_last.saturating_sub(*last) > LAGGING_ENTRIES);
+            // A replica that has been away may be silent towards the leader for a while, but knows its own position. That is
+            // its applied index, because its last log index already includes a snapshot that is still being installed.
+            let own_position = own.map(|report| report.applied);
+            let far_behind = own_position.filter(|applied| leader_last.saturating_sub(*applied) > LAGGING_ENTRIES);
             let lag_unknown = led.is_none() || (matched == 0 && leader_last > 0 && !is_empty && far_behind.is_none());
             let matched = far_behind.filter(|_| matched == 0).unwrap_or(matched);
             let lag_entries = if lag_unknown { 0 } else { leader_last.saturating_sub(matched) };
@@ -548,6 +549,18 @@ mod tests {
         let lag = |node: &NodeView| (node.state.clone(), node.lag_entries, node.lag_unknown);
         assert_eq!(lag(&cluster.nodes[1]), ("healthy".to_owned(), 0, false));
         assert_eq!(lag(&cluster.nodes[2]), ("healthy".to_owned(), 0, true));
+    }
+
+    #[test]
+    fn a_replica_lags_until_it_has_installed_its_snapshot() {
+        let beat = |node, _| Beat {
+            last: 5_000,
+            unapplied: if node == 3 { 4_990 } else { 0 },
+            matched: [5_000, 0],
+            ..Beat::default()
+        };
+        let cluster = seen(&cluster(), 2, beat);
+        assert_eq!((cluster.nodes[2].state.as_str(), cluster.nodes[2].lag_entries), ("lagging", 4_990));
     }
 
     #[test]

@@ -65,6 +65,8 @@ pub(crate) struct Beat {
     pub(crate) leader: u64,
     /// The last log entry of each group.
     pub(crate) last: u64,
+    /// How many of its log entries the node has not applied yet.
+    pub(crate) unapplied: u64,
     /// The last log entries that node2 and node3 have. Node1 has all.
     pub(crate) matched: [u64; 2],
     /// Each group has an unfinished change of members.
@@ -83,6 +85,7 @@ impl Default for Beat {
             is_silent: false,
             leader: 1,
             last,
+            unapplied: 0,
             matched,
             is_joint: false,
             ahead_ms: 0,
@@ -111,6 +114,7 @@ impl Beat {
             term: 1,
             role: if node == self.leader { "leader" } else { "follower" }.to_owned(),
             last_index: self.last,
+            applied: self.last - self.unapplied,
             matched: [(1, self.last), (2, self.matched[0]), (3, self.matched[1])].into(),
             joint: node == self.leader && self.is_joint,
             resolved_timestamp: Timestamp::from_ms(self.resolved_ms).0,

@@ -48,9 +48,11 @@ async fn a_long_absent_follower_catches_up_by_snapshot() {
     }
     cluster.nodes[2].start().unwrap();
     healthy(&client).await;
-    let installed = scrape(&cluster.nodes[2].client, "/metrics").await;
-    let installed = installed.value("phoenixmldb_snapshots_installed_total", &[("group", "shard-0")]);
-    assert!(installed >= Some(1.0), "{installed:?}");
+    until("a snapshot is installed", || async {
+        let metrics = scrape(&cluster.nodes[2].client, "/metrics").await;
+        metrics.value("phoenixmldb_snapshots_installed_total", &[("group", "shard-0")]) >= Some(1.0)
+    })
+    .await;
     let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
     assert_eq!(checked.matches("3 equal").count(), 1, "{checked}");
 }
