@@ -38,6 +38,10 @@ pub(crate) fn checked_media_type(text: &str) -> Result<String, ClientError> {
     }
 }
 
+fn with_media_type(put: PutDocumentRequest, media_type: &str) -> Result<PutDocumentRequest, ClientError> {
+    Ok(PutDocumentRequest { media_type: checked_media_type(media_type)?, ..put })
+}
+
 /// Error: a node of an earlier release has ignored the media type.
 pub(crate) fn check_is_binary(stored: &DocumentInfo) -> Result<(), ClientError> {
     if !stored.media_type.is_empty() {
@@ -68,8 +72,7 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         let content = within_bound(content, STREAMED_DOCUMENT_BYTES_MAX)?;
-        let put =
-            PutDocumentRequest { media_type: checked_media_type(media_type)?, ..options.request(container, name) };
+        let put = with_media_type(options.request(container, name), media_type)?;
         checked(Box::pin(self.put_content(put, content)).await?)
     }
 
@@ -82,8 +85,7 @@ impl Client {
         open: impl Fn() -> io::Result<R>,
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
-        let put =
-            PutDocumentRequest { media_type: checked_media_type(media_type)?, ..options.request(container, name) };
+        let put = with_media_type(options.request(container, name), media_type)?;
         checked(Box::pin(self.put_stream(put, open)).await?)
     }
 

@@ -54,7 +54,7 @@ impl RaftGroup {
         if let Some(commit_index) = self.unchallenged_commit_index() {
             return self.wait_committed_applied(commit_index, Instant::now() + self.confirmation_limit()).await;
         }
-        self.quorum_barrier().await
+        self.await_next_confirmation().await
     }
 
     /// As [`Self::read_barrier`], but never relies on the lease. Success therefore also means that a majority has
@@ -62,6 +62,10 @@ impl RaftGroup {
     #[boxed]
     pub async fn quorum_barrier(&self) -> Result<(), GroupError> {
         self.reaches_quorum()?;
+        self.await_next_confirmation().await
+    }
+
+    async fn await_next_confirmation(&self) -> Result<(), GroupError> {
         let limit = self.confirmation_limit();
         let group = self.clone();
         let confirm = move || {
