@@ -55,6 +55,10 @@ pub const CUT_OFF_PROBE_REUSE_FACTOR_MAX: u32 = 3;
 /// Longest page of a listing, in entries.
 pub const PAGE_ENTRIES_MAX: u32 = 10_000;
 
+/// Margin above its mean share of a page that each shard is asked for, in standard deviations: about one shard in a
+/// thousand holds more, and has to be asked again.
+pub const PAGE_SHARE_DEVIATIONS: u32 = 3;
+
 /// Length of a page when the caller names none, in entries.
 pub const PAGE_ENTRIES_DEFAULT: u32 = 1_000;
 

@@ -5,8 +5,8 @@
 //! removes the latter.
 
 use crate::coordinator::Coordinator;
-use crate::documents::list::merge_pages;
 use crate::documents::request::{DocumentInfo, DocumentRef};
+use crate::documents::shard_pages::merge_pages;
 use crate::documents::write::SingleWrite;
 use crate::error::CoordinatorError;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_ENTRIES, FAN_OUT_MAX};

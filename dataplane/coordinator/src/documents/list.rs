@@ -1,7 +1,7 @@
 //! Lists documents: pages in name order over all shards, all pages of a list at one timestamp.
 //!
 //! ```text
-//!  first page: a timestamp ─► a page of each shard ─► merged as far as all of them reach ─► page token
+//!  first page: a timestamp ─► a share of each shard ─► merged as far as all of them reach ─► page token
 //!  next page:  the timestamp of the token, from the name in the token on
 //! ```
 //!
@@ -11,12 +11,12 @@
 use crate::coordinator::Coordinator;
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::documents::request::DocumentInfo;
+use crate::documents::shard_pages::{self, merge_pages};
 use crate::error::CoordinatorError;
-use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
+use crate::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use crate::shards::transport::{PageRequest, ReadConsistency, Served, ShardPage};
-use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_types::folders::Folders;
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerId, ContainerName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -180,53 +180,21 @@ impl Coordinator {
         if found.id == container { Ok(found) } else { Err(CoordinatorError::ContainerDropped { container }) }
     }
 
-    /// Reads the same page on every shard.
+    /// Reads each shard as far as the requested page needs it.
     pub(super) async fn pages(
         &self,
         request: PageRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<(ShardId, ShardPage)>, CoordinatorError> {
         let transport = self.transport();
-        futures::stream::iter(self.router().shards()?)
-            .map(|shard| async move {
-                let page = self.ask_reader(shard, deadline, request.read, |node, left| async move {
-                    transport.list(&node, shard, request, left).await
-                });
-                Ok::<_, CoordinatorError>((shard, page.await?))
+        let folders = Folders { prefix: request.prefix, delimiter: request.delimiter };
+        let read = |shard, count| {
+            self.ask_reader(shard, deadline, request.read, move |node, left| async move {
+                transport.list(&node, shard, PageRequest { count, ..request }, left).await
             })
-            .buffer_unordered(FAN_OUT_MAX)
-            .try_collect()
-            .await
+        };
+        shard_pages::gather(self.router().shards()?, folders, request.count, read).await
     }
-}
-
-/// The first `count` documents of all pages, and whether there are more.
-pub(super) fn merge_pages(
-    container: &ContainerName,
-    container_id: ContainerId,
-    pages: Vec<(ShardId, ShardPage)>,
-    count: usize,
-) -> (Vec<DocumentInfo>, bool) {
-    // A shard with more documents than its page may have names right after the page. So the merged page ends where the
-    // first such page ends.
-    let mut complete_to: Option<DocumentName> = None;
-    let mut documents: Vec<DocumentInfo> = Vec::new();
-    for (shard, page) in pages {
-        if page.more
-            && let Some(last) = page.documents.last()
-            && complete_to.as_ref().is_none_or(|known| last.name < *known)
-        {
-            complete_to = Some(last.name.clone());
-        }
-        let info = |stored| DocumentInfo { container: container.clone(), container_id, stored, shard };
-        documents.extend(page.documents.into_iter().map(info));
-    }
-    documents.sort_by(|a, b| a.stored.name.cmp(&b.stored.name));
-    let all = documents.len();
-    documents.retain(|document| complete_to.as_ref().is_none_or(|to| document.stored.name <= *to));
-    documents.truncate(count);
-    let more = complete_to.is_some() || documents.len() < all;
-    (documents, more)
 }
 
 #[cfg(test)]

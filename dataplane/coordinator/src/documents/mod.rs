@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `containers` | creates, deletes and describes containers |
 //! | `list` | pages of documents in name order |
+//! | `shard_pages` | what each shard contributes to such a page |
 //! | `batch` | puts many documents in one call |
 //! | `upload` | puts a document that comes as a stream |
 //! | `put` | stores a document that has been encoded |
@@ -33,6 +34,7 @@ pub(crate) mod read;
 pub(crate) mod read_point;
 pub(crate) mod request;
 pub(crate) mod shard_key;
+mod shard_pages;
 pub(crate) mod upload;
 pub(crate) mod write;
 
