@@ -337,6 +337,21 @@ async fn mute() -> (String, tokio::net::TcpListener) {
     (listener.local_addr().unwrap().to_string(), listener)
 }
 
+#[tokio::test(start_paused = true)]
+async fn no_call_returns_before_the_first_discovery_has_ended() {
+    let (hangs, _listener) = mute().await;
+    let of = client(&[&hangs], LoadBalancing::RoundRobin);
+    let answered = || Box::pin(of.run(None, |_| std::future::ready(Ok(()))));
+    let mut discovering = answered();
+    assert!(futures::poll!(&mut discovering).is_pending());
+    let mut concurrent = answered();
+    assert!(futures::poll!(&mut concurrent).is_pending());
+    drop(discovering);
+    assert!(futures::poll!(&mut concurrent).is_pending(), "it takes over from the cancelled call");
+    concurrent.await.unwrap();
+    assert!(futures::poll!(answered()).is_ready(), "a discovery that failed delays no later call");
+}
+
 #[tokio::test]
 async fn a_write_that_a_silent_node_may_have_received_is_not_rejected() {
     let (hangs, _listener) = mute().await;

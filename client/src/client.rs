@@ -20,6 +20,7 @@ use std::any::Any;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use tonic::Request;
 
@@ -40,6 +41,8 @@ pub(crate) struct Inner {
     pub(crate) pool: Pool,
     pub(crate) session: Session,
     pub(crate) leaders: LeaderCache,
+    /// Set when the first attempt to discover the other nodes has ended.
+    first_discovery: OnceCell<()>,
 }
 
 type AnyAnswer = Box<dyn Any + Send>;
@@ -80,7 +83,7 @@ impl Client {
         let connector = options.tls.as_ref().map(connector).transpose().map_err(ClientError::Options)?;
         let (pool, session, leaders) =
             (Pool::new(&options, connector, multiplexes), Session::random(), LeaderCache::default());
-        Ok(Self { inner: Arc::new(Inner { options, pool, session, leaders }) })
+        Ok(Self { inner: Arc::new(Inner { options, pool, session, leaders, first_discovery: OnceCell::new() }) })
     }
 
     /// Returns the options that the client was created with.
@@ -318,9 +321,25 @@ impl Client {
     /// Learns the other nodes from one that answers: after the first answer, and after the loss of a node. If the node
     /// does not answer in time, the client asks again after the next loss.
     async fn discover(&self, channel: Channel) {
-        if self.inner.options.no_discovery || !self.inner.pool.wants_discovery() {
+        if self.inner.options.no_discovery {
             return;
         }
+        if self.inner.first_discovery.initialized() {
+            if self.inner.pool.wants_discovery() {
+                self.ask_for_nodes(channel).await;
+            }
+            return;
+        }
+        // Every call waits for the first discovery, whichever call or background refresh started it, and takes it over
+        // if that one is cancelled. Otherwise a caller could have its answer and lose the only known node.
+        let first = || {
+            self.inner.pool.wants_discovery();
+            self.ask_for_nodes(channel)
+        };
+        self.inner.first_discovery.get_or_init(first).await;
+    }
+
+    async fn ask_for_nodes(&self, channel: Channel) {
         let asked = tokio::time::timeout(self.inner.options.connect_timeout, topology(channel));
         if let Ok(Ok(topology)) = asked.await {
             self.learn(&topology);
