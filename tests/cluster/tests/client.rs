@@ -6,7 +6,7 @@ use phoenixmldb_client::v1::{
     Consistency, ContainerOptions, TransactionExecuteRequest, TransactionPutRequest, WriteId,
 };
 use phoenixmldb_client::{
-    Client, ClientError, ClusterClientOptions, Code, PublicError, RetryPolicy, TransactionOptions,
+    Client, ClientError, ClusterClientOptions, Code, LoadBalancing, PublicError, RetryPolicy, TransactionOptions,
 };
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, single, turn, until};
@@ -30,7 +30,9 @@ async fn the_client_finds_all_nodes_through_one() {
 
     let mut listed = nowhere.clone();
     listed.push(cluster.nodes[2].client.clone());
-    let client = client_of(listed.clone());
+    // By default, reads go to the shard's leader, so that placement would decide whether a node is asked.
+    let options = client_of(listed.clone()).options().clone();
+    let client = Client::new(ClusterClientOptions { load_balancing: LoadBalancing::RoundRobin, ..options }).unwrap();
     client.put_document("c", "a.xml", "<a/>").await.unwrap();
     let known = client.nodes();
     assert!(cluster.endpoints().iter().all(|endpoint| known.contains(endpoint)), "{known:?}");

@@ -67,12 +67,15 @@ impl Compose {
     }
 
     async fn healthy(&self, service: &str) -> String {
-        until("a healthy cluster", || async {
+        // A second call could fall into an election.
+        let mut status = String::new();
+        until("a healthy cluster", || {
             let (good, text) = self.status(service);
-            good && text.ends_with("(balanced)\n")
+            status = text;
+            std::future::ready(good && status.ends_with("(balanced)\n"))
         })
         .await;
-        self.status(service).1
+        status
     }
 }
 

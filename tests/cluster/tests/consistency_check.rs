@@ -42,7 +42,12 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     let at = cluster.endpoints();
     let equal = ok(&cli(&at, &["check", "--shards"]));
     assert_eq!(equal.matches("3 equal").count(), 16, "{equal}");
-    assert!(ok(&cli(&at, &["status", "--check"])).ends_with("Shards: 16 (balanced)\n"));
+    // An election under the writes leaves the leaders uneven for a moment.
+    until("the status reports no difference", || async {
+        let output = cli(&at, &["status", "--check"]);
+        output.status.success() && output.stdout.ends_with(b"Shards: 16 (balanced)\n")
+    })
+    .await;
 
     // A copy that does not answer is not reported as different.
     cluster.nodes[2].stop().unwrap();

@@ -267,6 +267,9 @@ impl Drill {
             assert_eq!(seen.0, old, "{told_of}");
         }
         self.hosts.start(victim, &server_with_crash_points(victim, &self.point_files));
+        // A node that was away only briefly still counts as healthy by the last heartbeat before its crash.
+        let ready = format!("--endpoint node{victim}:5432 ready");
+        until(&format!("{case}: node{victim} is ready"), || async { self.cli(&ready).0 == 0 }).await;
         self.hosts.recovered().await;
         assert!(!self.ok("txn list").contains(id), "{case}: something is left after its return");
         assert_eq!((self.value(&first), self.value(&second)), seen, "{case}: after its return");
@@ -308,6 +311,11 @@ async fn a_commit_survives_a_crash_at_any_step() {
         *by_role.entry(*role).or_default() += 1;
     }
     println!("{} deaths {by_role:?}: both documents or neither, locks gone after {longest:?} at most", cases.len());
-    let checked = drill.ok("check --shards");
-    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
+    // The replicas of the last victim may still be starting.
+    until("every shard has three equal copies", || async {
+        let (code, checked, _) = drill.cli("check --shards");
+        assert!(!checked.contains("DIFFERENT"), "{checked}");
+        code == 0 && checked.matches("3 equal").count() == 16
+    })
+    .await;
 }

@@ -32,13 +32,12 @@ async fn the_dashboard_shows_a_lost_node_and_the_new_leaders() {
         row(screen, &victim).contains("DOWN") && screen.contains(&format!("{victim} down for"))
     });
     pty.press("2");
-    // Every shard has a leader again, and it is another node.
+    // Every shard has a leader again, and it is another node. A frame may arrive in pieces, so all rows are awaited.
     pty.until("other leaders", |screen| {
         let cells = row(screen, &victim);
-        screen.contains("Shard map") && cells.matches("fx").count() == 16 && !cells.contains('L')
+        let leaders: usize = names[1..].iter().map(|name| row(screen, name).matches('L').count()).sum();
+        screen.contains("Shard map") && cells.matches("fx").count() == 16 && !cells.contains('L') && leaders == 16
     });
-    let leaders: usize = names[1..].iter().map(|name| row(&pty.text(), name).matches('L').count()).sum();
-    assert_eq!(leaders, 16, "{}", pty.text());
 
     cluster.nodes[0].start().unwrap();
     healthy(&client).await;

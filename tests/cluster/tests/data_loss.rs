@@ -5,6 +5,17 @@ use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, two_with_common_shards, until};
 use phoenixmldb_local::LocalCluster;
 
+/// Waits until every shard has three equal copies. The check fails while a copy is being created or is starting.
+async fn until_copies_are_equal(at: &[String]) {
+    until("every shard has three equal copies", || async {
+        let output = cli(at, &["check", "--shards"]);
+        let checked = String::from_utf8_lossy(&output.stdout);
+        assert!(!checked.contains("DIFFERENT"), "{checked}");
+        output.status.success() && checked.matches("3 equal").count() == 16
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
     let _turn = turn().await;
@@ -46,21 +57,23 @@ async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
     // What the copies that are left had is all there, and every shard gets its three copies again.
     check_documents(&client, 1).await;
     write(&client, 2).await;
-    until("every shard has three equal copies", || async {
-        ok(&cli(&at, &["check", "--shards"])).matches("3 equal").count() == 16
-    })
-    .await;
+    until_copies_are_equal(&at).await;
     check_documents(&client, 2).await;
 
     // A shard goes on alone once, and not again whenever its node starts.
+    let mut restarted = Vec::new();
     for node in
         cluster.nodes.iter_mut().filter(|node| node.name.starts_with("node") && node.name != a && node.name != b)
     {
         node.kill().unwrap();
         node.start().unwrap();
+        restarted.push([node.client.clone()]);
     }
+    // The retries of a client do not outlast the start of all nodes.
+    until("the nodes are ready", || async { restarted.iter().all(|node| cli(node, &["ready"]).status.success()) })
+        .await;
     check_documents(&client, 2).await;
-    assert_eq!(ok(&cli(&at, &["check", "--shards"])).matches("3 equal").count(), 16);
+    until_copies_are_equal(&at).await;
 }
 
 #[tokio::test]

@@ -76,8 +76,15 @@ async fn a_cluster_in_three_zones_survives_the_loss_of_one() {
     let at = cluster.endpoints();
     until("only a backup is missing", || async { found(&doctor(&at).1) == ["backups"] }).await;
     drop(ok(&cli(&at, &["backup", "--to", &folder.path().join("monday.tar").display().to_string()])));
-    let (code, well) = doctor(&at);
-    assert_eq!((code, found(&well)), (Some(0), Vec::new()), "{well}");
+    // A busy machine causes passing findings, such as slow round trips.
+    let (mut code, mut well) = (None, Value::Null);
+    until("nothing is found", || {
+        (code, well) = doctor(&at);
+        println!("{well}");
+        std::future::ready(found(&well).is_empty())
+    })
+    .await;
+    assert_eq!(code, Some(0), "{well}");
     assert_eq!(
         (&well["survives"]["node"]["survives"], &well["survives"]["zone"]["survives"]),
         (&true.into(), &true.into())

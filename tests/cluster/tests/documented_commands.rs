@@ -69,8 +69,10 @@ async fn the_documented_commands_form_the_documented_cluster() {
     assert_eq!(code, 0, "{error}");
     assert_eq!(hosts.run(2, "phoenixmldb-cluster get orders a.xml").1, "<a>1</a>\n");
 
-    let (code, out, error) = hosts.run(1, "phoenixmldb-cluster transfer-leadership --to node2");
-    assert_eq!((code, out.as_str()), (0, "Leader: node2\n"), "{error}");
+    // After an election node2 may lead already, and the command would have nothing to transfer.
+    let to = if hosts.healthy().await.contains("Leader: node2\n") { "node3" } else { "node2" };
+    let (code, out, error) = hosts.run(1, &format!("phoenixmldb-cluster transfer-leadership --to {to}"));
+    assert_eq!((code, out), (0, format!("Leader: {to}\n")), "{error}");
 }
 
 /// The configuration file of the documentation.
