@@ -61,6 +61,8 @@ async fn a_copied_data_folder_is_refused_before_it_votes() {
     // The copy starts while the original runs.
     copy(3, 4);
     hosts.start(3, &line(3));
+    // The last heartbeat of the killed process can still make the cluster look healthy.
+    until("the original runs", || async { hosts.run(3, "phoenixmldb-cluster ready").0 == 0 }).await;
     hosts.recovered().await;
     let before = logs(4);
     hosts.start(4, &line(3));

@@ -31,8 +31,13 @@ async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
 
     let drained = ok(&run(&["node", "drain", &name, "--timeout", "60s"]));
     assert_eq!(drained, format!("{name} holds no leadership and can be stopped\n"));
-    assert_eq!(led(&client, &name).await, 0);
-    assert!(ok(&run(&["status"])).contains(&format!("  {name}: maintenance ")), "{}", ok(&run(&["status"])));
+    let seen = client.get_confirmed_cluster().await.unwrap();
+    assert!(seen.leader != name && seen.shards.iter().all(|shard| shard.leader != name), "{seen:?}");
+    // Until the new leader of the clock group has sent a heartbeat, any member may be listed first.
+    let leads_nothing = || async { led(&client, &name).await == 0 };
+    until("another node leads the clock group", leads_nothing).await;
+    let is_in_maintenance = || async { ok(&run(&["status"])).contains(&format!("  {name}: maintenance ")) };
+    until("status shows the maintenance", is_in_maintenance).await;
     let others: Vec<String> =
         cluster.nodes.iter().map(|node| node.name.clone()).filter(|other| *other != name).collect();
     let (code, error) = refused(&run(&["node", "drain", &others[0], &others[1]]));
@@ -43,11 +48,11 @@ async fn a_node_in_maintenance_can_be_restarted_without_a_failed_write() {
     tokio::task::block_in_place(|| cluster.node(&name).unwrap().stop().unwrap());
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.node(&name).unwrap().start().unwrap();
-    let is_back = || async { ok(&run(&["status"])).contains(&format!("  {name}: maintenance ")) };
-    until("it follows again", is_back).await;
+    until("it follows again", is_in_maintenance).await;
     for _ in 0..10 {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        assert_eq!(led(&client, &name).await, 0, "it stays in maintenance");
+        // A node in maintenance can win an election, and then hands the group over.
+        until("it stays in maintenance", leads_nothing).await;
     }
     let seen = load.stop().await;
     assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()));
@@ -102,8 +107,13 @@ async fn a_wait_goes_on_after_the_control_leader_was_killed() {
     };
     let why = format!("{leader} is not responding");
     until("it says why it waits", || async { ok(&run(&["ops", "ls"])).contains(&why) }).await;
-    let (code, error) = refused(&run(&["ops", "wait", "remove-node4", "--timeout", "1s"]));
-    assert!(code == 7 && error.contains(&why), "{code} {error}");
+    // Only the first step that waits is named, and the moves that can finish also wait at times.
+    until("a wait that times out says why", || async {
+        let (code, error) = refused(&run(&["ops", "wait", "remove-node4", "--timeout", "1s"]));
+        assert_eq!(code, 7, "{error}");
+        error.contains(&why)
+    })
+    .await;
 
     // The next leader goes too, as soon as the first one is back.
     let second = client.get_confirmed_cluster().await.unwrap().leader;
@@ -119,7 +129,8 @@ async fn a_wait_goes_on_after_the_control_leader_was_killed() {
     let ended = tokio::task::block_in_place(|| waiting.join().unwrap());
     assert_eq!(ok(&ended), "node4 is not a member\n");
     assert!(String::from_utf8_lossy(&ended.stderr).contains(" of 1"), "it has told how far it was: {ended:?}");
-    assert_eq!(ok(&run(&["ops", "ls"])), "no operations are running\n");
+    // The removal can leave the leaders uneven, which starts a rebalance.
+    until("all operations have ended", || async { ok(&run(&["ops", "ls"])) == "no operations are running\n" }).await;
     check_documents(&client, 1).await;
 
     let (code, error) = refused(&run(&["ops", "cancel", "remove-node4"]));

@@ -77,12 +77,17 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     // Then when the node is certain of the loss, and later.
     for pause_ms in [1_500, 3_000] {
         tokio::time::sleep_until(since + Duration::from_millis(pause_ms)).await;
+        // The node measures the age at some moment between the request and the response.
+        let asked_ms = u64::try_from(since.elapsed().as_millis()).unwrap();
         let read = within(1_500, "get", last.get_document("orders", "07.xml", Consistency::Unspecified)).await.unwrap();
         assert_eq!(&read.content[..], b"<o>7</o>");
         let info = read.read.unwrap();
         assert_eq!(info.consistency(), Consistency::Stale);
         let lost_ms = u64::try_from(since.elapsed().as_millis()).unwrap();
-        assert!(info.age_ms + 100 >= lost_ms && info.age_ms < lost_ms + 10_000, "{info:?} {lost_ms} ms after the loss");
+        assert!(
+            info.age_ms + 100 >= asked_ms && info.age_ms < lost_ms + 10_000,
+            "{info:?} {lost_ms} ms after the loss"
+        );
         assert!(info.applied_index > 0 && info.node == "node3", "{info:?}");
 
         let put = within(1_300, "put", last.put_document("orders", "never.xml", "<never/>")).await;

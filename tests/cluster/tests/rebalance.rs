@@ -31,9 +31,9 @@ fn load(cluster: &ClusterSnapshot) -> Vec<(u32, u32)> {
     cluster.nodes.iter().map(|node| (node.shard_copies, node.shard_leaders)).collect()
 }
 
+/// A replica that has just become a voter is "unknown" until the next heartbeat of its node, and counts as alive.
 fn live_voters(shard: &ShardView) -> usize {
-    let is_alive = |state: &str| matches!(state, "healthy" | "lagging");
-    shard.replicas.iter().filter(|copy| copy.role != "learner" && is_alive(&copy.state)).count()
+    shard.replicas.iter().filter(|copy| copy.role != "learner" && copy.state != "down").count()
 }
 
 /// Counts the votes of all shards ten times a second until `stop`. Returns the fewest that a shard had.

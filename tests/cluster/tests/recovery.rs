@@ -63,7 +63,10 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     assert!(from_backup > 4_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
     assert!(report["bytesFromNodes"].as_u64().unwrap() < from_backup / 10, "{said}");
     until("all replicas are equal", || async {
-        ok(&cli(&at, &["check", "--shards"])).matches("3 equal").count() == 16
+        // The command fails while a replica cannot be compared yet.
+        let checked = String::from_utf8_lossy(&cli(&at, &["check", "--shards"]).stdout).into_owned();
+        assert!(!checked.contains("DIFFERENT"), "{checked}");
+        checked.matches("3 equal").count() == 16
     })
     .await;
     // The leaders still have their whole logs, and must not have sent them after all.
