@@ -3,7 +3,7 @@
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, http, ok, refused, single, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, single, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 
@@ -251,6 +251,8 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     }
     cluster.node("control1").unwrap().start().unwrap();
     until("the controller leads again", || async { anna.set_role("guest", Vec::new()).await.is_ok() }).await;
+    // A change of users waits only for the nodes that the restarted controller has heard from.
+    healthy(&anna).await;
 
     // A removed user is refused at once, also with a key and with a login that was remembered. What he watches ends.
     anna.set_user("bob", None, vec!["clerk".into(), "monitor".into()]).await.unwrap();

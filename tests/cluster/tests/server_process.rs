@@ -52,10 +52,11 @@ async fn a_second_signal_ends_a_busy_server_at_once() {
     let mut server = start(folder.path(), port, "");
     let client = client(vec![format!("127.0.0.1:{port}")]);
     healthy(&client).await;
-    let busy = tokio::spawn(async move { client.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await });
+    let querying = client.clone();
+    let busy = tokio::spawn(async move { querying.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await });
     let log = || std::fs::read_to_string(folder.path().join("log")).unwrap();
-    // Half a second is enough for the query to arrive. A server that stops waits for it.
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    // A stopping server waits only for a query that has arrived.
+    until("the query runs", || async { !client.list_queries().await.unwrap().queries.is_empty() }).await;
     signal("TERM", &[server.id()]);
     until("it shuts down", || std::future::ready(log().contains("shutting down: "))).await;
     signal("TERM", &[server.id()]);
@@ -129,7 +130,10 @@ async fn a_server_raises_its_file_limit_and_protects_its_files() {
     std::fs::create_dir(&data).unwrap();
     std::fs::set_permissions(&data, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut server = start(folder.path(), port, "umask 022; ulimit -Sn 64;");
-    healthy(&client(vec![format!("127.0.0.1:{port}")])).await;
+    let client = client(vec![format!("127.0.0.1:{port}")]);
+    healthy(&client).await;
+    // A node can report healthy shards shortly before it declares itself ready.
+    until("the node is ready", || async { client.is_ready().await.unwrap() }).await;
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", server.id())).unwrap();
     let files: Vec<&str> =
         limits.lines().find(|line| line.starts_with("Max open files")).unwrap().split_whitespace().collect();

@@ -12,7 +12,7 @@ async fn status_shows_the_majority_even_if_a_cut_off_node_is_asked() {
     let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(OPERATOR) else { return skipped("it needs root and network namespaces") };
     for node in 1..=3 {
-        hosts.start(node, &server_command(node, 3));
+        hosts.start(node, &format!("{} {}", server_command(node, 3), LONG_TIMEOUTS.join(" ")));
     }
     hosts.healthy().await;
     for other in [2, 3] {

@@ -96,9 +96,23 @@ async fn a_client_with_tls_is_told_when_a_port_has_none() {
     let folder = tempfile::tempdir().unwrap();
     let [ca, ..] = write_pair(folder.path());
     let (node, client) = phoenixmldb_cluster_tests::single(folder.path()).await;
-    assert!(client.is_ready().await.unwrap());
+    until("the node is ready", || async { client.is_ready().await.unwrap() }).await;
     let refused = encrypted(vec![node.client.clone()], &ca).is_ready().await.unwrap_err().to_string();
     assert!(refused.contains("this port does not use TLS"), "{refused}");
+}
+
+/// Enables a level, and returns the output. Waits while it is refused because of a node: after a restart, a heartbeat can
+/// report a plain connection that is about to be replaced.
+async fn enable_level(at: &[String], level: &str) -> String {
+    let mut last = None;
+    until(&format!("all nodes are ready for level {level}"), || {
+        let output = tokio::task::block_in_place(|| cli(at, &["secure", level, "--timeout", "60s"]));
+        let is_early = String::from_utf8_lossy(&output.stderr).contains("these nodes would be locked out");
+        last = Some(output);
+        std::future::ready(!is_early)
+    })
+    .await;
+    ok(&last.unwrap())
 }
 
 /// An open cluster under load goes to `tls` and to `peers`. At each level one node is killed. Its clients know nothing of it.
@@ -116,11 +130,17 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
 
     for (round, level) in ["tls", "peers"].into_iter().enumerate() {
         let load = Load::start(&client, "drill", Shape::full(16, round as u64 * 1_000_000));
-        let shown = ok(&run(&["secure", level, "--timeout", "60s"]));
+        let shown = enable_level(&at, level).await;
         assert!(shown.starts_with(&format!("Level: {level} ")), "{shown}");
         let killed = &mut cluster.nodes[round];
         killed.kill().unwrap();
         killed.start().unwrap();
+        // The last heartbeat of the killed process still counts as healthy for a moment.
+        until("the restarted node catches up", || async {
+            tokio::net::TcpStream::connect(&at[round]).await.is_ok()
+                && get(&at[round], "/ready?caught-up").await.status == 200
+        })
+        .await;
         healthy(&client).await;
         let seen = load.stop().await;
         assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{level}");
@@ -151,7 +171,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         !misses(&shown) && !shown.contains("it ")
     })
     .await;
-    assert!(ok(&run(&["secure", "peers", "--timeout", "60s"])).contains("Level: peers"));
+    assert!(enable_level(&at, "peers").await.contains("Level: peers"));
     healthy(&client).await;
     assert!(ok(&run(&["secure", "peers", "--undo"])).contains("Level: tls"));
     assert!(ok(&run(&["secure", "tls", "--undo"])).contains("Level: open"));
