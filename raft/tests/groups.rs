@@ -244,6 +244,9 @@ async fn a_node_that_resigns_gives_up_all_leaderships_for_good() {
         // The refused transfer has not disturbed the leader.
         assert!(nodes[at].groups.get(id).unwrap().propose(Bytes::from("x")).await.is_ok());
     }
+    // The third node can only be elected with the whole log, and a commit does not prove that it has it.
+    until("the third node has every command", || ids.iter().all(|id| nodes[2].toys[id].0.lock().applied.len() == 1))
+        .await;
     // The second node is down, so the third one needs the vote of the node that has resigned.
     let mut nodes = nodes;
     let gone = nodes.remove(1);

@@ -302,7 +302,9 @@ mod tests {
         let error = Server::of(third, &cluster()).unwrap_err().to_string();
         assert!(error.ends_with("node3 is not running on this directory as the current user"), "{error}");
         for child in [&mut one, &mut other, &mut stranger] {
-            assert_eq!(state(child.id()), "S", "it runs on");
+            // The shell may still be on its way to `read`. A signal would leave it stopped or dead instead.
+            let settled = std::iter::repeat_with(|| state(child.id())).find(|now| now != "R" && now != "D");
+            assert_eq!(settled.as_deref(), Some("S"), "it runs on");
             drop(child.stdin.take());
             child.wait().unwrap();
         }
