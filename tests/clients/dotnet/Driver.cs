@@ -19,6 +19,9 @@ internal sealed class Driver
 
     private static string Text(JsonNode request, string name) => (string)request[name]!;
 
+    private static ReadConsistency ConsistencyOf(JsonNode request) =>
+        (bool?)request["strong"] == true ? ReadConsistency.Strong : ReadConsistency.Default;
+
     private static Task<DocumentInfo> PutAsync(DocumentOperations scope, JsonNode request) =>
         scope.PutDocumentAsync(
             Text(request, "container"),
@@ -82,7 +85,10 @@ internal sealed class Driver
                 reply["version"] = (await PutAsync(Client, request)).Version.ToString();
                 break;
             case "get":
-                Document document = await Client.GetDocumentAsync(Text(request, "container"), Text(request, "name"));
+                Document document = await Client.GetDocumentAsync(
+                    Text(request, "container"),
+                    Text(request, "name"),
+                    new ReadOptions { Consistency = ConsistencyOf(request) });
                 reply["content"] = document.Content;
                 reply["version"] = document.Version.ToString();
                 break;
@@ -90,7 +96,8 @@ internal sealed class Driver
                 await Client.DeleteDocumentAsync(Text(request, "container"), Text(request, "name"));
                 break;
             case "query":
-                QueryResult items = await Client.QueryAsync(Text(request, "query"));
+                QueryResult items = await Client.QueryAsync(
+                    Text(request, "query"), new QueryOptions { Consistency = ConsistencyOf(request) });
                 reply["items"] = JsonSerializer.SerializeToNode(items.Select(item => item.Text));
                 break;
             case "update":

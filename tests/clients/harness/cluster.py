@@ -158,7 +158,9 @@ class Cluster:
         def is_healthy() -> bool:
             for node in self.nodes:
                 node.check_alive()
-            return self._run_cli("status", "--wait", "healthy", "--timeout", "10s").returncode == 0
+            # Each node must answer, because the others report a killed node as healthy until it misses heartbeats.
+            status = ("status", "--wait", "healthy", "--timeout", "10s")
+            return all(self._run_cli(*status, "--endpoint", node.address).returncode == 0 for node in self.nodes)
 
         wait_until(is_healthy, "a healthy cluster")
 

@@ -27,6 +27,10 @@ def if_version(request: Message) -> int | None:
     return 0 if request.get("createOnly") else int(request["ifVersion"]) if "ifVersion" in request else None
 
 
+def read_options(request: Message) -> phoenixmldb.ReadOptions:
+    return {"consistency": "strong"} if request.get("strong") else {}
+
+
 def added(document: phoenixmldb.Document, amount: int) -> str:
     return f"<n>{int(document.xml().text) + amount}</n>"
 
@@ -48,12 +52,12 @@ class BlockingDriver:
                 stored = self.client.container(container).put(name, content, if_version=if_version(request))
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
-                document = self.client.container(container).get(name)
+                document = self.client.container(container).get(name, **read_options(request))
                 return {"content": document.text, "version": str(document.version)}
             case {"op": "delete", "container": container, "name": name}:
                 self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                return {"items": self.client.query(query).texts()}
+                return {"items": self.client.query(query, **read_options(request)).texts()}
             case {"op": "update", "query": query}:
                 self.client.update(query)
             case {"op": "transaction", "steps": steps}:
@@ -87,12 +91,12 @@ class AsyncioDriver:
                 stored = await self.client.container(container).put(name, content, if_version=if_version(request))
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
-                document = await self.client.container(container).get(name)
+                document = await self.client.container(container).get(name, **read_options(request))
                 return {"content": document.text, "version": str(document.version)}
             case {"op": "delete", "container": container, "name": name}:
                 await self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                return {"items": (await self.client.query(query)).texts()}
+                return {"items": (await self.client.query(query, **read_options(request))).texts()}
             case {"op": "update", "query": query}:
                 await self.client.update(query)
             case {"op": "transaction", "steps": steps}:

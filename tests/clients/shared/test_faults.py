@@ -1,7 +1,8 @@
 """Counters and transfers while nodes are killed and paused, one at a time.
 
 A majority is always up, so every call must succeed. The final state then follows exactly from the acknowledged calls,
-and any lost or doubled write shows as a difference.
+and any lost or doubled write shows as a difference. Reads are strong, because by default a read falls back to a stale
+result when an election is slow or a second node stalls.
 """
 
 import contextlib
@@ -42,7 +43,7 @@ class Workload:
 
     def increment_by_conditional_put(self) -> None:
         """This is the only writer, so a version conflict would mean that a retry was taken for a new write."""
-        document = self.driver.call("get", container=self.container, name="swapped.xml")
+        document = self.driver.call("get", container=self.container, name="swapped.xml", strong=True)
         assert document["content"] == f"<n>{self.expected['swapped.xml']}</n>"
         content = f"<n>{self.expected['swapped.xml'] + 1}</n>"
         self.driver.call(
@@ -60,10 +61,12 @@ class Workload:
 
     def check_total(self) -> None:
         accounts = ", ".join(f"doc('{self.container}/{name}')" for name in ACCOUNTS)
-        assert self.driver.call("query", query=f"sum(({accounts}) ! xs:integer(n))")["items"] == ["0"]
+        assert self.driver.call("query", query=f"sum(({accounts}) ! xs:integer(n))", strong=True)["items"] == ["0"]
 
     def actual(self) -> dict[str, int]:
-        documents = {name: self.driver.call("get", container=self.container, name=name) for name in self.expected}
+        documents = {
+            name: self.driver.call("get", container=self.container, name=name, strong=True) for name in self.expected
+        }
         return {name: int(got["content"].removeprefix("<n>").removesuffix("</n>")) for name, got in documents.items()}
 
 

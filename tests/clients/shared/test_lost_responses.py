@@ -22,7 +22,8 @@ def increment(container: str) -> str:
 
 
 def counter(driver: Driver, container: str) -> str:
-    return str(driver.call("get", container=container, name="n.xml")["content"])
+    """A default read could be stale during the elections that follow the death of a node."""
+    return str(driver.call("get", container=container, name="n.xml", strong=True)["content"])
 
 
 def test_a_retried_put_does_not_overwrite_a_later_write(

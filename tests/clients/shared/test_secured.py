@@ -50,7 +50,8 @@ def test_a_wrong_password_is_rejected_and_not_shown(driver: Driver, secured_clus
 
 
 def test_a_certificate_from_an_unknown_authority_is_not_trusted(driver: Driver, secured_cluster: Cluster) -> None:
-    driver.call("connect", connection=f"Host={secured_cluster.endpoints};UseTls=true", maxRetries=0)
+    # The first handshake may load the system's certificates, and time out instead of rejecting the node's.
+    driver.call("connect", connection=f"Host={secured_cluster.endpoints};UseTls=true")
     error = refusal(driver, "query", query="1")
     assert error.code == "UNREACHABLE"
     assert "certificate" in error.message.lower()
