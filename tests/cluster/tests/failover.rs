@@ -1,7 +1,7 @@
 //! Kills nodes under load: no acknowledged write is lost, no client sees an error, and all copies stay equal.
 
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_client::{Transaction, TransactionOptions};
+use phoenixmldb_client::{Client, ClusterClientOptions, Transaction, TransactionOptions};
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, alone, cli, formed, healthy, heartbeats_per_second, is_long_run, ok, on_two_shards, until,
 };
@@ -39,16 +39,23 @@ async fn killed_nodes_lose_no_acknowledged_write() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &[]).unwrap();
     let client = formed(&mut cluster).await;
-    let status = ok(&cli(&cluster.endpoints(), &["status"]));
-    let shape = status.replace("leader)", "X)").replace("follower)", "X)");
-    assert!(shape.ends_with("Shards: 16 (balanced)\n") && shape.matches(": healthy (X)").count() == 3, "{status}");
-    // The default is twenty heartbeats a second, which an idle machine keeps.
-    let idle = client.get_cluster().await.unwrap();
-    let follower = &idle.nodes.iter().find(|node| node.name != idle.leader).unwrap().name;
-    let address = cluster.node(&idle.leader).unwrap().client.clone();
-    let per_second = heartbeats_per_second(&address, "control", follower).await;
-    println!("{per_second:.1} heartbeats a second");
-    assert!((if is_long_run() { 18.0 } else { 16.0 }..=22.0).contains(&per_second), "{per_second} heartbeats a second");
+    // With the default timeouts, even a short pause of a process causes an election.
+    until("status shows three healthy nodes and balanced shards", || async {
+        let status = ok(&cli(&cluster.endpoints(), &["status"]));
+        let shape = status.replace("leader)", "X)").replace("follower)", "X)");
+        shape.ends_with("Shards: 16 (balanced)\n") && shape.matches(": healthy (X)").count() == 3
+    })
+    .await;
+    // A leader does not make up for heartbeats missed in a pause, so only an undisturbed measurement counts.
+    until("the control leader sends the default of twenty heartbeats a second", || async {
+        let idle = client.get_cluster().await.unwrap();
+        let Some(leader) = idle.nodes.iter().find(|node| node.name == idle.leader) else { return false };
+        let follower = idle.nodes.iter().find(|node| node.name != idle.leader).unwrap();
+        let per_second = heartbeats_per_second(&leader.client_address, "control", &follower.name).await;
+        println!("{per_second:.1} heartbeats a second");
+        (if is_long_run() { 18.0 } else { 16.0 }..=22.0).contains(&per_second)
+    })
+    .await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
 
     let (mut waits, mut elsewhere, mut total) = (Vec::new(), Vec::new(), 0);
@@ -95,6 +102,11 @@ async fn documents_and_transactions_work_without_controllers() {
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     client.put_document("orders", "a.xml", "<a/>").await.unwrap();
+    // A data node learns of the container in the background, or when it is asked for it. Both need a controller.
+    for node in cluster.endpoints() {
+        let options = ClusterClientOptions { nodes: vec![node], no_discovery: true, ..ClusterClientOptions::default() };
+        Client::new(options).unwrap().get_container("orders").await.unwrap();
+    }
     let both = on_two_shards(&client, "orders").await;
     let before = client.begin(TransactionOptions::default()).await.unwrap();
     for name in ["control1", "control2", "control3"] {

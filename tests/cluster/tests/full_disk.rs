@@ -33,7 +33,7 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
         shards.lines().filter_map(|line| line.split_whitespace().nth(2).map(str::to_owned)).collect()
     };
     assert_eq!(cli(1, "container create c").0, 0);
-    assert!(leaders().contains(&"node3".to_owned()));
+    until("node3 leads a shard", || async { leaders().contains(&"node3".to_owned()) }).await;
 
     fill(&hosts, 3, Some(10));
     until("others lead everything", || async { !leaders().contains(&"node3".to_owned()) }).await;

@@ -122,12 +122,13 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
     let first = documents.delete_document(delete()).await.unwrap().into_inner();
     assert_eq!(documents.delete_document(delete()).await.unwrap().into_inner(), first);
 
-    // A deadline that passes during the work is reported as such.
+    // A deadline that passes during the work is reported as such. The call has to be accepted before it, or the
+    // channel reports a timeout of its own.
     let mut slow = Request::new(ExecuteRequest {
-        query: "sum(for $i in 1 to 100000000 return $i mod 7)".into(),
+        query: "sum(for $i in 1 to 100000000000 return $i mod 7)".into(),
         ..ExecuteRequest::default()
     });
-    slow.metadata_mut().insert("grpc-timeout", "200m".parse().unwrap());
+    slow.metadata_mut().insert("grpc-timeout", "2S".parse().unwrap());
     let mut answer = QueryServiceClient::new(channel.clone()).execute(slow).await.unwrap().into_inner();
     let status = answer.message().await.unwrap_err();
     assert_eq!((status.code(), info(&status, "").0.as_str()), (Code::DeadlineExceeded, "DEADLINE_EXCEEDED"));

@@ -120,13 +120,18 @@ async fn a_building_that_was_cancelled_goes_on() {
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     put_many(&client, 0..OLD).await;
     client.create_index("orders", "total", false).await.unwrap();
-    let state = async || client.list_indexes("orders").await.unwrap()[0].state.clone();
-    if client.cancel_index_build("orders").await.unwrap() {
-        until("the index is listed as cancelled", || async { state().await == "cancelled" }).await;
-        let listed = ok(&cli(&endpoints, &["ops", "ls"]));
-        assert!(listed.contains("the build was canceled"), "{listed}");
-        assert_eq!(count(&client, 7).await.0, OLD / 100);
-    }
+    // A node whose cluster map is older lists no index yet.
+    let is = async |state: &str| client.list_indexes("orders").await.unwrap().iter().any(|index| index.state == state);
+    until("a build is listed as cancelled", || async {
+        // An index becomes complete if all shards have built it before they learn of the cancellation.
+        if is("complete").await {
+            client.rebuild_indexes("orders", None).await.unwrap();
+        }
+        client.cancel_index_build("orders").await.unwrap();
+        is("cancelled").await && ok(&cli(&endpoints, &["ops", "ls"])).contains("the build was canceled")
+    })
+    .await;
+    assert_eq!(count(&client, 7).await.0, OLD / 100);
     let rebuilt = ok(&cli(&endpoints, &["index", "rebuild", "orders"]));
     assert_eq!(rebuilt, "index total of orders is complete\n");
     assert_eq!(count(&client, 7).await.0, OLD / 100);

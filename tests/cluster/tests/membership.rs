@@ -49,8 +49,13 @@ async fn joins_are_checked_before_anything_changes() {
     assert!(told.contains("node4 is known to cluster my-cluster"), "{told}");
     let members = ok(&cli(&at, &["members"]));
     assert!(members.contains("joining (not started)"), "{members}");
-    let status = ok(&cli(&at, &["status", "--check"]));
-    assert!(status.contains("  node4: joining (not started)\n") && status.contains("(balanced)"), "{status}");
+    // An election leaves the cluster unbalanced for a moment.
+    until("the cluster is healthy and balanced with an announced node", || async {
+        let checked = cli(&at, &["status", "--check"]);
+        let status = String::from_utf8_lossy(&checked.stdout).into_owned();
+        checked.status.success() && status.contains("  node4: joining (not started)\n") && status.contains("(balanced)")
+    })
+    .await;
     assert_eq!(ok(&cli(&at, &["remove-node", "node4"])), "node4 is removed\n");
     assert!(!ok(&cli(&at, &["members"])).contains("node4"));
     let (code, error) = refused(&cli(&at, &["remove-node", "node4"]));
@@ -453,7 +458,7 @@ async fn the_cluster_settings_override_those_of_a_node() {
     let at = cluster.endpoints();
     let line = format!("  node3: sharding.shardCount 32 (file {}) is ignored; the cluster uses 16\n", file.display());
     until("the difference is shown", || async { ok(&cli(&at, &["status", "--verbose"])).contains(&line) }).await;
-    assert!(ok(&cli(&at, &["status"])).ends_with("Shards: 16 (balanced)\n"));
+    until("there are 16 shards", || async { ok(&cli(&at, &["status"])).ends_with("Shards: 16 (balanced)\n") }).await;
     let log = std::fs::read_to_string(folder.path().join("node3.log")).unwrap();
     assert!(log.contains("is ignored; the cluster uses 16"), "{log}");
 

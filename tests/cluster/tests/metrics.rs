@@ -36,6 +36,24 @@ fn exported(scraped: &MetricsPage) -> BTreeMap<String, (String, BTreeSet<String>
     families.collect()
 }
 
+/// For each node, how many requests of a method it has answered with success, and how many it has timed.
+async fn requests(nodes: &[String], method: &str) -> Vec<(f64, f64)> {
+    let mut counts = Vec::new();
+    for node in nodes {
+        let page = scrape(node, "/metrics").await;
+        let answered = page.value("phoenixmldb_grpc_server_handled_total", &[("method", method), ("code", "OK")]);
+        let timed = page.value("phoenixmldb_request_seconds_count", &[("method", method)]);
+        counts.push((answered.unwrap_or(0.0), timed.unwrap_or(0.0)));
+    }
+    counts
+}
+
+/// The same, less the counts of an earlier time.
+async fn requests_since(nodes: &[String], method: &str, before: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
+    let now = requests(nodes, method).await;
+    now.into_iter().zip(before).map(|(now, before)| (now.0 - before.0, now.1 - before.1)).collect()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exported_metrics_match_the_documentation() {
     let _alone = alone().await;
@@ -44,41 +62,43 @@ async fn exported_metrics_match_the_documentation() {
     let client = formed(&mut cluster).await;
     let nodes = cluster.endpoints();
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    for number in 0..60 {
-        client.put_document("orders", &format!("{number}.xml"), format!("<o n='{number}'/>")).await.unwrap();
-        client.get_document("orders", &format!("{number}.xml"), Consistency::Strong).await.unwrap();
-    }
+    // While a node pauses, the client sends its request to a second node too. So only an undisturbed series counts.
+    until("every request is counted once, on the node that was asked", || async {
+        let (puts, gets) = (requests(&nodes, "put").await, requests(&nodes, "get").await);
+        for number in 0..60 {
+            client.put_document("orders", &format!("{number}.xml"), format!("<o n='{number}'/>")).await.unwrap();
+            client.get_document("orders", &format!("{number}.xml"), Consistency::Strong).await.unwrap();
+        }
+        let (puts, gets) = (requests_since(&nodes, "put", puts).await, requests_since(&nodes, "get", gets).await);
+        println!("answered and timed by each node: puts {puts:?}, gets {gets:?}");
+        let is_exact = |counts: &[(f64, f64)]| {
+            counts.iter().all(|(answered, timed)| answered == timed)
+                && counts.iter().map(|(answered, _)| answered).sum::<f64>() == 60.0
+        };
+        // Strong reads and writes go to the leaders, except for the first, which are sent before the client knows them.
+        is_exact(&puts) && is_exact(&gets) && gets.iter().zip(&puts).all(|(gets, puts)| (gets.0 - puts.0).abs() <= 3.0)
+    })
+    .await;
     client.query("collection('orders')//o/@n/string()").await.unwrap();
     let at_ms = client.get_cluster().await.unwrap().taken_ms;
     client.record_backup(LastBackup { at_ms, documents: 60, bytes: 600 }).await.unwrap();
 
     // Checks both pages of every node.
-    let mut answered = BTreeMap::new();
     for node in &nodes {
         let process = scrape(node, "/metrics").await;
         assert_eq!(exported(&process), documented("/metrics`"), "the process page of {node}");
-        for method in ["put", "get"] {
-            let labels = [("method", method), ("code", "OK")];
-            let count = process.value("phoenixmldb_grpc_server_handled_total", &labels).unwrap();
-            answered.entry(method).or_insert_with(Vec::new).push(count);
-            assert_eq!(process.value("phoenixmldb_request_seconds_count", &[("method", method)]), Some(count));
-        }
+        // During an election a shard has no leader.
+        until("the cluster page shows a healthy cluster", || async {
+            let whole = scrape(node, "/cluster/metrics").await;
+            whole.sum("phoenixmldb_node_up") == 3.0
+                && whole.value("phoenixmldb_cluster_view_age_seconds", &[]) == Some(0.0)
+                && whole.sum("phoenixmldb_shard_leader") == 16.0
+                && whole.value("phoenixmldb_shards", &[("state", "ok")]) == Some(16.0)
+        })
+        .await;
         let whole = scrape(node, "/cluster/metrics").await;
         assert_eq!(exported(&whole), documented("/cluster/metrics"), "the cluster page of {node}");
-        assert_eq!(whole.sum("phoenixmldb_node_up"), 3.0);
-        assert_eq!(whole.value("phoenixmldb_cluster_view_age_seconds", &[]), Some(0.0));
-        assert_eq!(whole.sum("phoenixmldb_shard_leader"), 16.0);
-        assert_eq!(whole.value("phoenixmldb_shards", &[("state", "ok")]), Some(16.0));
     }
-    // Every request is counted once, on the node that was asked. Strong reads and writes go to the leaders.
-    for (method, counts) in &answered {
-        assert_eq!(counts.iter().sum::<f64>(), 60.0, "{method} {counts:?}");
-    }
-    // The first requests are sent before the client knows the leaders.
-    assert!(
-        answered["get"].iter().zip(&answered["put"]).all(|(gets, puts)| (gets - puts).abs() <= 3.0),
-        "{answered:?}"
-    );
 
     // Load and document counts arrive with the heartbeats.
     until("the documents are counted", || async {
@@ -111,17 +131,25 @@ async fn elections_are_timely_and_reported_once() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut cluster).await;
+    // A leader does not make up for heartbeats missed in a pause, so only an undisturbed measurement counts.
+    until("the leader of a shard sends a heartbeat every 100 ms", || async {
+        let seen = client.get_cluster().await.unwrap();
+        let Some(leader) = seen.nodes.iter().find(|node| node.name == seen.shards[0].leader) else { return false };
+        let follower = seen.nodes.iter().find(|node| node.name != leader.name).unwrap();
+        let per_second = heartbeats_per_second(&leader.client_address, "shard-0", &follower.name).await;
+        println!("{per_second:.1} heartbeats a second");
+        (8.0..=11.0).contains(&per_second)
+    })
+    .await;
+
+    healthy(&client).await;
     let led = client.get_cluster().await.unwrap();
     let old = led.leader.clone();
     let led_by_old: Vec<u32> = led.shards.iter().filter(|shard| shard.leader == old).map(|shard| shard.id).collect();
+    assert!(!led_by_old.is_empty(), "{old} leads no shard");
     let address = cluster.node(&old).unwrap().client.clone();
-
-    // The leader sends a heartbeat every 100 ms.
-    let group = format!("shard-{}", led_by_old[0]);
-    let follower = led.nodes.iter().find(|node| node.name != old).unwrap().name.as_str();
-    let per_second = heartbeats_per_second(&address, &group, follower).await;
-    assert!((8.0..=11.0).contains(&per_second), "{per_second} heartbeats a second");
-
+    // Earlier elections have events of their own.
+    let last_event = led.events.last().map_or(0, |event| event.id);
     cluster.node(&old).unwrap().kill().unwrap();
     let rest: Vec<String> = cluster.endpoints().into_iter().filter(|node| *node != address).collect();
     let rest = self::client(rest);
@@ -135,7 +163,7 @@ async fn elections_are_timely_and_reported_once() {
     .await;
     let new = rest.get_cluster().await.unwrap().leader;
     let told = || async {
-        let events = rest.list_events(0, 1_000).await.unwrap();
+        let events = rest.list_events(last_event, 1_000).await.unwrap();
         events.into_iter().map(|event| (event.subject, event.text)).collect::<Vec<_>>()
     };
     let down = (old.clone(), "is down".to_owned());
@@ -172,7 +200,7 @@ async fn elections_are_timely_and_reported_once() {
     })
     .await;
     healthy(&client).await;
-    let events = client.list_events(0, 1_000).await.unwrap();
+    let events = client.list_events(last_event, 1_000).await.unwrap();
     let all: Vec<_> = events.into_iter().map(|event| (event.subject, event.text)).collect();
     assert_eq!(is_down(&all), 1, "{all:?}");
     assert_eq!(all.iter().filter(|(who, text)| *who == old && text.starts_with("is back")).count(), 1, "{all:?}");
@@ -204,7 +232,8 @@ async fn snapshots_are_taken_at_the_configured_threshold() {
         for _ in 0..21 {
             client.put_document("c", "a.xml", "<a/>").await.unwrap();
         }
-        until("a snapshot is taken", || async { figure("phoenixmldb_snapshots_total").await > count }).await;
+        // Raft reports the index of a snapshot only after it has been counted.
+        until("a snapshot is taken", || async { figure("phoenixmldb_raft_snapshot_index").await > at }).await;
         assert_eq!(figure("phoenixmldb_snapshots_total").await, count + 1.0);
         taken.push(figure("phoenixmldb_raft_snapshot_index").await);
     }
