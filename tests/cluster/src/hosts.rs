@@ -161,7 +161,7 @@ impl Hosts {
         // The server has to stand still first. Linux confirms a sync that the shutdown of the file system overtakes,
         // and the server would pass that on: 4 of 60 cuts lost data that fdatasync had confirmed, and none of 460 with
         // a stopped server.
-        self.stop(host);
+        crate::signal("STOP", &[self.pid(host)]);
         // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
         let script =
             r#"open(my $at, "<", $ARGV[0]) or die "$!"; ioctl($at, 0x8004587d, my $how = pack("L", 2)) or die "$!""#;
@@ -169,18 +169,6 @@ impl Hosts {
         let cut = Command::new("perl").args(["-e", script, &data]).output().unwrap();
         assert!(cut.status.success(), "{}", String::from_utf8_lossy(&cut.stderr));
         self.kill(host);
-    }
-
-    /// Stops all threads of a host's server, and waits until none of them runs.
-    fn stop(&self, host: u32) {
-        let pid = self.pid(host);
-        crate::signal("STOP", &[pid]);
-        let runs = |task: std::io::Result<std::fs::DirEntry>| {
-            let status = std::fs::read_to_string(task.unwrap().path().join("status")).unwrap_or_default();
-            // A thread that waits for the disk (D) stops as soon as the disk answers.
-            !["State:\tT", "State:\tD"].iter().any(|state| status.contains(state))
-        };
-        while std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().any(runs) {}
     }
 
     #[must_use]
@@ -281,12 +269,13 @@ impl Hosts {
 
     fn wait_for(&self, state: &str) -> String {
         let deadline = Instant::now() + Duration::from_secs(60);
-        while self.run(1, &format!("phoenixmldb-cluster status --wait {state} --timeout 5s")).0 != 0 {
-            if Instant::now() > deadline {
-                panic!("not {state} within 60 s: {}", self.describe());
+        loop {
+            let (code, status, _) = self.run(1, &format!("phoenixmldb-cluster status --wait {state} --timeout 5s"));
+            if code == 0 {
+                return status;
             }
+            assert!(Instant::now() < deadline, "not {state} within 60 s: {}", self.describe());
         }
-        self.run(1, "phoenixmldb-cluster status").1
     }
 
     /// The status of the cluster, and the last lines of every server's log.

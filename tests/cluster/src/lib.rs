@@ -31,12 +31,12 @@ mod slow_link;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, RetryPolicy};
-use phoenixmldb_local::LocalError;
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Longer timeouts, for machines that run many tests at once. The long drills use the default ones.
@@ -108,7 +108,7 @@ pub async fn single_with(folder: &Path, flags: &[&str]) -> (LocalNode, Client) {
     node.add_args(flags);
     node.start().unwrap();
     let client = client(vec![node.client.clone()]);
-    healthy(&client).await;
+    phoenixmldb_local::wait_for(&client, "health", is_settled).await.unwrap();
     (node, client)
 }
 
@@ -147,7 +147,7 @@ pub fn refused(output: &Output) -> (i32, String) {
 /// Starts all nodes and waits until the cluster is healthy and balanced.
 pub async fn formed(cluster: &mut LocalCluster) -> Client {
     cluster.start().unwrap();
-    let formed = becomes_healthy(&client(cluster.endpoints())).await;
+    let formed = phoenixmldb_local::wait_for(&client(cluster.endpoints()), "health", is_settled).await;
     formed.map_err(|error| cluster.explain(error)).unwrap();
     // The client that waited may still avoid nodes that were not up yet, so the test gets a new one.
     client(cluster.endpoints())
@@ -164,13 +164,22 @@ pub async fn on_two_shards(client: &Client, container: &str) -> [String; 2] {
     [first, second]
 }
 
+/// Waits until the cluster is healthy and balanced according to heartbeats that arrived after this call. An earlier one
+/// may be from a process that has been killed since.
 pub async fn healthy(client: &Client) {
-    becomes_healthy(client).await.unwrap();
+    let begun = Instant::now();
+    // The time of the previous response, which precedes the request for the current one.
+    let asked_after_ms = AtomicU64::new(0);
+    let is_good = |cluster: &ClusterSnapshot| {
+        let waited_ms = asked_after_ms.swap(u64::try_from(begun.elapsed().as_millis()).unwrap(), Ordering::Relaxed);
+        let mut running = cluster.nodes.iter().filter(|node| node.state == "healthy");
+        is_settled(cluster) && running.all(|node| node.last_seen_ms + cluster.view_age_ms < waited_ms)
+    };
+    phoenixmldb_local::wait_for(client, "health", is_good).await.unwrap();
 }
 
-async fn becomes_healthy(client: &Client) -> Result<(), LocalError> {
-    let good = |cluster: &_| phoenixmldb_status::healthy(cluster) && phoenixmldb_status::balanced(cluster);
-    phoenixmldb_local::wait_for(client, "health", good).await.map(|_| ())
+fn is_settled(cluster: &ClusterSnapshot) -> bool {
+    phoenixmldb_status::healthy(cluster) && phoenixmldb_status::balanced(cluster)
 }
 
 /// Waits until `condition` holds. Polls, because the state of other processes raises no event.
@@ -216,12 +225,23 @@ pub fn two_with_common_shards(seen: &ClusterSnapshot) -> ([String; 2], Vec<u32>)
     found.find(|(_, shards)| !shards.is_empty() && shards.len() < seen.shards.len()).unwrap()
 }
 
-/// Sends a signal to processes. `STOP` and `CONT` simulate a machine that hangs.
+/// Sends a signal to processes. `STOP` and `CONT` simulate a machine that hangs; `STOP` returns once no thread runs.
 pub fn signal(name: &str, pids: &[u32]) {
     for pid in pids {
         let sent = Command::new("kill").args([format!("-{name}"), pid.to_string()]).status().unwrap();
         assert!(sent.success(), "SIG{name} to {pid}");
+        while name == "STOP" && has_running_thread(*pid) {
+            std::thread::yield_now();
+        }
     }
+}
+
+fn has_running_thread(pid: u32) -> bool {
+    std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().any(|task| {
+        let status = std::fs::read_to_string(task.path().join("status")).unwrap_or_default();
+        // A thread that waits for the disk (D) stops as soon as the disk answers.
+        ["State:\tR", "State:\tS"].iter().any(|state| status.contains(state))
+    })
 }
 
 /// Reports that a test cannot run on this machine. Writes to standard error directly, because the test runner hides the

@@ -336,11 +336,6 @@ async fn commits_are_settled_when_their_coordinator_hangs() {
 
     let pid = cluster.nodes[0].pid().unwrap();
     signal("STOP", &[pid]);
-    // The other threads go on serving until the main thread has been scheduled and has taken the signal.
-    until("the coordinator is stopped", || async {
-        std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap().contains("State:\tT")
-    })
-    .await;
     let (put, query, repeated, lost) = tokio::join!(
         second.put(&open, "late.xml", "<l/>", None),
         second.execute(&open, "1"),

@@ -11,7 +11,6 @@ use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_status::balanced;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::time::Instant;
 
 fn signed_in(nodes: Vec<String>, ca: &Path, credentials: Option<Credentials>) -> Client {
     let tls = Some(Tls { ca: Some(ca.to_owned()), ..Tls::default() });
@@ -45,15 +44,7 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
         run(&[step, &as_anna].concat());
         let killed = &mut cluster.nodes[round];
         killed.kill().unwrap();
-        let (name, restarted) = (killed.name.clone(), Instant::now());
         killed.start().unwrap();
-        // The last heartbeat of the killed process keeps the node healthy for a while.
-        until("the new process has sent a heartbeat", || async {
-            let nodes = changed.get_cluster().await.map(|seen| seen.nodes).unwrap_or_default();
-            let uptime_s = restarted.elapsed().as_secs();
-            nodes.iter().any(|node| node.name == name && node.state == "healthy" && node.uptime_s <= uptime_s)
-        })
-        .await;
         healthy(&changed).await;
         let seen = load.stop().await;
         assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{step:?}");

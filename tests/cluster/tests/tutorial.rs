@@ -2,7 +2,7 @@
 //!
 //! Only ports and directories differ from what a reader types. `PHOENIXMLDB_GOLDEN=write` rewrites the outputs that differ.
 
-use phoenixmldb_cluster_tests::{turn, until, within};
+use phoenixmldb_cluster_tests::{turn, within};
 use phoenixmldb_local::{free_ports, sibling};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -181,11 +181,6 @@ async fn follow(page: &str, steps_min: usize) {
             std::future::ready(is_accepted && is_settled)
         })
         .await;
-        // The README has no command that waits for its server, and the next one retries for less than a second.
-        if command.trim_end().ends_with('&') {
-            let ready = format!("phoenixmldb-cluster --endpoint 127.0.0.1:{} ready\n", PORTS[0]);
-            until("the server is ready", || std::future::ready(shell.run(&ready).0)).await;
-        }
         let shown = if masked(&seen) == masked(&output) { output } else { seen };
         page.extend([before.as_str(), "$ ", command.as_str(), shown.as_str()]);
     }
