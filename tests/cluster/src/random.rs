@@ -8,12 +8,14 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The seed of `PHOENIXMLDB_SEED`, or a new one. Prints it, which a test that fails shows.
+/// The seed in `PHOENIXMLDB_SEED`; otherwise a new one in a long run, and a fixed one in others. Prints it, so that a
+/// failing test shows it.
 #[must_use]
 #[allow(clippy::print_stdout)] // for whoever repeats the test
 pub fn seed() -> u64 {
     let given = std::env::var("PHOENIXMLDB_SEED").ok();
-    let seed = given.map_or_else(|| rand::rng().random(), |seed| seed.parse().expect("PHOENIXMLDB_SEED is a number"));
+    let default = if crate::is_long_run() { rand::rng().random() } else { 1 };
+    let seed = given.map_or(default, |seed| seed.parse().expect("PHOENIXMLDB_SEED is a number"));
     println!("to repeat this run: PHOENIXMLDB_SEED={seed}");
     seed
 }
