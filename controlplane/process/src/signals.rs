@@ -30,6 +30,9 @@ pub struct Signals {
 impl Signals {
     /// Registers the signals. Has to be called within a runtime.
     pub fn listen() -> io::Result<Self> {
+        // The listeners come first: a signal that only set the flag would neither end the process nor be seen.
+        let term = signal(SignalKind::terminate())?;
+        let int = signal(SignalKind::interrupt())?;
         let came = Arc::new(AtomicBool::new(false));
         for number in [SIGTERM, SIGINT] {
             // The order matters: the first signal finds the flag unset, and sets it. This happens in the signal
@@ -39,7 +42,7 @@ impl Signals {
         }
         // Tokio's handler stays installed for the life of the process, also without a listener.
         drop(signal(SignalKind::hangup())?);
-        Ok(Self { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())?, came: false })
+        Ok(Self { term, int, came: false })
     }
 
     /// Waits for the first signal. Cancel safe.
