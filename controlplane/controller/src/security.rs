@@ -65,6 +65,7 @@ impl Controller {
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster secure login"));
         }
         if level >= SecurityLevel::Peers && state.security.level < SecurityLevel::Peers {
+            self.wait_for_heartbeats().await;
             self.check_certificates(&state)?;
         }
         if level >= SecurityLevel::Clients && state.security.level < SecurityLevel::Clients && !force {
