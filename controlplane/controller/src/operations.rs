@@ -187,7 +187,9 @@ impl View<'_> {
         let leader = control.leader.as_ref().map(|peer| peer.name.as_str());
         let all = shards.chain([(GroupId::CONTROL, votes.collect(), leader)]);
         let here: Vec<_> = all.filter(|(_, voters, _)| voters.contains(&name)).collect();
-        let led = here.iter().filter(|(.., leader)| *leader == Some(name.as_str()));
+        // Until a new control leader has heard from the node, the node may lead any group that no other one claims.
+        let is_unheard = heartbeats.health(name, now) == Health::Joining;
+        let led = here.iter().filter(|(.., leader)| leader.map_or(is_unheard, |leader| leader == name.as_str()));
         let steps: Vec<OperationStep> = led
             .map(|(group, voters, _)| {
                 let can_go = voters.iter().any(|other| *other != name && self.can_lead(other));

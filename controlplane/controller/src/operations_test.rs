@@ -137,6 +137,16 @@ fn maintenance_is_ready_when_the_node_leads_nothing() {
 }
 
 #[test]
+fn maintenance_is_not_ready_before_the_node_has_reported() {
+    let mut state = cluster();
+    done(&mut state, &Command::SetMaintenance { nodes: vec![name(2)], begins: true, now_ms: 5 });
+    let just_elected = lines(&state, &Heartbeats::since(NOW));
+    assert!(just_elected[0].starts_with("maintenance-node2 waiting 1/4 "), "{just_elected:?}");
+    let long_silent = lines(&state, &Heartbeats::since(Duration::ZERO));
+    assert_eq!(long_silent[0], "maintenance-node2 ready 4/4 ");
+}
+
+#[test]
 fn balancing_says_what_the_balancer_says() {
     let mut state = cluster();
     let heartbeats = heard(&state, &[1, 2, 3], &[]);
