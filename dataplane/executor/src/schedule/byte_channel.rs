@@ -28,9 +28,26 @@ impl<T> Clone for Sender<T> {
 pub(crate) fn channel<T>(bytes_max: usize) -> (Sender<T>, impl Stream<Item = T>) {
     let (messages, received) = mpsc::unbounded_channel();
     let units_max = bytes_max.div_ceil(UNIT_BYTES);
+    let free_units = Arc::new(Semaphore::new(units_max));
+    let reader = Reader { free_units: free_units.clone() };
     // Drops the permits: a message that the reader has taken no longer counts.
-    let received = UnboundedReceiverStream::new(received).map(|(message, _)| message);
-    (Sender { messages, free_units: Arc::new(Semaphore::new(units_max)), units_max }, received)
+    let received = UnboundedReceiverStream::new(received).map(move |(message, _)| {
+        let _kept_as_long_as_the_stream = &reader;
+        message
+    });
+    (Sender { messages, free_units, units_max }, received)
+}
+
+/// Wakes the senders when the stream is dropped. Dropping the waiting messages is not enough: one that is sent at the
+/// same moment stays queued, and keeps its permits.
+struct Reader {
+    free_units: Arc<Semaphore>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.free_units.close();
+    }
 }
 
 impl<T> Sender<T> {
@@ -45,7 +62,6 @@ impl<T> Sender<T> {
     /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
     pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
         let permits = self.free_units.clone().acquire_many_owned(u32::try_from(self.units(bytes)).unwrap_or(u32::MAX));
-        // A reader that goes away drops the waiting messages, so this never blocks for ever.
         futures::executor::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
     }
 
@@ -97,5 +113,13 @@ mod tests {
     fn the_bound_counts_bytes_and_a_lost_reader_frees_the_sender() {
         assert_eq!(sent_ahead(2 * UNIT_BYTES), [4, 4, 4]);
         assert_eq!(sent_ahead(100 * UNIT_BYTES), [1, 1, 1]);
+    }
+
+    #[test]
+    fn a_lost_reader_frees_the_sender_although_permits_are_held() {
+        let (sender, received) = channel::<()>(UNIT_BYTES);
+        let _held = sender.free_units.try_acquire().unwrap();
+        drop(received);
+        assert!(!sender.send((), UNIT_BYTES));
     }
 }
