@@ -6,6 +6,7 @@ use crate::heartbeats::Heartbeats;
 use phoenixmldb_proto::admin::{OperationStep, OperationView};
 use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
+use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::{GroupId, MapContainer, NodeName};
 use std::time::Duration;
 
@@ -84,7 +85,7 @@ fn view(
     let new = container.declared_indexes().into_iter().filter(|index| index.since > changes.built);
     let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
     let waits_for = match changes.is_cancelled {
-        true => format!("the build was canceled; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
+        true => format!("{BUILD_CANCELED}; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
         false => String::new(),
     };
     let count = |documents: u64| u32::try_from(documents).unwrap_or(u32::MAX);

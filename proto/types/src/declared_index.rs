@@ -375,6 +375,9 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// How the operation of a canceled index build starts its `waits_for`. Clients recognize the cancellation by it.
+pub const BUILD_CANCELED: &str = "the build was canceled";
+
 /// How the indexes of a container have changed since it was created. By default: not at all.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize, Debug)]
 #[serde(default)]

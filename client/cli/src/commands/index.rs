@@ -7,10 +7,11 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, printable};
 use crate::table::table;
-use phoenixmldb_client::admin_v1::OperationView;
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
 use phoenixmldb_client::v1::IndexInfo;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::operations::line;
+use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError};
 use serde_json::json;
 use std::time::Duration;
@@ -221,8 +222,10 @@ async fn wait(
     let id = format!("index-{container}");
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
     while let Some(open) = indexes.iter_mut().find(|index| index.state != "complete") {
-        let cluster = snapshot(client).await;
-        let operation = cluster.ok().and_then(|cluster| cluster.operations.into_iter().find(|one| one.id == id));
+        let cluster = snapshot(client).await.ok();
+        // Automatic indexes have no operation.
+        let is_resumed = !open.automatic && cluster.as_ref().is_some_and(|cluster| denies_cancellation(cluster, &id));
+        let operation = cluster.and_then(|cluster| cluster.operations.into_iter().find(|one| one.id == id));
         // Without its age, which always changes.
         let text = operation.map(|one| line(&OperationView { since_ms: 0, ..one }, 0));
         if let Some(text) = text.filter(|text| *text != last) {
@@ -232,7 +235,7 @@ async fn wait(
         let known = client.list_all_indexes(container, false).await?;
         // A node whose map is older lists what there was before.
         match known.into_iter().find(|known| known.name == open.name && known.version >= open.version) {
-            Some(known) if known.state == "cancelled" => {
+            Some(known) if known.state == "cancelled" && !is_resumed => {
                 let next = format!("phoenixmldb-cluster index rebuild {container}");
                 return Err(CliError::new(Exit::Failed, "the index build was canceled").next(next));
             }
@@ -250,4 +253,28 @@ async fn wait(
         tokio::time::sleep(POLL).await;
     }
     Ok(())
+}
+
+/// Whether the control leader knows that the build is not canceled. A resumed build keeps its version, so the listing of
+/// a node with an older map cannot be told from a new cancellation.
+fn denies_cancellation(cluster: &ClusterSnapshot, id: &str) -> bool {
+    cluster.quorum && !cluster.operations.iter().any(|one| one.id == id && one.waits_for.starts_with(BUILD_CANCELED))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_control_leader_can_overrule_a_listed_cancellation() {
+        let denies = |quorum, id: &str, waits_for: &str| {
+            let operation = OperationView { id: id.into(), waits_for: waits_for.into(), ..OperationView::default() };
+            let cluster = ClusterSnapshot { quorum, operations: vec![operation], ..ClusterSnapshot::default() };
+            denies_cancellation(&cluster, "index-orders")
+        };
+        assert!(denies(true, "index-orders", ""));
+        assert!(denies(true, "index-other", BUILD_CANCELED));
+        assert!(!denies(true, "index-orders", BUILD_CANCELED));
+        assert!(!denies(false, "index-orders", ""));
+    }
 }
