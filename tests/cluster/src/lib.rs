@@ -36,7 +36,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Longer timeouts, for machines that run many tests at once. The long drills use the default ones.
@@ -167,7 +167,7 @@ pub async fn on_two_shards(client: &Client, container: &str) -> [String; 2] {
 /// Waits until the cluster is healthy and balanced according to heartbeats that arrived after this call. An earlier one
 /// may be from a process that has been killed since.
 pub async fn healthy(client: &Client) {
-    let begun = Instant::now();
+    let begun = tokio::time::Instant::now();
     // The time of the previous response, which precedes the request for the current one.
     let asked_after_ms = AtomicU64::new(0);
     let is_good = |cluster: &ClusterSnapshot| {
