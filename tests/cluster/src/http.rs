@@ -113,3 +113,11 @@ fn parse_head(head: &str) -> Page {
     };
     Page { status, headers: lines.map(header).collect(), body: String::new() }
 }
+
+/// Waits until a node that is starting listens, and answers `path` with 200.
+pub async fn until_ok(address: &str, path: &str) {
+    crate::until(&format!("a 200 for {address}{path}"), || async {
+        TcpStream::connect(address).await.is_ok() && get(address, path).await.status == 200
+    })
+    .await;
+}

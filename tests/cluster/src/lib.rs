@@ -187,6 +187,17 @@ pub async fn until<F: Future<Output = bool>>(what: &str, condition: impl FnMut()
     within(Duration::from_secs(60), what, condition).await;
 }
 
+/// Waits until all 16 shards have three equal copies. The check fails while a copy is being created or is starting.
+pub async fn until_copies_are_equal(at: &[String]) {
+    until("every shard has three equal copies", || async {
+        let output = cli(at, &["check", "--shards"]);
+        let checked = String::from_utf8_lossy(&output.stdout);
+        assert!(!checked.contains("DIFFERENT"), "{checked}");
+        output.status.success() && checked.matches("3 equal").count() == 16
+    })
+    .await;
+}
+
 /// Like [`until`], with another time limit.
 pub async fn within<F: Future<Output = bool>>(limit: Duration, what: &str, mut condition: impl FnMut() -> F) {
     let deadline = tokio::time::Instant::now() + limit;

@@ -2,19 +2,10 @@
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, two_with_common_shards, until};
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, two_with_common_shards, until, until_copies_are_equal,
+};
 use phoenixmldb_local::LocalCluster;
-
-/// Waits until every shard has three equal copies. The check fails while a copy is being created or is starting.
-async fn until_copies_are_equal(at: &[String]) {
-    until("every shard has three equal copies", || async {
-        let output = cli(at, &["check", "--shards"]);
-        let checked = String::from_utf8_lossy(&output.stdout);
-        assert!(!checked.contains("DIFFERENT"), "{checked}");
-        output.status.success() && checked.matches("3 equal").count() == 16
-    })
-    .await;
-}
 
 #[tokio::test]
 async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {

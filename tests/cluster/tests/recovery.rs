@@ -4,7 +4,7 @@ use phoenixmldb_client::admin_v1::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_client::admin_v1::{GetTopologyRequest, Topology, WatchTopologyRequest};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, http, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, http, ok, refused, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use std::time::Duration;
@@ -62,13 +62,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let from_backup = report["bytesFromBackup"].as_u64().unwrap();
     assert!(from_backup > 4_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
     assert!(report["bytesFromNodes"].as_u64().unwrap() < from_backup / 10, "{said}");
-    until("all replicas are equal", || async {
-        // The command fails while a replica cannot be compared yet.
-        let checked = String::from_utf8_lossy(&cli(&at, &["check", "--shards"]).stdout).into_owned();
-        assert!(!checked.contains("DIFFERENT"), "{checked}");
-        checked.matches("3 equal").count() == 16
-    })
-    .await;
+    until_copies_are_equal(&at).await;
     // The leaders still have their whole logs, and must not have sent them after all.
     let page = http::get(&at[2], "/metrics").await.body;
     let logged = page.lines().find(|line| line.starts_with("phoenixmldb_raft_log_bytes_total")).unwrap();

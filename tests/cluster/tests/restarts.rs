@@ -4,7 +4,7 @@
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, http, is_long_run, ok, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, http, is_long_run, ok, turn};
 use phoenixmldb_local::LocalCluster;
 
 /// Documents that are overwritten in turn.
@@ -81,13 +81,8 @@ async fn nodes_restart_after_any_number_of_kills_and_stops() {
             written += drill.writes;
             cluster.nodes[victim].kill().unwrap();
             cluster.nodes[victim].start().unwrap();
-            // The last heartbeat of the killed process can still make the cluster look healthy, and the next kill
-            // would then cost the quorum.
-            let address = &cluster.nodes[victim].client;
-            until("the node is ready again", || async {
-                std::net::TcpStream::connect(address).is_ok() && http::get(address, "/ready").await.status == 200
-            })
-            .await;
+            // The next kill would cost the quorum while this node is still starting.
+            http::until_ok(&cluster.nodes[victim].client, "/ready").await;
             healthy(&client).await;
         }
     }

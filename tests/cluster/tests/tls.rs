@@ -2,7 +2,7 @@
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Tls};
-use phoenixmldb_cluster_tests::http::get;
+use phoenixmldb_cluster_tests::http::{get, until_ok};
 use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, turn, until,
@@ -64,10 +64,7 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     node.stop().unwrap();
     node.add_args(&["--require-tls"]);
     node.start().unwrap();
-    until("the node is ready for plain probes", || async {
-        tokio::net::TcpStream::connect(&node.client).await.is_ok() && get(&node.client, "/ready").await.status == 200
-    })
-    .await;
+    until_ok(&node.client, "/ready").await;
     let page = get(&node.client, "/metrics").await;
     assert_eq!((page.status, page.body.contains("https://127.0.0.1:")), (400, true), "{}", page.body);
     match plain.put_document("orders", "o3.xml", "<o/>").await {
@@ -135,12 +132,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         let killed = &mut cluster.nodes[round];
         killed.kill().unwrap();
         killed.start().unwrap();
-        // The last heartbeat of the killed process still counts as healthy for a moment.
-        until("the restarted node catches up", || async {
-            tokio::net::TcpStream::connect(&at[round]).await.is_ok()
-                && get(&at[round], "/ready?caught-up").await.status == 200
-        })
-        .await;
+        until_ok(&at[round], "/ready?caught-up").await;
         healthy(&client).await;
         let seen = load.stop().await;
         assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{level}");

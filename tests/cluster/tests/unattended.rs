@@ -2,7 +2,7 @@
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, Tls};
-use phoenixmldb_cluster_tests::http::get;
+use phoenixmldb_cluster_tests::http::until_ok;
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, write_private};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client_without_retries, formed, signal, turn, until};
@@ -12,13 +12,10 @@ use phoenixmldb_tls::Certificate;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
-use tokio::net::{TcpStream, UnixDatagram};
+use tokio::net::UnixDatagram;
 
 async fn until_caught_up(node: &LocalNode) {
-    until(&format!("{} catches up", node.name), || async {
-        TcpStream::connect(&node.client).await.is_ok() && get(&node.client, "/ready?caught-up").await.status == 200
-    })
-    .await;
+    until_ok(&node.client, "/ready?caught-up").await;
 }
 
 async fn until_logged(folder: &Path, node: &str, text: &str) {
