@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
+using System.Xml;
 
 namespace PhoenixmlDb.Cluster;
 
@@ -63,11 +64,17 @@ public abstract partial class DocumentOperations
     /// <summary>Runs a read-only query and returns its result as CSV, with one row per item.</summary>
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
     public Task<string> QueryCsvAsync(
-        string query, QueryOptions? options = null, CancellationToken cancellationToken = default) =>
-        SendAsync(
-            WithQuery(new Request(HttpMethod.Post, "/v1/query"), query, options, "text/csv"),
-            (response, token) => response.Content.ReadAsStringAsync(token),
+        string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
+    {
+        Request request = new Request(HttpMethod.Post, "/v1/query")
+            .With("method", "csv")
+            .With("fieldDelimiter", options?.Delimiter?.ToString())
+            .With("escapeFormulas", options?.EscapeFormulas is { } escapes ? XmlConvert.ToString(escapes) : null);
+        return SendAsync(
+            WithQuery(request, query, options, $"{ResultReader.FramedCsv}, text/csv"),
+            ResultReader.ReadCsvAsync,
             cancellationToken);
+    }
 
     /// <summary>Runs a query that may update documents.</summary>
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
@@ -82,7 +89,7 @@ public abstract partial class DocumentOperations
         {
             ["query"] = Json.String(query),
             ["variables"] = options is { Parameters.Count: > 0 } ? Variables.Encode(options.Parameters) : null,
-            ["container"] = options?.DefaultContainer,
+            ["container"] = Json.String(options?.DefaultContainer),
             ["maxResults"] = options?.MaxResults,
             ["limit"] = options?.Limit,
             ["offset"] = options?.Offset,

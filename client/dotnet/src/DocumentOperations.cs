@@ -69,7 +69,7 @@ public abstract partial class DocumentOperations
             TimeSpan? staleness = long.TryParse(response.Header("Phoenixml-Stale-Ms"), out long staleMs)
                 ? TimeSpan.FromMilliseconds(staleMs)
                 : null;
-            return new Document(await response.Content.ReadAsStringAsync(token).ConfigureAwait(false), info, staleness);
+            return new Document(await response.ReadTextAsync(token).ConfigureAwait(false), info, staleness);
         }
     }
 

@@ -17,6 +17,9 @@ internal static class Limits
     /// <summary>Far above any problem document. A larger error body comes from a proxy and is not read.</summary>
     public const int ProblemBytesMax = 1 << 20;
 
+    /// <summary>Far above the topology of any cluster. An unverified address may lead to any server.</summary>
+    public const int TopologyBytesMax = 16 << 20;
+
     /// <summary>Nodes accept 16 KiB of headers, of which the name and the credentials need some.</summary>
     public const int MetadataHeaderBytesMax = 12 << 10;
 

@@ -64,7 +64,7 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
         Request request = Write(HttpMethod.Post, $"{PathOf(name)}/rename") with
         {
             Effect = Effect.ContainerWrite,
-            Body = Body.Of(new JsonObject { ["newName"] = newName }.WithoutNulls()),
+            Body = Body.Of(new JsonObject { ["newName"] = Json.String(newName) }.WithoutNulls()),
         };
         return SendJsonAsync(request, ContainerInfo.From, cancellationToken);
     }
@@ -87,7 +87,7 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
     {
         Request request = Write(HttpMethod.Put, PathOf(container, "indexes", name)) with
         {
-            Body = Body.Of(new JsonObject { ["definition"] = definition }.WithoutNulls()),
+            Body = Body.Of(new JsonObject { ["definition"] = Json.String(definition) }.WithoutNulls()),
         };
         return SendJsonAsync(request, IndexInfo.From, cancellationToken);
     }
@@ -271,7 +271,7 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
     {
         var body = new JsonObject
         {
-            ["shardKeyPath"] = options?.ShardKeyPath,
+            ["shardKeyPath"] = Json.String(options?.ShardKeyPath),
             ["preserveWhitespace"] = options?.PreserveWhitespace,
             ["indexes"] = options is null ? null : new JsonArray([.. options.Indexes.Select(Json.String)]),
         };

@@ -160,8 +160,9 @@ internal static class ClientTests
         await RoundTripAsync("a<b & \"c\"\n😀", "xs:string");
         await RoundTripAsync(true, "xs:boolean");
         await RoundTripAsync(long.MinValue + 1, "xs:integer");
-        await RoundTripAsync(BigInteger.Pow(10, 18), "xs:integer");
+        await RoundTripAsync(BigInteger.Pow(10, 60) + 1, "xs:integer");
         await RoundTripAsync(-1234.5678m, "xs:decimal");
+        await RoundTripAsync(0.0000000123456789012345678901m, "xs:decimal");
         await RoundTripAsync(1.5e300, "xs:double");
         await RoundTripAsync(double.NegativeInfinity, "xs:double");
         await RoundTripAsync(new DateOnly(2026, 2, 28), "xs:date");
@@ -202,6 +203,33 @@ internal static class ClientTests
         string csv = await Client.QueryCsvAsync("map { 'name': 'Café, noir', 'price': -2 }, map { 'name': '=1+1' }");
         Equal("name,price\n\"Café, noir\",-2\n'=1+1,\n", csv);
         await ThrowsAsync<XQueryException>(() => Client.QueryCsvAsync("true#0"));
+        var plain = new QueryOptions { Delimiter = ';', EscapeFormulas = false };
+        Equal("a,b;=1\n", await Client.QueryCsvAsync("['a,b', '=1']", plain));
+        Equal("é\n", await Client.QueryCsvAsync("declare option output:byte-order-mark 'yes'; 'é'"));
+    }
+
+    public static async Task ALateErrorOfACsvQueryIsNotAnOutage()
+    {
+        string rows = $"(1 to 10100) ! map {{ (if (. lt 10100) then 'note' else 'late'): '{new string('x', 40)}' }}";
+        var options = new QueryOptions { MaxResults = 20_000 };
+        Equal("SENR0001", (await ThrowsAsync<XQueryException>(() => Client.QueryCsvAsync(rows, options))).ErrorCode);
+    }
+
+    public static async Task TextIsDecodedByItsCharset()
+    {
+        await Client.CreateContainerAsync("charsets");
+        await Client.PutBinaryAsync("charsets", "a.txt", new byte[] { 0x80 }, "text/plain; charset=windows-1252");
+        Equal("€", (await Client.GetDocumentAsync("charsets", "a.txt")).Content);
+        await Client.PutBinaryAsync("charsets", "a.txt", new byte[] { 0x80 }, "text/plain; charset=unheard-of");
+        var error = await ThrowsAsync<PhoenixmlDbException>(() => Client.GetDocumentAsync("charsets", "a.txt"));
+        Contains("GetBinaryAsync", error.Message);
+    }
+
+    public static async Task ANameWithAnUnpairedSurrogateIsRejected()
+    {
+        await ThrowsAsync<EncoderFallbackException>(() => Client.PutDocumentAsync("c", "a\ud83d.xml", "<a/>"));
+        await ThrowsAsync<EncoderFallbackException>(
+            () => Client.GetDocumentAsync("c", "a.xml", new ReadOptions { ShardKey = "\ud83d" }));
     }
 
     public static async Task ResultsArePagedLimitedAndStreamed()

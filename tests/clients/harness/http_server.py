@@ -2,6 +2,7 @@
 
 import contextlib
 import threading
+import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -26,6 +27,8 @@ class Response:
     body: bytes = b""
     missing_bytes: int = 0
     """Announces this many bytes more than the body has, and then closes the connection."""
+    pause_s: float = 0
+    """Sends the body byte by byte, with this pause before each."""
 
 
 class Server:
@@ -64,7 +67,10 @@ class Server:
                     self.send_header(name, value)
                 self.send_header("Content-Length", str(len(response.body) + response.missing_bytes))
                 self.end_headers()
-                self.wfile.write(b"" if self.command == "HEAD" else response.body)
+                body = b"" if self.command == "HEAD" else response.body
+                for part in [bytes([byte]) for byte in body] if response.pause_s else [body]:
+                    time.sleep(response.pause_s)
+                    self.wfile.write(part)
 
             do_GET = do_HEAD = do_PUT = do_POST = do_PATCH = do_DELETE = serve
 

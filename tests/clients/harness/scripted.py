@@ -3,7 +3,7 @@
 import json
 import threading
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Self
 from urllib.parse import unquote, urlsplit
@@ -14,6 +14,9 @@ JSON = {"Content-Type": "application/json"}
 
 # Longer than a client waits before it checks a node's health.
 SLOW_RESPONSE_S = 2.0
+
+# Shorter than any timeout of a client, which the pauses of one body exceed together.
+TRICKLE_PAUSE_S = 0.3
 
 # The HTTP status and the retry advice of the codes that scripts use.
 PROBLEMS = {
@@ -35,7 +38,9 @@ PROBLEMS = {
     "TXN_ABORTED": (409, "transaction"),
     "TXN_CONFLICT": (409, "transaction"),
     "TXN_NOT_FOUND": (404, "never"),
+    "UNAUTHENTICATED": (401, "never"),
     "VERSION_CONFLICT": (412, "never"),
+    "WRONG_CLUSTER": (503, "never"),
 }
 
 DOCUMENT = {
@@ -109,6 +114,11 @@ def _success(route: str, request: Request, state: str) -> Response:
             return _json(200, {"container": "c", "name": "a.xml", **DOCUMENT})
         case "delete":
             return _json(200, {"deleted": True})
+        case "query" if "text/csv" in request.headers.get("accept", ""):
+            # As from version 0.3.0.
+            return Response(200, {"Content-Type": "text/csv; charset=utf-16"}, "\ufeffé\n".encode("utf-16-be"))
+        case "health":
+            return _json(200, {"status": "healthy"})
         case "query" | "update":
             return _result(request, {"summary": SUMMARY})
         case "begin":
@@ -128,15 +138,22 @@ class ScriptedNodes:
 
     def __init__(self, script: Mapping[str, Sequence[str]]) -> None:
         self._script = {route: list(answers) for route, answers in script.items()}
-        self._frozen: set[int] = set()
+        self._stopped: set[int] = set()
         self._closing = threading.Event()
         self._lock = threading.Lock()
         self._servers = [Server(partial(self._answer, node)) for node in range(3)]
         self.addresses = [server.address for server in self._servers]
         self.received: list[Received] = []
-        """Every request except health checks and discovery."""
+        """Every request that a node executed, except health checks and discovery."""
+        self.seen: list[Received] = []
+        """Every request."""
         self.advertised = list(self.addresses)
         """The data nodes in the topology."""
+        self.incarnations = ["ours"] * 3
+        self.versions = ["current"] * 3
+        """A node of "0.3.0" neither sends nor checks the header Phoenixml-Cluster."""
+        self.requires_login = False
+        self.frozen: set[int] = set()
 
     def __enter__(self) -> Self:
         return self
@@ -149,29 +166,48 @@ class ScriptedNodes:
         for closer in closers:
             closer.join()
 
+    def stop(self, node: int) -> None:
+        """Makes the node refuse connections and further requests. It finishes those in progress."""
+        self._stopped.add(node)
+        self._servers[node].close()
+
     def _answer(self, node: int, request: Request) -> Response | None:
+        if node in self._stopped:
+            return None
         route = _route(request)
-        answer = "ok"
-        if route not in ("health", "topology"):
-            with self._lock:
-                self.received.append(Received(node, route, request))
-                answers = self._script.get(route, ["ok"])
-                answer = answers.pop(0) if len(answers) > 1 else answers[0]
+        answer = self._next_answer(Received(node, route, request))
         if answer == "freeze":
-            self._frozen.add(node)
-        if node in self._frozen or answer == "hang":
+            self.frozen.add(node)
+        if node in self.frozen or answer == "hang":
             self._closing.wait()
             return None
-        if route == "health":
-            return Response(200, body=b"ok")
-        if route == "topology":
-            nodes = [{"name": address, "clientAddress": address, "data": True} for address in self.advertised]
-            cluster = {"clusterId": "c", "incarnation": "1", "epoch": 1, "formed": True}
-            return _json(200, {**cluster, "nodes": nodes, "shards": []})
-        return self._perform(answer, node, route, request)
+        response = self._perform(answer, node, route, request)
+        if response is None or self.versions[node] == "0.3.0" or answer.startswith(("status", "empty-grpc")):
+            return response
+        return replace(response, headers={**response.headers, "Phoenixml-Cluster": self.incarnations[node]})
+
+    def _next_answer(self, received: Received) -> str:
+        self.seen.append(received)
+        headers = received.request.headers
+        incarnation = self.incarnations[received.node]
+        if received.route == "health":
+            return "ok"
+        if self.versions[received.node] != "0.3.0" and headers.get("phoenixml-cluster", incarnation) != incarnation:
+            return "WRONG_CLUSTER"
+        if self.requires_login and "authorization" not in headers:
+            return "UNAUTHENTICATED"
+        with self._lock:
+            if received.route != "topology":
+                self.received.append(received)
+            answers = self._script.get(received.route, ["ok"])
+            return answers.pop(0) if len(answers) > 1 else answers[0]
 
     def _perform(self, answer: str, node: int, route: str, request: Request) -> Response | None:
         match answer.split():
+            case ["ok"] if route == "topology":
+                nodes = [{"name": address, "clientAddress": address, "data": True} for address in self.advertised]
+                cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
+                return _json(200, {**cluster, "nodes": nodes, "shards": []})
             case ["ok"]:
                 return _success(route, request, "committed")
             case ["state", state]:
@@ -179,6 +215,11 @@ class ScriptedNodes:
             case ["slow"]:
                 self._closing.wait(SLOW_RESPONSE_S)
                 return _success(route, request, "committed")
+            case ["stopping"]:
+                self.stop(node)
+                return self._perform("slow", node, route, request)
+            case ["trickle"]:
+                return replace(_success(route, request, "committed"), pause_s=TRICKLE_PAUSE_S)
             case ["drop"]:
                 return None
             case ["cut"]:

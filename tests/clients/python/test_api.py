@@ -246,6 +246,38 @@ def test_a_result_can_be_read_as_csv(db: Client) -> None:
     assert db.query_csv(rows) == 'name,price\n"Café, noir",-2\n\'=1+1,\n'
     with pytest.raises(phoenixmldb.QueryError, match="function item"):
         db.query_csv("true#0")
+    assert db.query_csv(rows, delimiter=";", escape_formulas=False) == "name;price\nCafé, noir;-2\n=1+1;\n"
+    assert db.query_csv("declare option output:encoding 'iso-8859-1'; 'é'") == "é\n"
+    assert db.query_csv("declare option output:byte-order-mark 'yes'; 'é'") == "\ufeffé\n"
+
+
+def test_a_late_error_of_a_csv_query_is_not_an_outage(db: Client) -> None:
+    rows = f"(1 to 10100) ! map {{ (if (. lt 10100) then 'note' else 'late'): '{'x' * 40}' }}"
+    with pytest.raises(phoenixmldb.QueryError) as raised:
+        db.query_csv(rows, max_results=20_000)
+    assert raised.value.xquery_code == "SENR0001"
+
+
+def test_variables_keep_all_their_digits(db: Client) -> None:
+    numbers = (89445001021983048201, -(10**40) - 1, Decimal("0.1234567890123456789012345678901"), Decimal("1E-30"))
+    assert tuple(db.query(IDENTITY, {"v": numbers})) == numbers
+    tiny = Decimal("1.2345678901234567890123E-7")
+    assert db.query(f"{IDENTITY}?* ! (. + 0)", {"v": [numbers[0], tiny]})[:] == [numbers[0], tiny]
+
+
+def test_an_array_that_is_too_deep_for_python_is_returned_as_text() -> None:
+    text = "[" * 100_000 + "]" * 100_000
+    assert phoenixmldb.Item("array", text, None).value == text
+
+
+def test_the_media_type_of_a_document_is_honored(container: Container) -> None:
+    container.put("notes.txt", "5 €", media_type='text/plain; charset="Windows-1252"')
+    document = container.get("notes.txt")
+    assert (document.content, document.text) == (b"5 \x80", "5 €")
+    with pytest.raises(phoenixmldb.InvalidArgument, match="charset=utf-8"):
+        container.put("notes.txt", "5 €", media_type="text/plain; charset=us-ascii")
+    container.put("capture.bin", b"\0", media_type="application/grpc")
+    assert container.get("capture.bin").content == b"\0"
 
 
 def test_results_can_be_paged_and_streamed(db: Client) -> None:

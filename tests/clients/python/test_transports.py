@@ -95,6 +95,18 @@ def test_a_stream_is_retried_only_before_its_first_item(api: Api, ending: str) -
     assert (received, len(nodes.received)) == ([1], 2)
 
 
+def test_a_document_stream_may_outlast_the_timeout() -> None:
+    with ScriptedNodes({"get": ["trickle"]}) as nodes, Client(nodes.addresses, timeout=1) as db:
+        document = db.container("c").open("a.xml")
+        with document:
+            assert document.read() == b"<a/>"
+
+
+def test_plain_csv_from_an_earlier_version_is_decoded_by_its_charset() -> None:
+    with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
+        assert db.query_csv("'é'") == "é\n"
+
+
 def test_a_restarting_node_behind_a_load_balancer_uses_up_no_retries() -> None:
     script = {"query": ["FORMING", "FORMING", "ok"]}
     with ScriptedNodes(script) as nodes, Client(f"http://{nodes.addresses[0]}", max_retries=1) as db:

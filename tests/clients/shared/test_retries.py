@@ -1,4 +1,4 @@
-"""Retry decisions, discovery and write IDs, against scripted nodes."""
+"""Retry decisions and write IDs, against scripted nodes."""
 
 import re
 import tomllib
@@ -75,15 +75,23 @@ def test_a_write_in_flight_is_not_acknowledged_by_later_ones(driver: Driver) -> 
     assert numbers == [(1, 1), (2, 2), (3, 2)]
 
 
-def test_a_client_discovers_other_nodes_from_a_host(driver: Driver) -> None:
-    with ScriptedNodes({}) as nodes:
-        driver.call("connect", connection=f"Host={nodes.addresses[0]}")
+def test_a_node_that_is_down_does_not_end_the_wait_for_one_that_starts(driver: Driver) -> None:
+    with ScriptedNodes({"put": [*["FORMING"] * 6, "ok"]}) as nodes:
+        nodes.stop(1)
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses[:2])}", maxRetries=1)
+        assert outcome_of(driver, "put") == "ok"
 
-        def has_called_every_node() -> bool:
+
+def test_a_write_is_not_handed_to_the_frozen_peers_of_a_minority(driver: Driver) -> None:
+    with ScriptedNodes({"put": ["NO_QUORUM answering=a silent=b,c"]}) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}", discovery=False)
+        for _ in nodes.addresses:
             driver.call("get", **DOCUMENT)
-            return {received.node for received in nodes.received} == {0, 1, 2}
-
-        wait_until(has_called_every_node, "requests to all nodes", timeout_s=10)
+        # Nodes take turns, so the first one is next.
+        minority = nodes.received[0].node
+        nodes.frozen = {0, 1, 2} - {minority}
+        assert outcome_of(driver, "put") == "NO_QUORUM"
+    assert {received.node for received in nodes.received if received.route == "put"} == {minority}
 
 
 def test_a_client_never_bypasses_a_load_balancer(driver: Driver) -> None:

@@ -43,11 +43,14 @@ internal static class Json
         error is JsonException or KeyNotFoundException or FormatException or OverflowException
             or InvalidOperationException and not ObjectDisposedException;
 
-    public static JsonNode? String(string? text)
+    /// <summary>Returns the text, or throws if it has an unpaired surrogate.</summary>
+    public static string WellFormed(string text)
     {
-        _ = StrictUtf8.GetByteCount(text ?? "");
+        _ = StrictUtf8.GetByteCount(text);
         return text;
     }
+
+    public static JsonNode? String(string? text) => text is null ? null : WellFormed(text);
 
     public static JsonObject Object(IEnumerable<KeyValuePair<string, string?>> values) =>
         new(values.Select(pair => KeyValuePair.Create(pair.Key, String(pair.Value))));

@@ -27,6 +27,9 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>Whether the request belongs to an open transaction.</summary>
     public bool IsInTransaction { get; init; }
 
+    /// <summary>Whether the request is sent without credentials.</summary>
+    public bool IsAnonymous { get; init; }
+
     /// <summary>Escapes a name for use in a path.</summary>
     public static string Segment(string name, [CallerArgumentExpression(nameof(name))] string? parameter = null)
     {
@@ -34,13 +37,13 @@ internal sealed record Request(HttpMethod Method, string Target)
         // URL normalization would turn these into the path of another resource.
         return name is "." or ".."
             ? throw new ArgumentException($"\"{name}\" is not a valid name", parameter)
-            : Uri.EscapeDataString(name);
+            : Escape(name);
     }
 
     /// <summary>Adds a URL parameter, unless its value is null.</summary>
     public Request With(string name, string? value) => value is null
         ? this
-        : this with { Target = $"{Target}{(Target.Contains('?') ? '&' : '?')}{name}={Uri.EscapeDataString(value)}" };
+        : this with { Target = $"{Target}{(Target.Contains('?') ? '&' : '?')}{name}={Escape(value)}" };
 
     public Request With(ReadOptions? options) => options is null
         ? this
@@ -58,4 +61,6 @@ internal sealed record Request(HttpMethod Method, string Target)
         value is null ? this : this with { Headers = [.. Headers, new(name, value)] };
 
     public Request IfVersion(ulong? version) => WithHeader("If-Match", version is null ? null : $"\"{version}\"");
+
+    private static string Escape(string text) => Uri.EscapeDataString(Json.WellFormed(text));
 }

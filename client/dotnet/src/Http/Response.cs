@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
@@ -5,6 +6,8 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>A successful response whose body has not been read yet.</summary>
 internal sealed class Response(HttpResponseMessage message, Node node) : IDisposable
 {
+    private const int TextBufferBytes = 16 << 10;
+
     private bool _isDetached;
 
     public Node Node => node;
@@ -21,6 +24,17 @@ internal sealed class Response(HttpResponseMessage message, Node node) : IDispos
         return read(json.RootElement);
     }
 
+    /// <summary>Decodes the body by its charset, or else by its byte order mark, or else as UTF-8.</summary>
+    public async Task<string> ReadTextAsync(CancellationToken cancellationToken)
+    {
+        Encoding encoding = Content.Headers.ContentType?.CharSet?.Trim('"') is [_, ..] charset
+            ? EncodingOf(charset)
+            : Encoding.UTF8;
+        Stream body = await Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
+        using var reader = new StreamReader(body, encoding, !encoding.Preamble.IsEmpty, TextBufferBytes);
+        return await reader.ReadToEndAsync(cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Keeps the response open after its attempt. The caller must dispose of the body's stream.</summary>
     public void Detach() => _isDetached = true;
 
@@ -29,6 +43,22 @@ internal sealed class Response(HttpResponseMessage message, Node node) : IDispos
         if (!_isDetached)
         {
             message.Dispose();
+        }
+    }
+
+    private static Encoding EncodingOf(string charset)
+    {
+        try
+        {
+            // Registering the provider would change the whole process.
+            return CodePagesEncodingProvider.Instance.GetEncoding(charset) ?? Encoding.GetEncoding(charset);
+        }
+        catch (Exception error) when (error is ArgumentException or NotSupportedException)
+        {
+            throw PhoenixmlDbException.From(new Problem(
+                "UNSUPPORTED",
+                $".NET does not support the charset \"{charset}\"",
+                "read a document with GetBinaryAsync, or remove output:encoding from a query"));
         }
     }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
@@ -5,6 +6,9 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>Reads a query result in NDJSON: one line per item, then a summary or an error.</summary>
 internal sealed class ResultReader(Stream body) : IDisposable
 {
+    /// <summary>Fragments of CSV in NDJSON, which unlike plain CSV can end with an error.</summary>
+    public const string FramedCsv = "application/vnd.phoenixmldb.csv+ndjson";
+
     private const int BufferBytes = 16 << 10;
 
     private readonly StreamReader _lines = new(body, bufferSize: BufferBytes);
@@ -36,8 +40,37 @@ internal sealed class ResultReader(Stream body) : IDisposable
         return new QueryResult(items, reader._summary!);
     }
 
+    public static async Task<string> ReadCsvAsync(Response response, CancellationToken cancellationToken)
+    {
+        if (response.Content.Headers.ContentType?.MediaType != FramedCsv)
+        {
+            // Version 0.3.0 sends plain CSV.
+            return await response.ReadTextAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        using var reader = new ResultReader(
+            await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false));
+        var csv = new StringBuilder();
+        while (await reader.NextAsync(Fragment, cancellationToken).ConfigureAwait(false) is { } fragment)
+        {
+            csv.Append(fragment);
+        }
+
+        // Text in .NET does not include its byte order mark.
+        return csv.ToString().TrimStart('\uFEFF');
+
+        static string Fragment(JsonElement json) => json.Optional("text")?.GetString() ?? "";
+    }
+
     /// <summary>Returns the next item, or null after the summary.</summary>
-    public async ValueTask<QueryItem?> NextAsync(CancellationToken cancellationToken)
+    public ValueTask<QueryItem?> NextAsync(CancellationToken cancellationToken) => NextAsync(
+        json => new QueryItem(json.Text("kind"), json.Text("text"), json.Optional("document")?.GetString()),
+        cancellationToken);
+
+    public void Dispose() => _lines.Dispose();
+
+    private async ValueTask<T?> NextAsync<T>(Func<JsonElement, T> read, CancellationToken cancellationToken)
+        where T : class
     {
         // Reading continues past the summary, because only a finished response leaves its connection reusable.
         while (await _lines.ReadLineAsync(cancellationToken).ConfigureAwait(false) is { } line)
@@ -51,7 +84,7 @@ internal sealed class ResultReader(Stream body) : IDisposable
 
             if (json.Optional("summary") is not { } summary)
             {
-                return new QueryItem(json.Text("kind"), json.Text("text"), json.Optional("document")?.GetString());
+                return read(json);
             }
 
             _summary = QuerySummary.From(summary);
@@ -59,6 +92,4 @@ internal sealed class ResultReader(Stream body) : IDisposable
 
         return _summary is null ? throw new IOException("the result ended without its summary") : null;
     }
-
-    public void Dispose() => _lines.Dispose();
 }

@@ -1,12 +1,12 @@
 using System.Diagnostics;
 using System.Net.Http.Headers;
+using System.Net.Sockets;
 using System.Text;
-using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
 
 /// <summary>Turns a request into attempts on one node after another, as <see cref="RetryState"/> decides.</summary>
-internal sealed class Transport : IDisposable
+internal sealed partial class Transport : IDisposable
 {
     /// <summary>A frozen process still accepts connections, so a node this silent gets a health check.</summary>
     private static readonly TimeSpan Silence = TimeSpan.FromSeconds(1);
@@ -16,9 +16,6 @@ internal sealed class Transport : IDisposable
 
     /// <summary>An upload may saturate the link, and is expensive to repeat.</summary>
     private static readonly TimeSpan HealthTimeoutMax = TimeSpan.FromSeconds(8);
-
-    /// <summary>How long a call waits for discovery, which then continues in the background.</summary>
-    private static readonly TimeSpan DiscoveryWait = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Below the idle timeouts of nodes and common load balancers.</summary>
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(45);
@@ -78,22 +75,25 @@ internal sealed class Transport : IDisposable
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            Node node = Pool.Pick(preferred, state.WasTried);
+            Choice choice = Pool.Pick(preferred, state.WasTried, state.Avoids);
+            Node node = choice.Node;
             TimeSpan healthTimeout = request.Body.IsLarge
                 ? HealthTimeoutMax
                 : Backoff.Min(HealthTimeout * Math.Pow(2, Math.Min(state.Silences, 8)), HealthTimeoutMax);
-            Request attempt = request.WithHeader("Phoenixml-Write-Id", ticket?.WriteId());
-            (T? value, Failure? failure) =
-                await AttemptAsync(node, attempt, read, healthTimeout, deadline.Token).ConfigureAwait(false);
+            (string? incarnation, Failure? failure) =
+                await CheckAsync(choice, state.Suspects(node), healthTimeout, deadline.Token).ConfigureAwait(false);
             if (failure is null)
             {
-                Pool.Answered(node);
-                if (Pool.ClaimDiscovery())
+                Request attempt =
+                    request.WithHeader(ClusterHeader, incarnation).WithHeader("Phoenixml-Write-Id", ticket?.WriteId());
+                (T? value, failure) =
+                    await AttemptAsync(node, attempt, read, healthTimeout, deadline.Token).ConfigureAwait(false);
+                if (failure is null)
                 {
-                    await WaitAsync(DiscoverAsync(node), DiscoveryWait, cancellationToken).ConfigureAwait(false);
+                    Pool.Answered(node);
+                    await DiscoverIfDueAsync(node, deadline.Token).ConfigureAwait(false);
+                    return value!;
                 }
-
-                return value!;
             }
 
             cancellationToken.ThrowIfCancellationRequested();
@@ -101,8 +101,12 @@ internal sealed class Transport : IDisposable
             if (failure.Problem is not null)
             {
                 Pool.Answered(node);
+                if (!failure.Problem.PreventsDiscovery)
+                {
+                    await DiscoverIfDueAsync(node, deadline.Token).ConfigureAwait(false);
+                }
             }
-            else if (!deadline.IsCancellationRequested)
+            else if (!failure.IsForeign && !deadline.IsCancellationRequested)
             {
                 Pool.Failed(node);
             }
@@ -150,7 +154,7 @@ internal sealed class Transport : IDisposable
         }
         catch (PhoenixmlDbException error)
         {
-            return (default, Failure.Of(node, error.Problem));
+            return (default, error.Problem.IsForeign ? Failure.Foreign(node) : Failure.Of(node, error.Problem));
         }
         catch (Exception error) when (IsLost(error))
         {
@@ -171,7 +175,8 @@ internal sealed class Transport : IDisposable
 
     private HttpRequestMessage Message(Node node, Request request, HttpContent content)
     {
-        if (_authorization is not null && !node.IsEncrypted && !node.IsLoopback && !Options.AllowPlainPasswords)
+        AuthenticationHeaderValue? authorization = request.IsAnonymous ? null : _authorization;
+        if (authorization is not null && !node.IsEncrypted && !node.IsLoopback && !Options.AllowPlainPasswords)
         {
             throw PhoenixmlDbException.From(new Problem(
                 "UNAUTHENTICATED",
@@ -180,7 +185,7 @@ internal sealed class Transport : IDisposable
         }
 
         var message = new HttpRequestMessage(request.Method, node.Url + request.Target) { Content = content };
-        message.Headers.Authorization = _authorization;
+        message.Headers.Authorization = authorization;
         message.Headers.ExpectContinue = request.Body.IsLarge ? true : null;
         message.Headers.TryAddWithoutValidation("Accept-Encoding", "identity");
         foreach ((string name, string value) in request.Headers)
@@ -196,6 +201,7 @@ internal sealed class Transport : IDisposable
     {
         HttpResponseMessage answer = await _http.SendAsync(message, cancellationToken).ConfigureAwait(false);
         using var response = new Response(answer, node);
+        string? named = NoteCluster(response);
         if (answer.IsSuccessStatusCode)
         {
             return await read(response, cancellationToken).ConfigureAwait(false);
@@ -210,8 +216,17 @@ internal sealed class Transport : IDisposable
         }
 
         await answer.Content.LoadIntoBufferAsync(Limits.ProblemBytesMax, cancellationToken).ConfigureAwait(false);
-        throw PhoenixmlDbException.From(
-            await response.ReadJsonAsync(Problem.From, cancellationToken).ConfigureAwait(false));
+        Problem problem = await response.ReadJsonAsync(Problem.From, cancellationToken).ConfigureAwait(false);
+        // A node of the client's cluster can pass on the same code from a peer.
+        bool isForeign = problem.Code == "WRONG_CLUSTER"
+            && message.Headers.NonValidated.TryGetValues(ClusterHeader, out HeaderStringValues meant)
+            && meant.ToString() != named;
+        if (isForeign && named is null)
+        {
+            Pool.Identified(node, null);
+        }
+
+        throw PhoenixmlDbException.From(problem with { IsForeign = isForeign });
     }
 
     /// <summary>Returns when the exchange ends, or true if its node stops answering health checks before.</summary>
@@ -220,7 +235,7 @@ internal sealed class Transport : IDisposable
     {
         while (!await WaitAsync(exchange, Silence, deadline).ConfigureAwait(false) && !deadline.IsCancellationRequested)
         {
-            Task<bool> check = AnswersHealthCheckAsync(node, healthTimeout);
+            Task<bool> check = IsAliveAsync(node, healthTimeout);
             await Task.WhenAny(exchange, check).ConfigureAwait(false);
             if (!exchange.IsCompleted && !await check.ConfigureAwait(false))
             {
@@ -231,7 +246,7 @@ internal sealed class Transport : IDisposable
         return false;
     }
 
-    private async Task<bool> AnswersHealthCheckAsync(Node node, TimeSpan timeout)
+    private async Task<bool> IsAliveAsync(Node node, TimeSpan timeout)
     {
         using var limit = new CancellationTokenSource(timeout);
         using var message = new HttpRequestMessage(HttpMethod.Get, $"{node.Url}/health");
@@ -243,35 +258,12 @@ internal sealed class Transport : IDisposable
         }
         catch (Exception error) when (IsLost(error) || error is ObjectDisposedException)
         {
-            return false;
+            // A node that refuses or closes connections may be finishing its requests before it stops.
+            return error is not OperationCanceledException
+                && error.GetBaseException() is not SocketException
+                {
+                    SocketErrorCode: SocketError.HostUnreachable or SocketError.NetworkUnreachable,
+                };
         }
-    }
-
-    private async Task DiscoverAsync(Node node)
-    {
-        using var limit = new CancellationTokenSource(Options.ConnectTimeout);
-        using var content = new AttemptContent(Body.Empty);
-        using HttpRequestMessage message = Message(node, new Request(HttpMethod.Get, "/v1/topology"), content);
-        try
-        {
-            IReadOnlyList<string> addresses = await ExchangeAsync(
-                node, message, (response, token) => response.ReadJsonAsync(DataNodes, token), limit.Token)
-                .ConfigureAwait(false);
-            foreach (string address in addresses)
-            {
-                Pool.Learn(address, node);
-            }
-        }
-        catch (Exception error) when (IsLost(error) || error is PhoenixmlDbException or ObjectDisposedException)
-        {
-            // The known nodes remain usable, and the next failure of one triggers discovery again.
-        }
-
-        static IReadOnlyList<string> DataNodes(JsonElement topology) =>
-        [
-            .. topology.GetProperty("nodes").EnumerateArray()
-                .Where(member => member.GetProperty("data").GetBoolean())
-                .Select(member => member.Text("clientAddress")),
-        ];
     }
 }

@@ -27,6 +27,15 @@ public sealed record QueryOptions : ReadOptions
 
     /// <summary>The time limit, instead of <see cref="ClusterClientOptions.RequestTimeout"/>.</summary>
     public TimeSpan? Timeout { get; init; }
+
+    /// <summary>For <see cref="DocumentOperations.QueryCsvAsync"/>: the character between fields.</summary>
+    public char? Delimiter { get; init; }
+
+    /// <summary>
+    /// For <see cref="DocumentOperations.QueryCsvAsync"/>: whether a cell that a spreadsheet would evaluate is prefixed
+    /// with an apostrophe. By default it is, unless the query declares otherwise.
+    /// </summary>
+    public bool? EscapeFormulas { get; init; }
 }
 
 /// <summary>Describes how a query ran.</summary>

@@ -1,6 +1,15 @@
 namespace PhoenixmlDb.Cluster;
 
-/// <summary>Tracks which nodes are healthy, and picks one for each attempt. It is thread-safe.</summary>
+/// <summary>The node for an attempt.</summary>
+/// <param name="Node">The node.</param>
+/// <param name="IsTrusted">Whether it may get a request before its cluster has been verified.</param>
+/// <param name="Incarnation">Identifies the client's cluster at the time of the choice, if it is known.</param>
+internal sealed record Choice(Node Node, bool IsTrusted, string? Incarnation);
+
+/// <summary>
+/// Tracks which nodes are healthy and belong to the client's cluster, and picks one for each attempt. It is
+/// thread-safe.
+/// </summary>
 internal sealed class NodePool
 {
     /// <summary>How long a failed node is avoided. A restarted node gets requests again soon.</summary>
@@ -9,12 +18,20 @@ internal sealed class NodePool
     /// <summary>A discovered address that has never answered may not be routable from here: up to 48 s.</summary>
     private const int RestDoublingsMax = 5;
 
-    private readonly List<Entry> _entries;
+    /// <summary>A failed discovery is repeated with later calls, at intervals that double between these.</summary>
+    private static readonly TimeSpan DiscoveryDelayMin = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan DiscoveryDelayMax = TimeSpan.FromSeconds(10);
+
+    private readonly List<Entry> _entries = [];
+    private readonly Node[] _seeds;
     private readonly ClusterClientOptions _options;
     private readonly TimeProvider _time;
     private readonly Random _random;
     private readonly bool _discovers;
-    private bool _isOutdated = true;
+    private volatile string? _incarnation;
+    private bool _isOutdated;
+    private long _discoveryClaimedAt;
+    private TimeSpan _discoveryDelay;
     private long _picks;
 
     public NodePool(ClusterClientOptions options, TimeProvider time, Random random)
@@ -23,9 +40,12 @@ internal sealed class NodePool
         _time = time;
         _random = random;
         _discovers = options.Discovery ?? !options.Nodes.Any(node => node is not null && Node.IsUrl(node));
-        IEnumerable<Node> seeds = options.Nodes.Select(node => Node.Parse(node, options.IsEncrypted)).Distinct();
-        _entries = [.. seeds.Select(node => new Entry(node) { HasAnswered = true })];
+        _seeds = [.. options.Nodes.Select(node => Node.Parse(node, options.IsEncrypted)).Distinct()];
+        StartOver(null);
     }
+
+    /// <summary>Identifies the client's cluster, once a node has named it.</summary>
+    public string? Incarnation => _incarnation;
 
     public IReadOnlyList<string> Addresses
     {
@@ -38,8 +58,33 @@ internal sealed class NodePool
         }
     }
 
-    /// <summary>Whether the list of nodes may be outdated. The caller that gets true must refresh it.</summary>
-    public bool ClaimDiscovery() => _discovers && Interlocked.Exchange(ref _isOutdated, false);
+    /// <summary>
+    /// Whether the caller must refresh the list of nodes: at the start and after each failure of a node, and then at
+    /// intervals until <see cref="Discovered"/>.
+    /// </summary>
+    public bool ClaimDiscovery()
+    {
+        lock (_entries)
+        {
+            if (!_discovers || !_isOutdated || _time.GetElapsedTime(_discoveryClaimedAt) < _discoveryDelay)
+            {
+                return false;
+            }
+
+            _discoveryClaimedAt = _time.GetTimestamp();
+            _discoveryDelay = Backoff.Min(Backoff.Max(_discoveryDelay * 2, DiscoveryDelayMin), DiscoveryDelayMax);
+            return true;
+        }
+    }
+
+    public void Discovered()
+    {
+        lock (_entries)
+        {
+            _isOutdated = false;
+            _discoveryDelay = TimeSpan.Zero;
+        }
+    }
 
     /// <summary>Returns the node at an address that another node named, or null if it must not be used.</summary>
     public Node? Learn(string address, Node source)
@@ -63,34 +108,63 @@ internal sealed class NodePool
                 return null;
             }
 
-            _entries.Add(new Entry(node));
+            _entries.Add(new Entry(node, isSeed: false));
             return node;
         }
     }
 
     /// <summary>
-    /// Picks the preferred node if it is healthy, or else a healthy one, untried if possible. If all have failed, it
-    /// picks the one that failed longest ago.
+    /// Picks the preferred node if it is healthy, or else a healthy one: untried ones first, and avoided ones last. If
+    /// all have failed, it picks the one that failed longest ago.
     /// </summary>
-    public Node Pick(Node? preferred, Func<Node, bool> wasTried)
+    public Choice Pick(Node? preferred, Func<Node, bool> wasTried, Func<Node, bool> isAvoided)
     {
         lock (_entries)
         {
-            List<Node> healthy = [.. _entries.Where(IsHealthy).Select(entry => entry.Node)];
-            if (preferred is not null && healthy.Contains(preferred))
+            List<Entry> healthy = _entries.FindAll(IsHealthy);
+            Entry picked = healthy.Find(entry => entry.Node == preferred)
+                ?? Balance(healthy.FindAll(entry => !wasTried(entry.Node)))
+                ?? Balance(healthy.FindAll(entry => !isAvoided(entry.Node)))
+                ?? Balance(healthy)
+                ?? _entries.MinBy(entry => entry.FailedAt)!;
+            return new Choice(picked.Node, picked.IsTrusted, _incarnation);
+        }
+    }
+
+    /// <summary>
+    /// Records the cluster that a node has named as its own, and returns whether that is now the client's. The first
+    /// one named becomes the client's. Another one replaces it only when all seeds have left it.
+    /// </summary>
+    public bool Identified(Node node, string? incarnation)
+    {
+        lock (_entries)
+        {
+            if (Find(node) is not { } entry)
             {
-                return preferred;
+                return incarnation == _incarnation;
             }
 
-            if (healthy.Count == 0)
+            _incarnation ??= incarnation;
+            entry.IsTrusted = incarnation == _incarnation;
+            if (entry.IsTrusted)
             {
-                return _entries.MinBy(entry => entry.FailedAt)!.Node;
+                return true;
             }
 
-            List<Node> candidates = healthy.FindAll(node => !wasTried(node)) is [_, ..] untried ? untried : healthy;
-            return _options.LoadBalancing == LoadBalanceStrategy.Random
-                ? candidates[_random.Next(candidates.Count)]
-                : candidates[(int)(_picks++ % candidates.Count)];
+            if (!entry.IsSeed)
+            {
+                _entries.Remove(entry);
+                return false;
+            }
+
+            entry.FailedAt = _time.GetTimestamp();
+            if (_entries.Exists(other => other is { IsSeed: true, IsTrusted: true }))
+            {
+                return false;
+            }
+
+            StartOver(incarnation);
+            return true;
         }
     }
 
@@ -98,9 +172,11 @@ internal sealed class NodePool
     {
         lock (_entries)
         {
-            Entry entry = Find(node);
-            entry.FailedAt = null;
-            entry.HasAnswered = true;
+            if (Find(node) is { } entry)
+            {
+                entry.FailedAt = null;
+                entry.HasAnswered = true;
+            }
         }
     }
 
@@ -108,27 +184,50 @@ internal sealed class NodePool
     {
         lock (_entries)
         {
-            Entry entry = Find(node);
-            entry.FailedAt = _time.GetTimestamp();
-            entry.Failures = Math.Min(entry.Failures + 1, RestDoublingsMax + 1);
-            _isOutdated = true;
+            if (Find(node) is { } entry)
+            {
+                entry.FailedAt = _time.GetTimestamp();
+                entry.Failures = Math.Min(entry.Failures + 1, RestDoublingsMax + 1);
+                // Another server may take over the address of a node that has stopped.
+                entry.IsTrusted &= entry.IsSeed;
+                _isOutdated = true;
+            }
         }
     }
 
-    private Entry Find(Node node) => _entries.First(entry => ReferenceEquals(entry.Node, node));
+    private void StartOver(string? incarnation)
+    {
+        _incarnation = incarnation;
+        _entries.Clear();
+        _entries.AddRange(_seeds.Select(seed => new Entry(seed, isSeed: true)));
+        _isOutdated = true;
+        _discoveryDelay = TimeSpan.Zero;
+    }
+
+    private Entry? Balance(List<Entry> candidates) =>
+        candidates.Count == 0 ? null
+        : _options.LoadBalancing == LoadBalanceStrategy.Random ? candidates[_random.Next(candidates.Count)]
+        : candidates[(int)(_picks++ % candidates.Count)];
+
+    private Entry? Find(Node node) => _entries.Find(entry => entry.Node == node);
 
     private bool IsHealthy(Entry entry) =>
         entry.FailedAt is not { } failedAt
         || _time.GetElapsedTime(failedAt) >= Rest * (entry.HasAnswered ? 1 : 1 << (entry.Failures - 1));
 
-    private sealed class Entry(Node node)
+    private sealed class Entry(Node node, bool isSeed)
     {
         public Node Node => node;
+
+        public bool IsSeed { get; } = isSeed;
 
         public long? FailedAt { get; set; }
 
         public int Failures { get; set; }
 
-        public bool HasAnswered { get; set; }
+        public bool HasAnswered { get; set; } = isSeed;
+
+        /// <summary>The address is taken to belong to the client's cluster. Any other must be verified.</summary>
+        public bool IsTrusted { get; set; } = isSeed;
     }
 }

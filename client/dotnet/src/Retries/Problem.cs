@@ -15,6 +15,9 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
     /// <summary>The request was turned away before it reached the database, as by a proxy.</summary>
     public bool IsFromGateway { get; init; }
 
+    /// <summary>The node refused the request because it was meant for another cluster.</summary>
+    public bool IsForeign { get; init; }
+
     public string? LeaderAddress => Metadata.GetValueOrDefault("leader_address");
 
     public bool IsRetryable => Retry is "after" or "elsewhere";
@@ -26,7 +29,15 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 
     /// <summary>Describes the cluster, and therefore says more than a later failure to reach one node.</summary>
     public bool IsOutage =>
-        Code is "NO_QUORUM" or "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "READ_ONLY";
+        Code is "NO_QUORUM" or "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "READ_ONLY"
+            or "FORMING";
+
+    /// <summary>The node has lost contact with some of its peers.</summary>
+    public bool ReportsSilentPeers => Code == "NO_QUORUM" && CountNames("silent") > 0;
+
+    /// <summary>A node that answers this way would not tell the topology either.</summary>
+    public bool PreventsDiscovery =>
+        Code is "FORMING" or "NOT_INITIALISED" or "SHUTTING_DOWN" or "TLS_REQUIRED" or "UNAUTHENTICATED";
 
     /// <summary>A write that fails this way may have been applied, or may still be.</summary>
     public bool LeavesOpen =>

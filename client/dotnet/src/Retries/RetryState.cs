@@ -27,6 +27,19 @@ internal sealed record Failure(Node Node, string Reason)
     /// <summary>The node accepted the request, and then did not answer a health check.</summary>
     public bool IsSilent { get; init; }
 
+    /// <summary>The node failed the check that precedes a request, or belongs to another cluster.</summary>
+    public bool IsSkipped { get; init; }
+
+    public bool IsForeign { get; init; }
+
+    public static Failure Skipped(Node node, string reason) => new(node, reason) { IsSkipped = true };
+
+    public static Failure Foreign(Node node) =>
+        Skipped(node, "the node belongs to another cluster; to use that cluster, create a new client") with
+        {
+            IsForeign = true,
+        };
+
     public static Failure Of(Node node, Problem problem) =>
         new(node, problem.Detail) { Problem = problem, MayHaveBeenApplied = problem.LeavesOpen };
 }
@@ -38,6 +51,11 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     private const int ServerDelayFactorMax = 4;
 
     private readonly OrderedDictionary<Node, string> _reasons = [];
+    private readonly HashSet<Node> _skipped = [];
+
+    /// <summary>The nodes whose latest attempt ended with an error of their own.</summary>
+    private readonly Dictionary<Node, Problem> _answers = [];
+    private bool _hasSilentPeers;
     private Failure? _last;
     private Problem? _outage;
     private bool _isOpen;
@@ -47,6 +65,15 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     public int Silences { get; private set; }
 
     public bool WasTried(Node node) => _reasons.ContainsKey(node);
+
+    /// <summary>Whether the client found the node silent after the cluster had reported silent ones.</summary>
+    public bool Avoids(Node node) => _hasSilentPeers && _skipped.Contains(node);
+
+    /// <summary>
+    /// Whether the node must pass a health check first, because a write to a frozen node has an unknown outcome. A node
+    /// that its peer reports as silent may be on the majority side of a partition, so it is not simply skipped.
+    /// </summary>
+    public bool Suspects(Node node) => _hasSilentPeers && !_answers.ContainsKey(node);
 
     /// <summary>Records a failure. Returns the delay before the next attempt, or null if the call ends.</summary>
     public TimeSpan? Next(Failure failure, bool canFollowLeader, TimeSpan elapsed)
@@ -59,6 +86,16 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         _outage = problem is { IsOutage: true } ? problem : _outage;
         Silences += failure.IsSilent ? 1 : 0;
         _isExpired = problem is null && elapsed >= timeout;
+        _hasSilentPeers |= problem is { ReportsSilentPeers: true };
+        if (problem is null)
+        {
+            _answers.Remove(failure.Node);
+        }
+        else
+        {
+            _answers[failure.Node] = problem;
+            _skipped.Remove(failure.Node);
+        }
 
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         bool endsTransaction = isInTransaction && problem?.Code == "NOT_LEADER";
@@ -68,7 +105,7 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         }
 
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
-        if (isFirstOnNode && canFollowLeader)
+        if ((isFirstOnNode && canFollowLeader) || (failure.IsSkipped && _skipped.Add(failure.Node)))
         {
             return TimeSpan.Zero;
         }
@@ -80,7 +117,10 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
             return TimeSpan.Zero;
         }
 
-        if ((problem is { IsTransient: true } ? backoff.NextUncounted() : backoff.NextCounted()) is not { } delay)
+        // A node that is down must not end the wait for one that is starting or electing a leader.
+        bool isWaiting = problem?.IsTransient
+            ?? (!failure.MayHaveBeenApplied && _answers.Values.Any(answer => answer.IsTransient));
+        if ((isWaiting ? backoff.NextUncounted() : backoff.NextCounted()) is not { } delay)
         {
             return null;
         }

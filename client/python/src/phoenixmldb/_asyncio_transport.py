@@ -121,14 +121,14 @@ class _Progress:
 
 class _Response(Response):
     def __init__(self, node: _Node, exchange: Exchange, response: httpcore2.Response) -> None:
-        super().__init__(exchange.node, response)
+        super().__init__(exchange, response)
         self._node = node
         self._exchange = exchange
         self._response = response
         self._chunks = response.aiter_stream()
 
     async def read_chunk(self) -> bytes:
-        async with self._node.watched(self._exchange.idle_timeout_s, self._exchange.health_timeout_s):
+        async with self._node.watched(self._chunk_deadline() - time.monotonic(), self._exchange.health_timeout_s):
             async for chunk in self._chunks:
                 if chunk:
                     return chunk

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
+from contextvars import ContextVar
 from typing import Any, TypeVar
 
 import httpcore2
@@ -20,6 +21,9 @@ T = TypeVar("T")
 
 # After a failed health check, the socket gets one more chance, because the response may have arrived meanwhile.
 _LAST_CHANCE_S = 0.001
+
+# When this thread's current operation must end. The library's timeouts start again with every read and write.
+_deadline: ContextVar[float] = ContextVar("deadline")
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -39,8 +43,8 @@ class _WatchedStream(httpcore2.NetworkStream):
         self._stream = stream
         self._node = node
 
-    def _wait_for(self, operation: Callable[[float], T], timeout_s: float | None) -> T:
-        deadline = time.monotonic() + (timeout_s or math.inf)
+    def _wait_for(self, operation: Callable[[float], T]) -> T:
+        deadline = _deadline.get()
         while (remaining_s := deadline - time.monotonic()) > 0:
             with contextlib.suppress(TimeoutError, httpcore2.ReadTimeout):
                 return operation(min(limits.SILENCE_S, remaining_s))
@@ -51,7 +55,7 @@ class _WatchedStream(httpcore2.NetworkStream):
         raise httpcore2.ReadTimeout
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        data = self._wait_for(lambda wait_s: self._stream.read(max_bytes, wait_s), timeout)
+        data = self._wait_for(lambda wait_s: self._stream.read(max_bytes, wait_s))
         self._node.heard_at = time.monotonic()
         return data
 
@@ -66,7 +70,7 @@ class _WatchedStream(httpcore2.NetworkStream):
 
         try:
             while unsent:
-                unsent = unsent[self._wait_for(send, timeout) :]
+                unsent = unsent[self._wait_for(send) :]
         except OSError as error:
             raise httpcore2.WriteError(error) from error
 
@@ -110,12 +114,13 @@ class _Node(httpcore2.SyncBackend):
 
 
 class _Response(Response):
-    def __init__(self, node: Address, response: httpcore2.Response) -> None:
-        super().__init__(node, response)
+    def __init__(self, exchange: Exchange, response: httpcore2.Response) -> None:
+        super().__init__(exchange, response)
         self._response = response
         self._chunks = response.iter_stream()
 
     async def read_chunk(self) -> bytes:
+        _deadline.set(self._chunk_deadline())
         try:
             return next(filter(None, self._chunks), b"")
         except NETWORK_ERRORS as error:
@@ -155,18 +160,13 @@ class BlockingTransport(Transport):
         )
         body = exchange.request.body
         content: bytes | Iterable[bytes] | None = iter(body.read, b"") if isinstance(body, Upload) else body
-        timeouts = {
-            "connect": min(exchange.connect_timeout_s, exchange.remaining_s),
-            "write": exchange.remaining_s,
-            "read": exchange.remaining_s,
-        }
+        timeouts = {"connect": min(exchange.connect_timeout_s, exchange.remaining_s)}
+        _deadline.set(exchange.deadline)
         try:
             response = node.pool.handle_request(exchange.build(content, timeouts))
         except NETWORK_ERRORS as error:
             raise connection_failure(error) from error
-        # The library looks this up again when it begins to read the body.
-        timeouts["read"] = exchange.idle_timeout_s
-        return _Response(exchange.node, response)
+        return _Response(exchange, response)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251

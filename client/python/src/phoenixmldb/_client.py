@@ -17,9 +17,10 @@ from ._queries import (
     ResultLines,
     UpdateOptions,
     Variables,
+    csv_request,
     query_request,
+    receive_csv,
     receive_result,
-    receive_text,
 )
 from ._result import Result
 from ._retry import Effect, TransactionRetries
@@ -114,10 +115,22 @@ class AsyncClient:
         """Runs a read-only query and returns its complete result. ``variables`` binds its external variables."""
         return await self._connection.call(query_request("query", query, variables, options), receive_result)
 
-    async def query_csv(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> str:
-        """Runs a read-only query and returns its result as CSV, with one row per item."""
-        request = query_request("query", query, variables, options, accept="text/csv")
-        return await self._connection.call(request, receive_text)
+    async def query_csv(
+        self,
+        query: str,
+        variables: Variables | None = None,
+        *,
+        delimiter: str | None = None,
+        escape_formulas: bool | None = None,
+        **options: Unpack[QueryOptions],
+    ) -> str:
+        """Runs a read-only query and returns its result as CSV, with one row per item.
+
+        Unless the arguments or the query say otherwise, fields are separated by commas, and a cell that a spreadsheet
+        would evaluate is prefixed with an apostrophe.
+        """
+        request = csv_request(query, variables, options, delimiter, escape_formulas)
+        return await self._connection.call(request, receive_csv)
 
     def stream(
         self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import os
+import re
 import ssl
 import time
 from collections.abc import Awaitable, Callable
@@ -11,15 +12,23 @@ from typing import Any, TypeVar
 from . import _limits as limits
 from ._content import Upload
 from ._http import Exchange, Request, Response, Transport, json_object
-from ._nodes import Nodes
+from ._nodes import Choice, Nodes
 from ._options import Address, Settings
-from ._retry import Attempt, CallRetries, ConnectionFailure, Effect
+from ._retry import Attempt, CallRetries, ConnectionFailure, Effect, ForeignNode, NodeSkipped
 from ._session import Session
-from .errors import PhoenixmlError, from_problem
+from .errors import PhoenixmlError, Unauthenticated, from_problem
 
 T = TypeVar("T")
 
 _TRANSACTIONS = "/v1/transactions/"
+_HEALTH = Request("GET", "/health")
+_TOPOLOGY = Request("GET", "/v1/topology")
+
+_CLUSTER_HEADER = "Phoenixml-Cluster"
+_ANONYMOUS_HEADERS = {"User-Agent": "phoenixmldb-python", "Accept-Encoding": "identity"}
+
+# A node that answers with one of these would not tell the topology either.
+_PREVENTS_DISCOVERY = {"FORMING", "NOT_INITIALISED", "SHUTTING_DOWN", "TLS_REQUIRED", "UNAUTHENTICATED"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -37,9 +46,8 @@ class Connection:
         self.settings = settings
         self._new_transport = new_transport
         self._ssl_context = settings.ssl_context()
-        self._headers = {"User-Agent": "phoenixmldb-python", "Accept-Encoding": "identity"}
-        if settings.authorization:
-            self._headers["Authorization"] = settings.authorization
+        self._credentials = {"Authorization": settings.authorization} if settings.authorization else {}
+        self._has_seen_cluster_header = False
         self._last_state = self._new_state()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -88,26 +96,27 @@ class Connection:
         retries = CallRetries(request.effect, self.settings.max_retries, timeout_s, in_transaction=in_transaction)
         is_numbered = request.effect not in (Effect.READ, Effect.COMMIT)
         deadline = time.monotonic() + timeout_s
-        tried: set[Address] = set()
 
         with (session or state.session).write() if is_numbered else contextlib.nullcontext() as write_id:
             while True:
-                now = time.monotonic()
-                node = state.nodes.pick(preferred, tried, now)
-                tried.add(node)
-                headers = self._headers | {"Phoenixml-Write-Id": write_id()} if write_id else self._headers
-                # A sleep can overshoot the deadline, and a socket needs a positive timeout.
-                remaining_s = max(deadline - now, 0.001)
-                exchange = Exchange(node, request, headers, remaining_s, timeout_s, self.settings.connect_timeout_s)
+                choice = state.nodes.pick(preferred, retries.tried, retries.avoided, time.monotonic())
+                node = choice.node
                 cause: PhoenixmlError | ConnectionFailure
                 try:
-                    return await self._attempt(exchange, receive, keeps_response)
+                    headers = self._headers(await self._check(choice, retries.suspects(str(node)), deadline))
+                    if write_id:
+                        headers["Phoenixml-Write-Id"] = write_id()
+                    exchange = Exchange(node, request, headers, deadline, self.settings.connect_timeout_s)
+                    return await self._attempt(exchange, receive, timeout_s if keeps_response else None)
                 except ConnectionFailure as failure:
-                    state.nodes.failed(node, time.monotonic())
+                    if not isinstance(failure, ForeignNode):
+                        state.nodes.failed(node, time.monotonic())
                     cause = failure
                     preferred = None
                 except PhoenixmlError as error:
                     state.nodes.answered(node)
+                    if error.code not in _PREVENTS_DISCOVERY:
+                        await self._discover(node, deadline)
                     cause = error
                     preferred = self._admit(error.metadata.get("leader_address", ""))
                 attempt = Attempt(
@@ -119,42 +128,119 @@ class Connection:
                 )
                 await state.transport.sleep(retries.delay_after(attempt))
 
-    async def try_once(self, node: Address, request: Request) -> dict[str, Any] | None:
+    async def try_once(self, node: Address, request: Request) -> None:
         """Makes one short attempt whose failure does not matter."""
-        timeout_s = limits.BEST_EFFORT_TIMEOUT_S
-        with contextlib.suppress(ConnectionFailure):
-            response = await self.transport.send(
-                Exchange(node, request, self._headers, timeout_s, timeout_s, timeout_s)
-            )
-            try:
-                return await response.json() if response.status == 200 else None
-            finally:
-                await response.close()
-        return None
+        if node in self.addresses():
+            headers = self._headers(self._state.nodes.incarnation)
+            with contextlib.suppress(ConnectionFailure, PhoenixmlError):
+                await self._fetch(node, request, headers, time.monotonic() + limits.BEST_EFFORT_TIMEOUT_S)
+
+    def _headers(self, incarnation: str) -> dict[str, str]:
+        return _ANONYMOUS_HEADERS | self._credentials | ({_CLUSTER_HEADER: incarnation} if incarnation else {})
 
     async def _attempt(
-        self, exchange: Exchange, receive: Callable[[Response], Awaitable[T]], keeps_response: bool
+        self, exchange: Exchange, receive: Callable[[Response], Awaitable[T]], idle_timeout_s: float | None
     ) -> T:
-        state = self._state
-        response = await state.transport.send(exchange)
+        """With `idle_timeout_s`, the response stays open after a success."""
+        response = await self.transport.send(exchange)
         is_kept = False
         try:
-            await _raise_for_status(response)
+            await self._accept(exchange, response)
             result = await receive(response)
-            state.nodes.answered(exchange.node)
-            if self.settings.discovery and state.nodes.claim_discovery():
-                await self._discover(exchange.node)
-            is_kept = keeps_response
+            self._state.nodes.answered(exchange.node)
+            await self._discover(exchange.node, exchange.deadline)
+            if idle_timeout_s is not None:
+                response.outlive_call(idle_timeout_s)
+                is_kept = True
             return result
         finally:
             if not is_kept:
                 await response.close()
 
-    async def _discover(self, node: Address) -> None:
-        topology = await self.try_once(node, Request("GET", "/v1/topology")) or {}
-        for member in topology.get("nodes", ()):
-            if member["data"]:
-                self._admit(member["clientAddress"])
+    async def _accept(self, exchange: Exchange, response: Response) -> None:
+        """Notes the cluster that the response names, and raises unless the response is a success."""
+        nodes = self._state.nodes
+        named = _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
+        if named and nodes.identified(exchange.node, named, time.monotonic()):
+            self._has_seen_cluster_header = True
+        try:
+            await _raise_for_status(response)
+        except PhoenixmlError as error:
+            # A node of the client's cluster can pass on the same code from a peer.
+            if error.code != "WRONG_CLUSTER" or exchange.headers.get(_CLUSTER_HEADER, named) == named:
+                raise
+            if not named:
+                nodes.identified(exchange.node, "", time.monotonic())
+            raise ForeignNode from error
+
+    async def _fetch(self, node: Address, request: Request, headers: dict[str, str], deadline: float) -> dict[str, Any]:
+        """Makes one attempt at a request of the client's own."""
+        exchange = Exchange(node, request, headers, deadline, self.settings.connect_timeout_s)
+        response = await self.transport.send(exchange)
+        try:
+            await self._accept(exchange, response)
+            return json_object(await response.read(limits.TOPOLOGY_BYTES_MAX))
+        finally:
+            await response.close()
+
+    async def _check(self, choice: Choice, is_suspect: bool, deadline: float) -> str:
+        """Raises unless the node may get a request. Returns the incarnation that the request is meant for."""
+        if choice.is_trusted and not is_suspect:
+            return choice.incarnation
+        timeout_s = self.settings.connect_timeout_s + (0 if is_suspect else limits.VERIFICATION_TIMEOUT_S)
+        deadline = min(deadline, time.monotonic() + timeout_s)
+        try:
+            incarnation = await self._check_health(choice.node, deadline)
+            if choice.is_trusted:
+                return choice.incarnation
+            incarnation = incarnation or await self._ask_for_incarnation(choice.node, deadline)
+        except ConnectionFailure as failure:
+            raise NodeSkipped(str(failure), is_silence=failure.is_silence) from failure.__cause__
+        except PhoenixmlError as error:
+            if error.code == "FORMING":
+                raise
+            raise NodeSkipped(f"its cluster could not be verified: {error.message}") from error
+        if not self._state.nodes.identified(choice.node, incarnation, time.monotonic()):
+            raise ForeignNode
+        return incarnation
+
+    async def _check_health(self, node: Address, deadline: float) -> str:
+        """Returns the incarnation that the node names, if any. The request carries no credentials."""
+        exchange = Exchange(node, _HEALTH, _ANONYMOUS_HEADERS, deadline, self.settings.connect_timeout_s)
+        response = await self.transport.send(exchange)
+        try:
+            await response.read(limits.ERROR_BODY_BYTES_MAX)
+            return _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
+        finally:
+            await response.close()
+
+    async def _ask_for_incarnation(self, node: Address, deadline: float) -> str:
+        """Identifies a node of version 0.3.0, which names its cluster only in the topology."""
+        try:
+            topology = await self._fetch(node, _TOPOLOGY, _ANONYMOUS_HEADERS, deadline)
+        except Unauthenticated:
+            # Credentials go only to a server with a trusted certificate, unless the cluster offers no other way.
+            if not self._credentials or (self._has_seen_cluster_header and node.scheme != "https"):
+                raise
+            topology = await self._fetch(node, _TOPOLOGY, self._headers(""), deadline)
+        if incarnation := _incarnation(topology.get("incarnation")):
+            return incarnation
+        raise ConnectionFailure("the node does not name its cluster")
+
+    async def _discover(self, node: Address, deadline: float) -> None:
+        nodes = self._state.nodes
+        now = time.monotonic()
+        if not self.settings.discovery or now >= deadline or not nodes.claim_discovery(now):
+            return
+        deadline = min(deadline, now + limits.BEST_EFFORT_TIMEOUT_S)
+        with contextlib.suppress(ConnectionFailure, PhoenixmlError):
+            topology = await self._fetch(node, _TOPOLOGY, self._headers(nodes.incarnation), deadline)
+            incarnation = _incarnation(topology.get("incarnation"))
+            members = [member["clientAddress"] for member in topology.get("nodes", ()) if member["data"]]
+            if incarnation and members and nodes.identified(node, incarnation, time.monotonic()):
+                for member in members:
+                    self._admit(member)
+                nodes.discovered()
 
     def _admit(self, advertised: str) -> Address | None:
         """Returns an address that a node has named, and adds it to the pool, if the client may call it."""
@@ -172,10 +258,15 @@ class Connection:
         return address
 
 
+def _incarnation(named: object) -> str:
+    """Returns an empty string for a value that cannot be sent back in a header."""
+    return named if isinstance(named, str) and re.fullmatch(r"[!-~]+", named) else ""
+
+
 async def _raise_for_status(response: Response) -> None:
     # While it starts, a node of a release without the HTTP API answers any path with an empty gRPC response.
     if (response.status == 404 and response.media_type != "application/problem+json") or (
-        response.media_type == "application/grpc"
+        response.media_type == "application/grpc" and "phoenixml-document" not in response.headers
     ):
         raise ConnectionFailure("the HTTP API is not served here; it requires version 0.3.0", may_have_arrived=False)
     if response.status in (200, 201, 202):

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Protocol, Self, TypedDict, TypeVar
 from urllib.parse import quote
 
+from . import _charsets
 from . import _limits as limits
 from ._content import Body, Content, from_file, from_memory
 from ._http import Request, Response, Transport, json_object
@@ -133,7 +134,7 @@ async def put(
             headers["Content-Type"] = media_type
         if metadata is not None:
             headers["Phoenixml-Metadata"] = _metadata_header(metadata)
-        data = body.data.encode() if isinstance(body.data, str) else body.data
+        data = _charsets.encode(body.data, media_type) if isinstance(body.data, str) else body.data
         path = _path(container, "documents", name)
         parameters = {"binary": media_type is not None}
         request = Request("PUT", path, Effect.WRITE, parameters, headers, body=data, is_upload=body.is_large)

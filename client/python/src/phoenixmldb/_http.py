@@ -6,6 +6,7 @@ transport never suspends, so `run_blocking` completes the same coroutines withou
 
 import json
 import ssl
+import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -54,11 +55,14 @@ class Exchange:
     node: Address
     request: Request
     headers: Mapping[str, str]
-    remaining_s: float
-    """The time allowed until the response begins."""
-    idle_timeout_s: float
-    """The longest pause within the response body."""
+    deadline: float
+    """The monotonic time by which the response must have been read."""
     connect_timeout_s: float
+
+    @property
+    def remaining_s(self) -> float:
+        # A sleep can overshoot the deadline, and a socket needs a positive timeout.
+        return max(self.deadline - time.monotonic(), 0.001)
 
     @property
     def health_timeout_s(self) -> float:
@@ -105,11 +109,25 @@ def silence() -> ConnectionFailure:
 class Response(ABC):
     """A response whose body has not been read yet. Reading raises ConnectionFailure if the body is cut off."""
 
-    def __init__(self, node: Address, response: httpcore2.Response) -> None:
-        self.node = node
+    def __init__(self, exchange: Exchange, response: httpcore2.Response) -> None:
+        self.node = exchange.node
+        self._deadline = exchange.deadline
+        self._idle_timeout_s: float | None = None
         self.status = response.status
         self.headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in response.headers}
         self.media_type = self.headers.get("content-type", "").partition(";")[0].strip()
+
+    def outlive_call(self, idle_timeout_s: float) -> None:
+        """Replaces the deadline with a limit on each pause, for a body that the application reads at its own pace."""
+        self._idle_timeout_s = idle_timeout_s
+
+    def _chunk_deadline(self) -> float:
+        now = time.monotonic()
+        if self._idle_timeout_s is not None:
+            return now + self._idle_timeout_s
+        if now >= self._deadline:
+            raise ConnectionFailure("timed out")
+        return self._deadline
 
     @abstractmethod
     async def read_chunk(self) -> bytes:

@@ -17,6 +17,15 @@ UPLOAD_HEALTH_TIMEOUT_S = 10.0
 # Discovery and implicit rollbacks delay the caller, and nothing depends on their success.
 BEST_EFFORT_TIMEOUT_S = 1.0
 
+# A failed discovery is repeated with later calls, at intervals that double up to this.
+DISCOVERY_DELAY_MAX_S = 10.0
+
+# Verifying an address may queue behind other requests, but must leave time to try another node.
+VERIFICATION_TIMEOUT_S = 5.0
+
+# Far above the topology of any cluster. An address that is being verified may lead to any server.
+TOPOLOGY_BYTES_MAX = 16 << 20
+
 # Shorter than the idle timeout of common proxies, so that a connection is rarely closed just as it is reused.
 IDLE_CONNECTION_S = 5.0
 

@@ -14,6 +14,8 @@ from ._options import Address
 class _Health:
     is_confirmed: bool
     """The node was configured or has answered. A discovered address may not be reachable from here."""
+    is_trusted: bool
+    """The address is taken to belong to the client's cluster. Any other must be verified before it gets a request."""
     failures: int = 0
     failed_at: float = -math.inf
 
@@ -22,13 +24,28 @@ class _Health:
         return now - self.failed_at < limits.REST_S * (1 << doublings)
 
 
+@dataclass(frozen=True)
+class Choice:
+    node: Address
+    is_trusted: bool
+    incarnation: str
+    """Identifies the client's cluster at the time of the choice; empty until it is known."""
+
+
 class Nodes:
-    def __init__(self, configured: Iterable[Address]) -> None:
-        self._nodes = {address: _Health(is_confirmed=True) for address in configured}
+    def __init__(self, seeds: Iterable[Address]) -> None:
+        self._seeds = tuple(seeds)
         # Short-lived processes would otherwise all call the first node.
-        self._turn = random.SystemRandom().randrange(len(self._nodes))
-        self._is_outdated = True
+        self._turn = random.SystemRandom().randrange(len(self._seeds))
         self._lock = threading.Lock()
+        self._start_over("")
+
+    def _start_over(self, incarnation: str) -> None:
+        self.incarnation = incarnation
+        self._nodes = {address: _Health(is_confirmed=True, is_trusted=True) for address in self._seeds}
+        self._is_outdated = True
+        self._discover_at = -math.inf
+        self._discovery_delay_s = limits.RETRY_DELAY_S
 
     def addresses(self) -> list[Address]:
         with self._lock:
@@ -36,35 +53,71 @@ class Nodes:
 
     def add(self, address: Address) -> None:
         with self._lock:
-            self._nodes.setdefault(address, _Health(is_confirmed=False))
+            self._nodes.setdefault(address, _Health(is_confirmed=False, is_trusted=False))
 
-    def pick(self, preferred: Address | None, tried: Collection[Address], now: float) -> Address:
-        """Returns the preferred node if it is healthy, or else the next healthy one, untried ones first."""
+    def pick(self, preferred: Address | None, tried: Collection[str], avoided: Collection[str], now: float) -> Choice:
+        """Chooses the preferred node if it is healthy, or else the next healthy one: untried first, avoided last."""
         with self._lock:
             healthy = [address for address, health in self._nodes.items() if not health.is_resting(now)]
             if preferred is not None and preferred in healthy:
-                return preferred
-            candidates = [address for address in healthy if address not in tried] or healthy
-            if not candidates:
+                node = preferred
+            elif healthy:
+                untried = [address for address in healthy if str(address) not in tried]
+                candidates = untried or [address for address in healthy if str(address) not in avoided] or healthy
+                self._turn += 1
+                node = candidates[self._turn % len(candidates)]
+            else:
                 # The one that failed longest ago, so that the client finds a cluster that has come back.
                 confirmed = [address for address, health in self._nodes.items() if health.is_confirmed]
-                return min(confirmed, key=lambda address: self._nodes[address].failed_at)
-            self._turn += 1
-            return candidates[self._turn % len(candidates)]
+                node = min(confirmed, key=lambda address: self._nodes[address].failed_at)
+            return Choice(node, self._nodes[node].is_trusted, self.incarnation)
+
+    def identified(self, address: Address, incarnation: str, now: float) -> bool:
+        """Records the cluster that a node has named as its own, and returns whether that is now the client's.
+
+        The first one named becomes the client's. Another one replaces it only when all seeds have left it.
+        """
+        with self._lock:
+            if (health := self._nodes.get(address)) is None:
+                return incarnation == self.incarnation
+            self.incarnation = self.incarnation or incarnation
+            health.is_trusted = incarnation == self.incarnation
+            if health.is_trusted:
+                return True
+            if address not in self._seeds:
+                del self._nodes[address]
+                return False
+            health.failed_at = now
+            if any(self._nodes[seed].is_trusted for seed in self._seeds):
+                return False
+            self._start_over(incarnation)
+            return True
 
     def answered(self, address: Address) -> None:
         with self._lock:
-            self._nodes[address] = _Health(is_confirmed=True)
+            if (health := self._nodes.get(address)) is not None:
+                self._nodes[address] = _Health(is_confirmed=True, is_trusted=health.is_trusted)
 
     def failed(self, address: Address, now: float) -> None:
         with self._lock:
-            self._nodes[address].failures += 1
-            self._nodes[address].failed_at = now
-            self._is_outdated = True
+            if (health := self._nodes.get(address)) is not None:
+                health.failures += 1
+                health.failed_at = now
+                # Another server may take over the address of a node that has stopped.
+                health.is_trusted &= address in self._seeds
+                self._is_outdated = True
 
-    def claim_discovery(self) -> bool:
-        """Returns True to one caller at the start, and again after each failure."""
+    def claim_discovery(self, now: float) -> bool:
+        """Returns True at the start and after each failure of a node, and then at intervals until `discovered`."""
         with self._lock:
-            was_outdated = self._is_outdated
+            if not self._is_outdated or now < self._discover_at:
+                return False
+            self._discover_at = now + self._discovery_delay_s
+            self._discovery_delay_s = min(self._discovery_delay_s * 2, limits.DISCOVERY_DELAY_MAX_S)
+            return True
+
+    def discovered(self) -> None:
+        with self._lock:
             self._is_outdated = False
-            return was_outdated
+            self._discover_at = -math.inf
+            self._discovery_delay_s = limits.RETRY_DELAY_S

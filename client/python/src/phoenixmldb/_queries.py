@@ -1,10 +1,12 @@
 """Query requests, and their complete or streamed results."""
 
+import dataclasses
 import json
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Self, TypeAlias, TypedDict
 
+from . import _charsets
 from ._http import Request, Response, json_object
 from ._options import checked_timeout
 from ._result import Result
@@ -16,6 +18,9 @@ from .models import Consistency, Summary, parse_item, parse_summary
 Variables: TypeAlias = Mapping[str, object]
 
 JSON = "application/json"
+
+# Fragments of CSV in NDJSON, which unlike plain CSV can end with an error.
+_FRAMED_CSV = "application/vnd.phoenixmldb.csv+ndjson"
 
 
 class UpdateOptions(TypedDict, total=False):
@@ -68,6 +73,19 @@ def query_request(
     )
 
 
+def csv_request(
+    query: str,
+    variables: Variables | None,
+    options: Mapping[str, Any],
+    delimiter: str | None,
+    escape_formulas: bool | None,
+) -> Request:
+    request = query_request("query", query, variables, options, accept=f"{_FRAMED_CSV}, text/csv")
+    escapes = None if escape_formulas is None else "true" if escape_formulas else "false"
+    parameters = {"method": "csv", "fieldDelimiter": delimiter, "escapeFormulas": escapes}
+    return dataclasses.replace(request, parameters=parameters)
+
+
 async def receive_result(response: Response) -> Result:
     members = await response.json()
     if "error" in members:
@@ -77,9 +95,18 @@ async def receive_result(response: Response) -> Result:
     return Result([parse_item(item) for item in members["items"]], parse_summary(members["summary"]))
 
 
-async def receive_text(response: Response) -> str:
+async def receive_csv(response: Response) -> str:
     """An incomplete body is a connection failure, so a partial result is never returned."""
-    return (await response.read()).decode()
+    if response.media_type != _FRAMED_CSV:
+        # Version 0.3.0 sends plain CSV.
+        return _charsets.decode(await response.read(), response.headers.get("content-type"))
+    lines = ResultLines(response)
+    fragments = []
+    while "summary" not in (line := await lines.take()):
+        fragments.append(line.get("text", ""))
+    # Reaching the end of the body lets the connection be reused.
+    await response.read()
+    return "".join(fragments)
 
 
 class ResultLines:

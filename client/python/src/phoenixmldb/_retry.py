@@ -5,6 +5,7 @@ A write that may have been applied ends in OutcomeUnknown. Every other error the
 
 import enum
 import random
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from . import _limits as limits
@@ -30,6 +31,18 @@ class ConnectionFailure(Exception):
         super().__init__(reason)
         self.may_have_arrived = may_have_arrived
         self.is_silence = is_silence
+
+
+class NodeSkipped(ConnectionFailure):
+    """A node failed the check that precedes a request, or refused the request as meant for another cluster."""
+
+    def __init__(self, reason: str, *, is_silence: bool = False) -> None:
+        super().__init__(reason, may_have_arrived=False, is_silence=is_silence)
+
+
+class ForeignNode(NodeSkipped):
+    def __init__(self) -> None:
+        super().__init__("the node belongs to another cluster; to use that cluster, create a new client")
 
 
 # A node that reports one of these may have applied the request, or may still do so.
@@ -66,7 +79,7 @@ _SETTLES = {
 _TRANSIENT = {"CLOCK_UNAVAILABLE", "FORMING", "OVERLOADED", "SHARD_UNAVAILABLE", "SHUTTING_DOWN"}
 
 # These describe the cluster, which says more than a later node that is merely unreachable.
-_OUTAGES = {"CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "NO_QUORUM", "READ_ONLY", "SHARD_UNAVAILABLE"}
+_OUTAGES = {"CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "FORMING", "NO_QUORUM", "READ_ONLY", "SHARD_UNAVAILABLE"}
 
 # The node of a transaction is gone, or has restarted.
 TRANSACTION_LOST = {"NOT_LEADER", "TXN_NOT_FOUND"}
@@ -135,6 +148,26 @@ class CallRetries:
         self._reasons: dict[str, str] = {}
         self._may_be_applied = False
         self._outage: PhoenixmlError | None = None
+        self._skipped: set[str] = set()
+        self._answers: dict[str, PhoenixmlError] = {}
+        """The nodes whose latest attempt ended with an error of their own."""
+        self._has_silent_peers = False
+
+    @property
+    def tried(self) -> Collection[str]:
+        return self._reasons.keys()
+
+    @property
+    def avoided(self) -> Collection[str]:
+        """The nodes that the client found silent after the cluster had reported silent ones."""
+        return self._skipped if self._has_silent_peers else ()
+
+    def suspects(self, node: str) -> bool:
+        """Whether the node must pass a health check first, because a write to a frozen node has an unknown outcome.
+
+        A node that its peer reports as silent may be on the majority side of a partition, so it is not simply skipped.
+        """
+        return self._has_silent_peers and node not in self._answers
 
     def delay_after(self, attempt: Attempt) -> float:
         """Returns the seconds to wait before the next attempt, or raises the error that ends the call."""
@@ -143,9 +176,13 @@ class CallRetries:
         if isinstance(cause, ConnectionFailure):
             self._reasons[attempt.node] = str(cause)
             self._may_be_applied |= cause.may_have_arrived
+            self._answers.pop(attempt.node, None)
         else:
             self._reasons[attempt.node] = f"{cause.code}: {cause.message}"
             self._may_be_applied |= cause.code in _LEAVES_OPEN
+            self._answers[attempt.node] = cause
+            self._skipped.discard(attempt.node)
+            self._has_silent_peers |= cause.code == "NO_QUORUM" and bool(cause.metadata.get("silent"))
             if cause.code in _OUTAGES:
                 self._outage = cause
 
@@ -159,9 +196,17 @@ class CallRetries:
         cause = attempt.cause
         if not attempt.can_resend or (self._effect is Effect.UNREPEATABLE and self._may_be_applied):
             return None
+        if isinstance(cause, NodeSkipped) and attempt.node not in self._skipped:
+            self._skipped.add(attempt.node)
+            return 0
         if isinstance(cause, ConnectionFailure):
             # Detecting the silence has already taken longer than any delay.
-            return 0 if cause.is_silence and self._allows_retries else self._backoff.counted()
+            if cause.is_silence and self._allows_retries:
+                return 0
+            # A node that is down must not end the wait for one that is starting or electing a leader.
+            if not cause.may_have_arrived and any(map(_is_transient, self._answers.values())):
+                return self._backoff.uncounted(limits.ELECTION_DELAY_MAX_S)
+            return self._backoff.counted()
         # Each node may redirect once, or two nodes that name each other would be called without a pause.
         if cause.code == "NOT_LEADER" and attempt.has_leader and is_new_node:
             return 0

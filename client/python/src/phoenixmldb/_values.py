@@ -13,18 +13,21 @@ from typing import Any
 from . import _xml
 
 
-def json_text(value: object) -> str:
+def json_text(value: object, decimal_format: str = "") -> str:
     """Like json.dumps, but also writes decimals with all their digits, and dates and times as strings."""
     try:
         return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
     except TypeError:
         pass
     if isinstance(value, Mapping):
-        return "{" + ",".join(f"{json_text(str(key))}:{json_text(member)}" for key, member in value.items()) + "}"
+        members = (f"{json_text(str(key))}:{json_text(member, decimal_format)}" for key, member in value.items())
+        return "{" + ",".join(members) + "}"
     if isinstance(value, list | tuple):
-        return "[" + ",".join(map(json_text, value)) + "]"
-    if isinstance(value, numbers.Integral) or (isinstance(value, Decimal) and value.is_finite()):
+        return "[" + ",".join(json_text(member, decimal_format) for member in value) + "]"
+    if isinstance(value, numbers.Integral):
         return str(value)
+    if isinstance(value, Decimal) and value.is_finite():
+        return format(value, decimal_format)
     if isinstance(value, date | time):
         return json_text(value.isoformat())
     raise TypeError(f"cannot write {type(value).__name__} as JSON")
@@ -68,7 +71,8 @@ def _typed(name: str, value: object) -> tuple[str, str]:
         case bytes() | bytearray():
             return "xs:base64Binary", base64.b64encode(value).decode()
         case Mapping() | list():
-            return "json", json_text(value)
+            # With an exponent, a decimal would become an xs:double.
+            return "json", json_text(value, decimal_format="f")
     if _xml.is_element(value):
         return "element()", _xml.serialize(value, as_document=False)
     if _xml.is_tree(value):
@@ -124,5 +128,5 @@ def decode(kind: str, text: str) -> Any:
     try:
         return _DECODERS.get(kind, str)(text)
     # Both XML parsers raise subclasses of SyntaxError, for example for a document node with two root elements.
-    except (ValueError, OverflowError, SyntaxError):
+    except (ValueError, OverflowError, RecursionError, SyntaxError):
         return text

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Literal, TypeAlias
 
-from . import _values, _xml
+from . import _charsets, _values, _xml
 from .errors import PhoenixmlError
 
 Consistency: TypeAlias = Literal["strong", "stale"]
@@ -39,7 +39,8 @@ class Document(DocumentInfo):
 
     @property
     def text(self) -> str:
-        return self.content.decode()
+        """The content, decoded by the charset of its media type, or else as UTF-8."""
+        return _charsets.decode(self.content, self.media_type)
 
     def xml(self) -> Any:
         """Parses the document and returns its root: an lxml element if lxml is installed, else an ElementTree one."""

@@ -1,0 +1,145 @@
+using System.Text.Json;
+
+namespace PhoenixmlDb.Cluster;
+
+// Finds the other nodes, and verifies that their addresses lead to the client's cluster.
+internal sealed partial class Transport
+{
+    private const string ClusterHeader = "Phoenixml-Cluster";
+
+    /// <summary>How long a call waits for discovery, which then continues in the background.</summary>
+    private static readonly TimeSpan DiscoveryWait = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Verifying an address must leave time to try another node.</summary>
+    private static readonly TimeSpan VerificationTimeout = TimeSpan.FromSeconds(5);
+
+    private static readonly Request HealthRequest = new(HttpMethod.Get, "/health") { IsAnonymous = true };
+    private static readonly Request TopologyRequest = new(HttpMethod.Get, "/v1/topology");
+
+    private volatile bool _hasSeenClusterHeader;
+
+    /// <summary>Returns null for a value that cannot be sent back in a header.</summary>
+    private static string? Incarnation(string? named) =>
+        string.IsNullOrEmpty(named) || named.AsSpan().ContainsAnyExceptInRange('!', '~') ? null : named;
+
+    private static async Task<string?> ReadHealthAsync(Response response, CancellationToken cancellationToken)
+    {
+        await response.Content.CopyToAsync(Stream.Null, cancellationToken).ConfigureAwait(false);
+        return Incarnation(response.Header(ClusterHeader));
+    }
+
+    private static async Task<Topology> ReadTopologyAsync(Response response, CancellationToken cancellationToken)
+    {
+        await response.Content.LoadIntoBufferAsync(Limits.TopologyBytesMax, cancellationToken).ConfigureAwait(false);
+        return await response.ReadJsonAsync(Topology.From, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Records the cluster that a response names, and returns it.</summary>
+    private string? NoteCluster(Response response)
+    {
+        string? named = Incarnation(response.Header(ClusterHeader));
+        if (named is not null && Pool.Identified(response.Node, named))
+        {
+            _hasSeenClusterHeader = true;
+        }
+
+        return named;
+    }
+
+    /// <summary>Returns the incarnation that a request to the node is meant for, or why the node gets none.</summary>
+    private async Task<(string? Incarnation, Failure? Failure)> CheckAsync(
+        Choice choice, bool isSuspect, TimeSpan healthTimeout, CancellationToken deadline)
+    {
+        if (choice.IsTrusted && !isSuspect)
+        {
+            return (choice.Incarnation, null);
+        }
+
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(deadline);
+        limit.CancelAfter(Options.ConnectTimeout + (isSuspect ? TimeSpan.Zero : VerificationTimeout));
+        (string? incarnation, Failure? failure) = await AttemptAsync(
+            choice.Node, HealthRequest, ReadHealthAsync, healthTimeout, limit.Token).ConfigureAwait(false);
+        if (failure is null && choice.IsTrusted)
+        {
+            return (choice.Incarnation, null);
+        }
+
+        if (failure is null && incarnation is null)
+        {
+            (incarnation, failure) =
+                await AskForIncarnationAsync(choice.Node, healthTimeout, limit.Token).ConfigureAwait(false);
+        }
+
+        return failure switch
+        {
+            null when Pool.Identified(choice.Node, incarnation) => (incarnation, null),
+            null => (null, Failure.Foreign(choice.Node)),
+            { Problem.Code: "FORMING" } => (null, failure),
+            { Problem: { } problem } =>
+                (null, Failure.Skipped(choice.Node, $"its cluster could not be verified: {problem.Detail}")),
+            _ => (null, failure with { IsSkipped = true, MayHaveBeenApplied = false }),
+        };
+    }
+
+    /// <summary>Identifies a node of version 0.3.0, which names its cluster only in the topology.</summary>
+    private async Task<(string? Incarnation, Failure? Failure)> AskForIncarnationAsync(
+        Node node, TimeSpan healthTimeout, CancellationToken limit)
+    {
+        Request anonymous = TopologyRequest with { IsAnonymous = true };
+        (Topology? topology, Failure? failure) =
+            await AttemptAsync(node, anonymous, ReadTopologyAsync, healthTimeout, limit).ConfigureAwait(false);
+        // Credentials go only to a server with a trusted certificate, unless the cluster offers no other way.
+        if (failure?.Problem?.Code == "UNAUTHENTICATED"
+            && _authorization is not null
+            && (node.IsEncrypted || !_hasSeenClusterHeader))
+        {
+            (topology, failure) = await AttemptAsync(node, TopologyRequest, ReadTopologyAsync, healthTimeout, limit)
+                .ConfigureAwait(false);
+        }
+
+        return topology is { Incarnation: null }
+            ? (null, Failure.Skipped(node, "the node does not name its cluster"))
+            : (topology?.Incarnation, failure);
+    }
+
+    private Task DiscoverIfDueAsync(Node node, CancellationToken deadline) =>
+        Pool.ClaimDiscovery() ? WaitAsync(DiscoverAsync(node), DiscoveryWait, deadline) : Task.CompletedTask;
+
+    private async Task DiscoverAsync(Node node)
+    {
+        using var limit = new CancellationTokenSource(Options.ConnectTimeout);
+        using var content = new AttemptContent(Body.Empty);
+        try
+        {
+            using HttpRequestMessage message =
+                Message(node, TopologyRequest.WithHeader(ClusterHeader, Pool.Incarnation), content);
+            Topology topology =
+                await ExchangeAsync(node, message, ReadTopologyAsync, limit.Token).ConfigureAwait(false);
+            if (topology is { Incarnation: not null, DataNodes.Count: > 0 }
+                && Pool.Identified(node, topology.Incarnation))
+            {
+                foreach (string address in topology.DataNodes)
+                {
+                    Pool.Learn(address, node);
+                }
+
+                Pool.Discovered();
+            }
+        }
+        catch (Exception error) when (IsLost(error) || error is PhoenixmlDbException or ObjectDisposedException)
+        {
+            // The known nodes remain usable, and a later call tries again.
+        }
+    }
+
+    private sealed record Topology(string? Incarnation, IReadOnlyList<string> DataNodes)
+    {
+        public static Topology From(JsonElement json) => new(
+            Transport.Incarnation(json.Text("incarnation")),
+            [
+                .. json.GetProperty("nodes").EnumerateArray()
+                    .Where(member => member.GetProperty("data").GetBoolean())
+                    .Select(member => member.Text("clientAddress")),
+            ]);
+    }
+}
