@@ -32,7 +32,7 @@ const PYTHON_LITERALS = {
   "xs:double": (text) => `float(${quote(text)})`,
   "xs:date": (text) => `datetime.date.fromisoformat(${quote(text)})`,
   "xs:dateTime": (text) => `datetime.datetime.fromisoformat(${quote(text)})`,
-  "json": (text) => `json.loads(${quote(text)})`,
+  "json": (text) => `json.loads(${quote(text)}, parse_float=decimal.Decimal)`,
   "element()": (text) => `xml.etree.ElementTree.XML(${quote(text)})`,
   "document-node()": (text) => `xml.etree.ElementTree.ElementTree(xml.etree.ElementTree.XML(${quote(text)}))`,
 };
