@@ -143,7 +143,10 @@ backup:
   claim: ""
   # A Secret whose key `api-key` belongs to a user with the reader and monitor roles. Required with auth.enabled.
   apiKeySecret: ""
-  # Each entry is a CronJob that replaces the file NAME.tar once its new backup is complete.
+  # Pauses the schedules. Set it while you restore.
+  suspend: false
+  # Each entry is a CronJob that replaces the file NAME.tar once its new backup is complete. It fails rather than replace
+  # the backup of another cluster, including an earlier installation of this release.
   schedules:
     - {name: daily, cron: "0 2 * * 1-6"}
     - {name: weekly, cron: "0 2 * * 0"}

@@ -443,6 +443,46 @@ async fn a_backup_that_fails_leaves_no_file() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_never_replaces_the_only_good_backup() {
+    let _turn = turn().await;
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (node, client) = single(folders[0].path()).await;
+    let (reinstalled, _) = single(folders[1].path()).await;
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("orders", "a.xml", "<a/>").await.unwrap();
+    let path = |name: &str| folders[0].path().join(name).display().to_string();
+    let nightly =
+        |at: &String, name: &str| cli(std::slice::from_ref(at), &["backup", "--to", &path(name), "--overwrite"]);
+    ok(&nightly(&node.client, "daily.tar")).clear();
+    let good = std::fs::read(path("daily.tar")).unwrap();
+    let is_kept = |at: &String, reason: &str| {
+        let (code, why) = refused(&nightly(at, "daily.tar"));
+        assert!(code == 8 && why.contains(reason), "{why}");
+        assert!(std::fs::read(path("daily.tar")).unwrap() == good);
+    };
+    is_kept(&reinstalled.client, "another cluster");
+
+    client.delete_container("orders", false).await.unwrap();
+    is_kept(&node.client, "no documents");
+
+    let mark = MarkRestoreRequest {
+        containers: vec!["orders".into()],
+        backup: "0".repeat(64),
+        backup_time: "2026-01-31T12:00:00Z".into(),
+        finished: false,
+    };
+    client.mark_restore(mark.clone()).await.unwrap();
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("orders", "b.xml", "<b/>").await.unwrap();
+    is_kept(&node.client, "the restore of orders is unfinished");
+    let partial = nightly(&node.client, "other.tar");
+    assert!(partial.status.success() && String::from_utf8_lossy(&partial.stderr).contains("may lack documents"));
+
+    client.mark_restore(MarkRestoreRequest { finished: true, ..mark }).await.unwrap();
+    ok(&nightly(&node.client, "daily.tar")).clear();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_nohup_outlives_its_terminal() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();

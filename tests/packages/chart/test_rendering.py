@@ -161,6 +161,12 @@ def test_services_and_the_policy_select_the_right_pods(offline):
     assert clients["from"][1:] == EVERYTHING["networkPolicy"]["clientsFrom"]
 
 
+def test_backup_schedules_can_be_suspended(offline):
+    for suspend in (False, True):
+        schedules = of_kind(offline.template({"backup": BACKUP | {"suspend": suspend}}), "CronJob")
+        assert [schedule["spec"]["suspend"] for schedule in schedules.values()] == [suspend] * 2
+
+
 def test_certificates_and_http_cover_every_client_name(rendered):
     (pod,) = node_pods(rendered["everything"])
     names = ["db-phoenixmldb" + suffix for suffix in ("", ".shop", ".shop.svc", ".shop.svc.k8s.example")]

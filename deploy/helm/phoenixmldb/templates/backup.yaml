@@ -13,6 +13,7 @@ spec:
   schedule: {{ quote .cron }}
   timeZone: {{ quote $backup.timeZone }}
   concurrencyPolicy: Forbid
+  suspend: {{ $backup.suspend | default false }}
   jobTemplate:
     spec:
       backoffLimit: 2

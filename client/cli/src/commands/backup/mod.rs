@@ -7,6 +7,7 @@
 //! | `download` | reads documents in bounded memory; also for `restore` |
 //! | `pipes` | standard output and standard input; also for `restore` |
 //! | `new_file` | a file that appears when it is whole, and not before |
+//! | `overwrite` | whether an existing backup may be replaced |
 //! | `secrets` | users, roles and keys; also for `restore` |
 //! | `inspect` | `backup ls` and `backup verify` |
 //! | `containers` | which containers there are; also for `restore` |
@@ -20,6 +21,7 @@ pub(crate) mod download;
 pub(crate) mod inspect;
 pub(crate) mod interruption;
 mod new_file;
+mod overwrite;
 mod pass;
 pub(crate) mod pipes;
 pub(crate) mod progress;
@@ -72,7 +74,7 @@ struct What {
     /// Back up from the surviving replicas after a permanent loss of quorum
     #[arg(long, conflicts_with_all = ["at", "since"])]
     stale: bool,
-    /// Replace an existing file once the new backup is complete
+    /// Replace an existing file once the new backup is complete, unless it is a backup of another cluster
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]

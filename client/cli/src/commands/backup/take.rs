@@ -13,6 +13,7 @@
 use super::containers::{described, known};
 use super::interruption::unless_interrupted;
 use super::new_file::NewFile;
+use super::overwrite::{Existing, unfinished_restores};
 use super::pass::{End, Pass, new_timestamp};
 use super::pipes::{Counted, check_one_input, is_dash, standard_output};
 use super::progress::Progress;
@@ -72,6 +73,32 @@ struct Inputs<'a> {
     base: Option<Archive<fs_err::File>>,
     secrets: Option<Secrets>,
     scratch_folder: PathBuf,
+    /// The backup that this one is to replace.
+    existing: Option<Existing<'a>>,
+}
+
+/// A finished archive.
+struct Written {
+    manifest: Manifest,
+    /// The cluster as it was when the last pass began.
+    cluster: ClusterSnapshot,
+}
+
+/// The backup at `to`, if the command would replace one.
+fn existing<'a>(to: &'a Path, what: &What) -> Result<Option<Existing<'a>>, CliError> {
+    if what.overwrite && !is_dash(to) { Existing::read(to) } else { Ok(None) }
+}
+
+/// Error: the new backup must not replace the file. The file and the cluster are examined again, because another backup
+/// or a restore may have started in the meantime.
+async fn check_replacement(client: &Client, to: &Path, what: &What, written: &Written) -> Result<(), CliError> {
+    let Some(existing) = existing(to, what)? else { return Ok(()) };
+    existing.check_cluster(&written.cluster)?;
+    // A complete backup is not discarded merely because the cluster has just become unreachable.
+    if let Ok(cluster) = known(client, what.stale).await {
+        existing.check_cluster(&cluster)?;
+    }
+    if what.containers.is_empty() { existing.check_contents(&written.manifest) } else { Ok(()) }
 }
 
 pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, CliError> {
@@ -85,10 +112,11 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     }
     let secrets = what.secrets.take(global, &client).await?;
     let destination = Destination::open(to, what.overwrite)?;
-    let inputs = Inputs { what: &what, base, secrets, scratch_folder: destination.scratch_folder() };
+    let existing = existing(to, &what)?;
+    let inputs = Inputs { what: &what, base, secrets, scratch_folder: destination.scratch_folder(), existing };
     let mut output = Counted { out: destination.file(), bytes: 0 };
     let written = unless_interrupted(Box::pin(write(&out, &client, &mut output, inputs))).await;
-    let manifest = written.map_err(|error| match error.exit {
+    let written = written.map_err(|error| match error.exit {
         Exit::Interrupted if is_dash(to) => {
             error.next("the output is incomplete; discard it and run the command again")
         }
@@ -100,9 +128,16 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     })?;
     let file_bytes = output.bytes;
     if let Destination::File(new) = destination {
+        check_replacement(&client, to, &what, &written).await?;
         new.publish(what.overwrite)?;
     }
-    if what.containers.is_empty() && !what.stale {
+    let Written { manifest, cluster } = written;
+    if let Some(containers) = unfinished_restores(&cluster) {
+        complain(&format!(
+            "warning: the restore of {containers} is unfinished, so this backup may lack documents; keep the earlier \
+             backups\n"
+        ));
+    } else if what.containers.is_empty() && !what.stale {
         let backup = LastBackup {
             at_ms: Timestamp(manifest.source.timestamp).ms(),
             documents: manifest.documents(),
@@ -136,8 +171,8 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_>) -> Result<Manifest, CliError> {
-    let Inputs { what, base, secrets, scratch_folder } = inputs;
+async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_>) -> Result<Written, CliError> {
+    let Inputs { what, base, secrets, scratch_folder, existing } = inputs;
     let client = &patient(client).await?;
     // Without it, a backup that takes long may go on at a later moment.
     let fixed = if what.stale { Some(last_common(client).await?) } else { what.at };
@@ -159,6 +194,9 @@ async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_
         if base_cluster.as_ref().is_some_and(|base| *base != cluster.incarnation) {
             let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
             return Err(CliError::new(Exit::Failed, why).next("omit --since"));
+        }
+        if let Some(existing) = &existing {
+            existing.check_cluster(&cluster)?;
         }
         let mut pass = Pass {
             client,
@@ -194,7 +232,7 @@ async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_
         }
         if !pass.is_mixed {
             let (_, manifest) = writer.finish(source(&cluster, at), since, containers).map_err(refused)?;
-            return Ok(manifest);
+            return Ok(Written { manifest, cluster });
         }
         at = new_timestamp(client).await?;
         out.note("old versions are retained for only 20 minutes; reading what has changed since the backup began");
