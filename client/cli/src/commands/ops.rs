@@ -71,6 +71,11 @@ impl Command for Ops {
             Self::Wait { id } => {
                 let end = follow(&out, &client, &id, global.timeout).await?;
                 let result = end.text(&id)?;
+                if let Some(node) = id.strip_prefix("rebuild-")
+                    && snapshot(&client).await?.nodes.iter().any(|known| known.name == node)
+                {
+                    super::rebuild_node::wait_until_back(&client, node, global.timeout).await?;
+                }
                 tell(&out, &id, if out.json() { &result } else { success(&id, &result) })
             }
             Self::Cancel { id } => cancel(&out, &client, &id).await,

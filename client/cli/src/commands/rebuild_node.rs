@@ -2,7 +2,7 @@
 
 use super::data_loss::{LostShard, accept};
 use super::remove_node::follow;
-use crate::cluster::snapshot;
+use crate::cluster::{POLL, snapshot};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -14,6 +14,7 @@ use phoenixmldb_status::format::plural;
 use phoenixmldb_types::intent::{AWAITS_JOIN, STARTED_EMPTY, join_command, token_steps};
 use phoenixmldb_types::{NodeName, SecurityLevel};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Rebuild a node whose disk is lost or corrupt
 #[derive(clap::Parser)]
@@ -24,7 +25,8 @@ Examples:
 
 Stop the node, empty its data directory, and start it with its usual command
 line, before or after this command. Its replicas are rebuilt from the other
-nodes. If the cluster uses mutual TLS, the node also needs a join token.")]
+nodes. If the cluster uses mutual TLS, the node also needs a join token. The
+command succeeds only once the node is running again.")]
 pub(crate) struct RebuildNode {
     /// Node name; the rebuilt node keeps it
     node: NodeName,
@@ -54,10 +56,9 @@ impl Command for RebuildNode {
             return Ok(Exit::Ok);
         }
         let step = operator_step.map(|step| format!("; {step}")).unwrap_or_default();
-        out.line(&match (self.no_wait, is_back) {
-            (true, _) => format!("rebuilding {} of {node}{step}", plural(copies as usize, "replica")),
-            (false, true) => format!("{node} is rebuilt"),
-            (false, false) => format!("the replicas of {node} were rebuilt on other nodes; it can rejoin{step}"),
+        out.line(&match self.no_wait {
+            true => format!("rebuilding {} of {node}{step}", plural(copies as usize, "replica")),
+            false => format!("{node} is rebuilt"),
         })?;
         Ok(Exit::Ok)
     }
@@ -95,7 +96,7 @@ pub(super) async fn replace_disk(client: &Client, node: &str) -> Result<RebuildN
     Ok(client.rebuild_node(node).await?)
 }
 
-/// Waits until the lost disk `former` has no replicas left. Error: there was no progress for as long as `limit`.
+/// Waits until the lost disk `former` has no replicas left, and the node is back. Error: there was no progress for as long as `limit`.
 pub(super) async fn wait_for_rebuild(
     out: &Out,
     client: &Client,
@@ -108,7 +109,7 @@ pub(super) async fn wait_for_rebuild(
     }
     let wait = format!("phoenixmldb-cluster ops wait rebuild-{node}");
     let Err(error) = follow(out, client, &[former], limit, &format!("the rebuild continues: {wait}")).await else {
-        return Ok(());
+        return wait_until_back(client, node, limit).await;
     };
     // The advice has to fit the state at the end of the wait, because the node may have started since.
     let step = match error.exit {
@@ -121,8 +122,36 @@ pub(super) async fn wait_for_rebuild(
     })
 }
 
+/// Waits until the node is running again. With a spare node in the cluster, its replicas are rebuilt without it.
+pub(super) async fn wait_until_back(client: &Client, node: &str, limit: Duration) -> Result<(), CliError> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let Some(error) = absence(&snapshot(client).await?, node) else { return Ok(()) };
+        if Instant::now() + POLL >= deadline {
+            return Err(error);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// The error for a node whose replicas have been rebuilt. `None`: the node is running.
+fn absence(cluster: &ClusterSnapshot, node: &str) -> Option<CliError> {
+    let state = cluster.nodes.iter().find(|known| known.name == node).map(|known| known.state.as_str());
+    if state.is_some_and(|state| !matches!(state, "joining" | "suspect" | "down" | "unknown")) {
+        return None;
+    }
+    let step =
+        operator_step(cluster, node).unwrap_or_else(|| "check its log, and start it if it has stopped".to_owned());
+    let why = format!("the replicas of {node} were rebuilt, but the node is not running in the cluster");
+    let next = format!(
+        "{step}; then: phoenixmldb-cluster ops wait rebuild-{node}; or do without it: phoenixmldb-cluster remove-node \
+         {node}"
+    );
+    Some(CliError::new(Exit::Timeout, why).next(next))
+}
+
 /// Whether a process with a new disk has registered under this name.
-pub(super) fn is_back(cluster: &ClusterSnapshot, node: &str) -> bool {
+fn is_back(cluster: &ClusterSnapshot, node: &str) -> bool {
     cluster.nodes.iter().any(|known| known.name == node && !known.raft_id.is_empty())
 }
 
@@ -161,6 +190,18 @@ mod tests {
             ..ClusterSnapshot::default()
         };
         operator_step(&cluster, "node3")
+    }
+
+    #[test]
+    fn a_rebuild_has_failed_while_the_node_is_not_running() {
+        for (state, raft_id, has_failed) in
+            [("joining", "", true), ("joining", "33", true), ("down", "33", true), ("lagging", "33", false)]
+        {
+            let node =
+                NodeView { name: "node3".into(), state: state.into(), raft_id: raft_id.into(), ..NodeView::default() };
+            let cluster = ClusterSnapshot { nodes: vec![node], ..ClusterSnapshot::default() };
+            assert_eq!(absence(&cluster, "node3").map(|error| error.exit), has_failed.then_some(Exit::Timeout));
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod stage;
 
 use super::backup::inspect::open_whole;
 use super::data_loss::{LostShard, accept};
-use super::rebuild_node::{is_back, replace_disk, wait_for_rebuild};
+use super::rebuild_node::{replace_disk, wait_for_rebuild};
 use super::restore::store::Done;
 use crate::cluster::snapshot;
 use crate::command::Command;
@@ -105,18 +105,16 @@ impl Command for RestoreNode {
         let accounted = [&seeded.shards[..], &emptied].concat();
         let from_nodes = seeded.bytes_from_peers + bytes_on(&cluster, node, &accounted);
         let from_backup = seeded.bytes_from_backup + refilled.bytes;
-        let started = is_back(&snapshot(&client).await?, node);
         if out.json() {
             let value = serde_json::json!({
                 "node": node, "copies": copies, "bytesFromNodes": from_nodes, "bytesFromBackup": from_backup,
-                "started": started, "seededShards": seeded.shards, "refilledShards": emptied,
+                "started": true, "seededShards": seeded.shards, "refilledShards": emptied,
                 "refilledDocuments": refilled.documents, "backupTime": source.time,
             });
             out.value("NodeRestore", &value)?;
         } else {
-            let place = if started { "is restored" } else { "can rejoin; its replicas are on other nodes" };
             out.line(&format!(
-                "{node} {place}: {} ({} from {}, {} from the other nodes)",
+                "{node} is restored: {} ({} from {}, {} from the other nodes)",
                 plural(copies as usize, "replica"),
                 ByteSize(from_backup),
                 self.from.display(),
