@@ -75,6 +75,16 @@ groups:
           summary: 'shards with inconsistent replicas: {{ $value }}'
           description: 'The last consistency check found replicas with different content. Leave all disks unchanged, and run `phoenixmldb-cluster check --shards` to find the replica that differs.'
 
+      # Any finding is serious, and lasts until the node is rebuilt. One minute only covers a failed scrape.
+      - alert: PhoenixmlDbNodeCorrupt
+        expr: max by (cluster, node) (phoenixmldb_node_corrupt) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.node }} has found corrupt data on its disk'
+          description: 'The node can stop at any time, even if the damaged blocks were repaired. Run `phoenixmldb-cluster status` for details. Stop {{ $labels.node }}, check its disk, start it with an empty data directory, and run `phoenixmldb-cluster rebuild-node` for it.'
+
       # 30 seconds is ample: a node polls the control leader twice a second and finds a new leader within a few seconds.
       - alert: PhoenixmlDbNodeCutOff
         expr: >-

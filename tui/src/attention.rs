@@ -108,6 +108,8 @@ pub fn of(cluster: &ClusterSnapshot, lost: Option<(u64, &str)>) -> Vec<Item> {
                     "restart its server".to_owned()
                 } else if let Some(next) = phoenixmldb_status::advice::after_identity_loss(node) {
                     format!("identity lost: {next}")
+                } else if phoenixmldb_status::advice::is_corrupt(cluster, node) {
+                    node.cause.clone()
                 } else {
                     format!("{}: fix the cause, then restart its server", node.cause)
                 };

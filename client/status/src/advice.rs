@@ -53,6 +53,15 @@ pub fn after_identity_loss(node: &NodeView) -> Option<String> {
         .then(|| format!("reattach its disk, or if that is lost: phoenixmldb-cluster rebuild-node {}", node.name))
 }
 
+/// The kind of problem of a node that has found corrupt data.
+pub(crate) const CORRUPTION: &str = "corruption";
+
+/// Whether a node has found corrupt data. Restarting it does not help, and the problem says what does.
+#[must_use]
+pub fn is_corrupt(cluster: &ClusterSnapshot, node: &NodeView) -> bool {
+    cluster.problems.iter().any(|problem| problem.kind == CORRUPTION && problem.subject == node.name)
+}
+
 /// Why an even number of voters is a poor choice. `None`: the number is odd, or unknown.
 pub(crate) fn even_voters(voters: usize) -> Option<String> {
     match voters {

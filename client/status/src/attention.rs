@@ -1,6 +1,6 @@
 //! What needs an operator, with what to do next: the lines of `status` that begin with `Attention:`.
 
-use super::advice::{Advice, even_control_group, out_of_service};
+use super::advice::{Advice, even_control_group, is_corrupt, out_of_service};
 use super::health::is_cut_off;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 
@@ -55,6 +55,9 @@ pub(crate) fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
     }
     for node in explained {
         let next = crate::advice::after_identity_loss(node);
+        if next.is_none() && is_corrupt(cluster, node) {
+            continue;
+        }
         let next = next.as_deref().unwrap_or("fix the cause, then restart the node");
         add(DOWN, format!("{} down: {}", node.name, node.cause), next);
     }

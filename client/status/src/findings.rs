@@ -2,7 +2,7 @@
 //!
 //! What the control leader or `status` have decided already is taken from there.
 
-use super::advice::{Advice, even_voters, out_of_service};
+use super::advice::{Advice, CORRUPTION, even_voters, out_of_service};
 use super::attention::{CONTENT, CONTROL, DOWN, FORMING, VOTES, attention};
 use super::health::announced;
 use super::node_page::NodePage;
@@ -66,6 +66,11 @@ const CHECKS: &[Check] = &[
         reported(known, "timestamps")
     }),
     check("content", "the same read can return different results", |known| reported(known, CONTENT)),
+    check(
+        CORRUPTION,
+        "the node can stop at any time, and its replicas may be unreadable when they are needed",
+        |known| reported(known, CORRUPTION),
+    ),
     check("nodes", "its shards tolerate fewer failures until it recovers", nodes),
     check("copies", "a missing or lagging replica does not count towards a quorum", copies),
     check("members", "the shard cannot accept writes without a quorum of both its old and its new replicas", |known| {
@@ -94,7 +99,8 @@ const CHECKS: &[Check] = &[
 ];
 
 /// Kinds of problems that have a row of their own.
-const KINDS: &[&str] = &["timestamps", "copies", "members", "disk", "clock", FORMING, CONTENT, CONTROL, DOWN, VOTES];
+const KINDS: &[&str] =
+    &["timestamps", "copies", "members", "disk", "clock", CORRUPTION, FORMING, CONTENT, CONTROL, DOWN, VOTES];
 
 /// All findings, the most urgent first. None: all is well.
 #[must_use]

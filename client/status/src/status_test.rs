@@ -121,6 +121,15 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
         "Shards: 16 (11 under-replicated: 2 of 3 copies)",
     ),
     (
+        |c| {
+            let (text, next) = ("corrupt data on its disk".into(), "rebuild it".into());
+            c.problems.push(Problem { kind: "corruption".into(), text, next, ..problem("warn") });
+            (c.nodes[2].state, c.nodes[2].cause) = ("down".into(), "corrupt data".into());
+        },
+        Health::Degraded,
+        "Attention: node3: corrupt data on its disk. Next: rebuild it",
+    ),
+    (
         |c| c.problems.push(problem("notice")),
         Health::Healthy,
         "Attention: node3: clock 8h ahead of the others. Next: have a time server set it",

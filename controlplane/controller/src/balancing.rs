@@ -13,7 +13,7 @@ use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
     BALANCING_MOVES_DEFAULT, FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN,
-    MOVE_SILENT_MS_MAX,
+    MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX,
 };
 use crate::problems::{problem, size, subject};
 use phoenixmldb_placement::{
@@ -274,6 +274,23 @@ impl Balancer<'_> {
         by_number.or_else(|| self.relief(shards).as_ref().map(why_relief))
     }
 
+    /// Whether balancing is about to move a replica to a node. Elections and moves in progress only delay that.
+    pub(crate) fn will_move_to(&self, node: &NodeName) -> bool {
+        let state = self.state;
+        let is_out = |name: &NodeName| state.nodes[name].draining || state.is_in_maintenance(name);
+        let mut replicas = state.shards.groups().flat_map(|(_, replicas)| replicas);
+        if state.nodes.keys().any(is_out) || replicas.any(|copy| self.health(&copy.node) == Health::Down) {
+            return false;
+        }
+        let shards = self.shards();
+        let is_active = match state.balancing {
+            Balancing::Paused => false,
+            Balancing::Automatic => self.cause(&shards).is_some(),
+            Balancing::Running { .. } => true,
+        };
+        is_active && self.moves(&shards, false, OPERATION_STEPS_MAX).iter().any(|one| one.to.node == *node)
+    }
+
     /// The next command that evens out the nodes.
     pub(crate) fn command(&self) -> Option<Command> {
         if self.obstacle().is_some() {
@@ -306,7 +323,12 @@ impl Balancer<'_> {
         };
         let leaders: Vec<Arrangement> = self.leaders(&shards).into_iter().map(arranged).collect();
         if !leaders.is_empty() {
-            return Some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
+            let can_lead = |one: &Arrangement| {
+                let group = GroupId::shard(one.shard);
+                one.replicas.first().is_none_or(|first| !self.heartbeats.has_backlog(group, &first.node, self.now))
+            };
+            let is_ready = leaders.iter().all(can_lead);
+            return is_ready.then_some(Command::Arrange { shards: leaders, clock: Vec::new(), now_ms });
         }
         if let Some((from, to)) = spread_clock(&self.nodes(), &shards.refs(), &self.state.shards.clock)
             && !is_full(self.heartbeats, &to.node)
@@ -355,6 +377,7 @@ impl Balancer<'_> {
                 return None;
             }
             let limit_ms = MOVE_MS_MIN.saturating_add(report.bytes / MOVE_BYTES_PER_MS_MIN);
+            let is_advancing = self.heartbeats.backlog(*group, &to.node).is_some_and(|one| one.is_advancing(self.now));
             let leaves = self.state.nodes.get(&to.node).is_none_or(|record| record.draining);
             let reason = if leaves {
                 format!("{} is being removed", to.node)
@@ -362,7 +385,7 @@ impl Balancer<'_> {
                 format!("{} is down", to.node)
             } else if is_full(self.heartbeats, &to.node) {
                 format!("{} {LACKS_SPACE}", to.node)
-            } else if self.now_ms.saturating_sub(*since_ms) > limit_ms {
+            } else if self.now_ms.saturating_sub(*since_ms) > limit_ms && !is_advancing {
                 "the new replica is not catching up".to_owned()
             } else {
                 return None;

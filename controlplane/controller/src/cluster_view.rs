@@ -1,7 +1,8 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
+use crate::backlogs::applied_position;
 use crate::event_text;
-use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
+use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
 use crate::problems::{Observations, cause, full, problems};
 use crate::trends::Trends;
@@ -142,7 +143,7 @@ fn move_views(state: &ClusterState, heartbeats: &Heartbeats, now: Duration) -> V
             from: one.from.node.to_string(),
             to: to.node.to_string(),
             step: if led.is_some_and(|report| has_vote(report, to.raft_id)) { "voter" } else { "learner" }.to_owned(),
-            percent: led.map_or(0.0, |report| caught_up_percent(report, to.raft_id)),
+            percent: led.map_or(0.0, |report| heartbeats.caught_up_percent(report, to)),
             reason: if is_lost { format!("{} is lost", one.from.node) } else { String::new() },
         })
     };
@@ -224,12 +225,14 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
             let far_behind = own_position.filter(|applied| leader_last.saturating_sub(*applied) > LAGGING_ENTRIES);
             let lag_unknown = led.is_none() || (matched == 0 && leader_last > 0 && !is_empty && far_behind.is_none());
             let matched = far_behind.filter(|_| matched == 0).unwrap_or(matched);
-            let lag_entries = if lag_unknown { 0 } else { leader_last.saturating_sub(matched) };
-            let lag_ms = if lag_entries == 0 { 0 } else { trends.lag_ms(group, matched, reported) };
+            let applied = led.map_or(matched, |(_, report)| applied_position(report, matched, own));
+            let lag_entries = if lag_unknown { 0 } else { leader_last.saturating_sub(applied) };
+            let lag_ms = if lag_entries == 0 { 0 } else { trends.lag_ms(group, applied, reported) };
+            let has_backlog = has_vote && heartbeats.has_backlog(group, &replica.node, now);
             let state = match (health, own) {
                 (Health::Down, _) => "down",
                 (_, None) => "unknown",
-                (_, Some(_)) if lag_entries > LAGGING_ENTRIES || behind_ms > 0 => "lagging",
+                (_, Some(_)) if lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_backlog => "lagging",
                 (_, Some(_)) => "healthy",
             };
             voting += usize::from(has_vote);
@@ -336,7 +339,9 @@ fn node_views(
             health => health,
         };
         let (behind_ms, copies_behind) = known.behind_ms(&node.name);
-        let lagging = health == Health::Healthy && (lag_entries > LAGGING_ENTRIES || behind_ms > 0);
+        let has_lagging_replica = copies().any(|replica| replica.state == "lagging");
+        let lagging =
+            health == Health::Healthy && (lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_lagging_replica);
         let silent_ms = heartbeats.silent_ms(&node.name, viewpoint.now);
         let voter = control.agreed_voters.contains(&node.raft_id.0);
         let leads = control.leader.as_ref().is_some_and(|peer| peer.raft_id == node.raft_id.0);
@@ -354,6 +359,7 @@ fn node_views(
                 let copies = if copies_behind == 1 { "replica" } else { "replicas" };
                 format!("{copies_behind} {copies} behind for {} s", behind_ms / 1000)
             }
+            Health::Healthy if lagging && lag_entries == 0 => "applying its log".to_owned(),
             Health::Healthy if lagging && lag_ms > 0 => format!("{lag_entries} entries behind, {lag_ms} ms"),
             Health::Healthy if lagging => format!("{lag_entries} entries behind"),
             Health::Healthy => String::new(),
@@ -415,7 +421,7 @@ fn node_views(
             clock_offset_ms: trends.clock_offset_ms(&node.name),
             behind_ms,
             cause: if health == Health::Down {
-                let cause = cause(record, heartbeat.map(|heartbeat| &heartbeat.load));
+                let cause = cause(record, heartbeat);
                 if cause.is_empty() && is_maintained { "in maintenance".to_owned() } else { cause }
             } else {
                 String::new()
@@ -438,6 +444,7 @@ fn node_views(
 mod tests {
     use super::*;
     use crate::fixture::{Beat, WALL_MS, cluster, control};
+    use crate::problems::CORRUPT_DATA;
     use phoenixmldb_proto::admin::BalanceView;
     use phoenixmldb_state::Command;
 
@@ -561,6 +568,51 @@ mod tests {
         };
         let cluster = seen(&cluster(), 2, beat);
         assert_eq!((cluster.nodes[2].state.as_str(), cluster.nodes[2].lag_entries), ("lagging", 4_990));
+    }
+
+    #[test]
+    fn a_node_is_not_healthy_until_it_has_applied_what_it_received() {
+        // The slow node has the whole log from the start, and applies 20 entries a second. Node1 is the leader.
+        for slow in [1, 3] {
+            let beat = |node, second: u64| Beat {
+                last: 600,
+                matched: [600, 600],
+                unapplied: if node == slow { 600_u64.saturating_sub(second * 20) } else { 0 },
+                ..Beat::default()
+            };
+            let after = |seconds| {
+                let cluster = seen(&cluster(), seconds, beat);
+                assert_eq!(cluster.shards[0].state, "ok", "a received entry counts towards the quorum");
+                let node = &cluster.nodes[slow as usize - 1];
+                (node.state.clone(), node.lag_entries, cluster.problems.len())
+            };
+            assert_eq!(after(1), ("lagging".to_owned(), 580, 0));
+            assert_eq!(after(20), ("lagging".to_owned(), 200, 1));
+            assert_eq!(after(30), ("healthy".to_owned(), 0, 0));
+        }
+    }
+
+    #[test]
+    fn corruption_is_reported_while_the_node_runs_and_after_it_has_stopped() {
+        let beat =
+            |node, second| Beat { is_corrupt: node == 3, is_silent: node == 3 && second > 10, ..Beat::default() };
+        let mut recorded = cluster();
+        let down = Command::NodeStateChanged {
+            node: crate::fixture::name(3),
+            state: NodeState::Down,
+            reason: format!("no heartbeat for 4 s; {CORRUPT_DATA}"),
+            now_ms: WALL_MS,
+        };
+        phoenixmldb_state::apply(&mut recorded, &down);
+        let by_new_leader = seen(&recorded, 20, |node, _| Beat { is_silent: node == 3, ..Beat::default() });
+        for (cluster, cause) in
+            [(seen(&cluster(), 5, beat), ""), (seen(&cluster(), 20, beat), CORRUPT_DATA), (by_new_leader, CORRUPT_DATA)]
+        {
+            let [problem] = &cluster.problems[..] else { panic!("{:?}", cluster.problems) };
+            assert_eq!((problem.kind.as_str(), problem.level.as_str()), ("corruption", "warn"));
+            assert!(problem.next.ends_with("phoenixmldb-cluster rebuild-node node3"), "{problem:?}");
+            assert_eq!(cluster.nodes[2].cause, cause);
+        }
     }
 
     #[test]

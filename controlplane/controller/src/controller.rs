@@ -320,6 +320,14 @@ impl Controller {
         question(&Balancer { state, heartbeats: &heartbeats, failed: &failed, now, now_ms })
     }
 
+    /// Why a node has not received all of its replicas yet. `None`: it has.
+    #[must_use]
+    pub fn incoming_replicas(&self, node: &NodeName) -> Option<String> {
+        let state = self.state.borrow().clone();
+        let control = self.group.status();
+        self.ask_balancer(&state, |balancer| crate::incoming::incoming(balancer, &control, node))
+    }
+
     /// How even the nodes are, with the next steps, `most` at the most.
     pub(crate) fn balance(&self, state: &ClusterState, most: usize) -> BalanceView {
         let mut view = self.ask_balancer(state, |balancer| balancer.view(most));

@@ -165,6 +165,28 @@ impl Planner<'_> {
         self.obstacles(group).iter().any(|(_, obstacle)| obstacle.is_none())
     }
 
+    /// Whether a node is about to get replicas that shards lack, or that leave other nodes.
+    pub(crate) fn will_place_on(&self, placed: &[PlacedGroup<'_>], node: &NodeName, now_ms: u64) -> bool {
+        let can_take = |one: &&PlacedGroup<'_>| self.obstacles(one.group).contains(&(node, None));
+        let is_down = |copy: &Replica| self.heartbeats.health(&copy.node, self.now) == Health::Down;
+        // A group whose nodes are all running lacks a leader only briefly.
+        let is_stuck = |one: &PlacedGroup<'_>| one.report.is_none() && one.replicas.iter().any(is_down);
+        let wanted = self.state.settings.replication_factor as usize;
+        let mut short = placed.iter().filter(|one| one.group.as_shard().is_some() && one.replicas.len() < wanted);
+        if short.any(|one| can_take(&one))
+            && !placed.iter().any(is_stuck)
+            && self.growth(placed, &self.targets(), COPIES_ARRIVING_MAX, now_ms).is_some()
+        {
+            return true;
+        }
+        // Any node may take over replicas from one that leaves. Only those below the mean wait for them, or all nodes could
+        // be unready at once after a restart.
+        let all: usize = placed.iter().map(|one| one.replicas.len()).sum();
+        let is_below_mean = (self.state.copies_on(node) + 1) * self.state.data_nodes().count() <= all;
+        let is_leaving = |one: &&PlacedGroup<'_>| !is_stuck(one) && one.replicas.iter().any(|copy| self.is_to_go(copy));
+        is_below_mean && placed.iter().filter(is_leaving).any(|one| can_take(&one))
+    }
+
     /// Why no node can take one more copy of a group, in words.
     pub(crate) fn why_no_target(&self, group: GroupId) -> String {
         let mut rebuilt = self.state.shards.copies(group).iter().filter_map(|copy| self.state.lost_disk_of(&copy.node));
@@ -239,7 +261,13 @@ impl Planner<'_> {
         // While a change is under way, the old voters are needed too.
         let is_as_wanted = waiting == 0 && !report.joint && report.voters.len() <= voters.len();
         // The old copy leaves the map only after heartbeats show the new voters: `status` would miss a copy in between.
-        let old_copy = moves.filter(|_| is_as_wanted).map(|known| known.from.clone());
+        // The move lasts until the new replica has applied its log, so that no further move or leadership goes to it.
+        let is_applying = |to: &Replica| {
+            self.heartbeats.health(&to.node, self.now) == Health::Healthy
+                && self.heartbeats.has_backlog(group, &to.node, self.now)
+        };
+        let is_complete = |known: &&Move| is_as_wanted && !known.to.as_ref().is_some_and(is_applying);
+        let old_copy = moves.filter(is_complete).map(|known| known.from.clone());
         (moves.is_some() || !is_as_wanted).then(|| Change { group, leader: leader.clone(), voters, old_copy })
     }
 

@@ -71,6 +71,8 @@ pub(crate) struct Beat {
     pub(crate) matched: [u64; 2],
     /// Each group has an unfinished change of members.
     pub(crate) is_joint: bool,
+    /// The node has found corrupt data.
+    pub(crate) is_corrupt: bool,
     pub(crate) ahead_ms: i64,
     /// The resolved timestamp of each group, in milliseconds since 1970.
     pub(crate) resolved_ms: u64,
@@ -88,6 +90,7 @@ impl Default for Beat {
             unapplied: 0,
             matched,
             is_joint: false,
+            is_corrupt: false,
             ahead_ms: 0,
             resolved_ms: 0,
             disk_free_bytes: 50 << 30,
@@ -114,6 +117,7 @@ impl Beat {
             term: 1,
             role: if node == self.leader { "leader" } else { "follower" }.to_owned(),
             last_index: self.last,
+            committed: self.last,
             applied: self.last - self.unapplied,
             matched: [(1, self.last), (2, self.matched[0]), (3, self.matched[1])].into(),
             joint: node == self.leader && self.is_joint,
@@ -121,6 +125,8 @@ impl Beat {
             ..GroupReport::default()
         };
         let groups = [GroupId::CLOCK, SHARD, GroupId(17)].map(|group| (group.0, report(group)));
-        heartbeats.record(name(node), Heartbeat { at: now, load, groups: groups.into(), ..Heartbeat::default() });
+        let corruption = if self.is_corrupt { "checksum mismatch" } else { "" }.to_owned();
+        heartbeats
+            .record(name(node), Heartbeat { at: now, load, corruption, groups: groups.into(), ..Heartbeat::default() });
     }
 }

@@ -1,13 +1,15 @@
 //! The last heartbeat of each node, and what it says of the node's state. In the memory of the control leader only: a
 //! new leader starts with none.
 
-use crate::limits::{DOWN_AFTER_MS, NOTE_BYTES_MAX, NOTES_MAX, SUSPECT_AFTER_MS};
+use crate::backlogs::{Backlog, Sample, applied_position};
+use crate::limits::{DOWN_AFTER_MS, ESTABLISHED_AFTER_MS, NOTE_BYTES_MAX, NOTES_MAX, SUSPECT_AFTER_MS};
 use crate::request_rates::RequestRates;
 use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
 use phoenixmldb_proto::internal::{ElectionReport, GroupReport};
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
+use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Epoch, GroupId, NodeName, RaftId, Settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +45,8 @@ pub struct Heartbeat {
     pub anonymous_clients: Vec<String>,
     /// The latest calls that the node has refused because of their caller.
     pub refusals: Vec<RefusedCall>,
+    /// The first corruption that the node found on its disk. Empty: none.
+    pub corruption: String,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
@@ -58,6 +62,7 @@ impl Heartbeat {
     pub fn bounded(mut self, state: &ClusterState) -> Self {
         self.notes.truncate(NOTES_MAX);
         self.notes.iter_mut().for_each(|note| shorten(note, NOTE_BYTES_MAX));
+        shorten(&mut self.corruption, NOTE_BYTES_MAX);
         for clients in [&mut self.plain_clients, &mut self.anonymous_clients] {
             clients.truncate(NOTES_MAX);
             clients.iter_mut().for_each(|client| shorten(client, NOTE_BYTES_MAX));
@@ -88,12 +93,6 @@ impl Heartbeat {
 /// there, all have one.
 pub(crate) fn has_vote(leader: &GroupReport, copy: RaftId) -> bool {
     leader.voters.is_empty() || leader.voters.contains(&copy.0)
-}
-
-/// How much of the log a copy has, in percent, according to the leader of its group.
-pub(crate) fn caught_up_percent(leader: &GroupReport, copy: RaftId) -> f64 {
-    let (matched, last) = (leader.matched.get(&copy.0).copied().unwrap_or(0), leader.last_index.max(1));
-    (matched.min(last) * 100 / last) as f64
 }
 
 /// How an election went, for a heartbeat.
@@ -135,6 +134,8 @@ impl Health {
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeats {
     nodes: BTreeMap<NodeName, Heartbeat>,
+    /// For each node, how its replicas keep up with applying their logs.
+    backlogs: BTreeMap<NodeName, BTreeMap<u32, Backlog>>,
     /// When this leader began to collect them, on the monotonic clock.
     since: Duration,
     /// When each new member began to register, until its first heartbeat.
@@ -172,8 +173,54 @@ impl Heartbeats {
         for report in heartbeat.groups.values().filter(|report| report.role == "leader") {
             self.requests.record(GroupId(report.group), report.requests_per_s, heartbeat.at);
         }
+        self.record_backlogs(&node, &heartbeat);
         self.newcomers.remove(&node);
         self.nodes.insert(node, heartbeat);
+    }
+
+    fn record_backlogs(&mut self, node: &NodeName, heartbeat: &Heartbeat) {
+        let last = self.nodes.get(node);
+        let is_established = last.is_none() && heartbeat.uptime_s >= ESTABLISHED_AFTER_MS / 1_000;
+        // A node that was restarted or away starts over.
+        let is_continued = last.is_some_and(|last| last.boot_id == heartbeat.boot_id)
+            && self.health(node, heartbeat.at) != Health::Down;
+        let earlier = self.backlogs.remove(node).filter(|_| is_continued).unwrap_or_default();
+        let backlog = |(group, report): (&u32, &GroupReport)| {
+            let leader = self.leader(GroupId(*group), heartbeat.at).filter(|(name, _)| *name != node);
+            let sample = Sample {
+                at: heartbeat.at,
+                applied: report.applied,
+                committed: leader.map_or(0, |(_, leader)| leader.committed).max(report.committed),
+                has_leader: leader.is_some() || report.role == "leader",
+            };
+            let next = earlier.get(group).map(|backlog| backlog.next(sample));
+            (*group, next.unwrap_or_else(|| Backlog::first(sample, is_established)))
+        };
+        let backlogs = heartbeat.groups.iter().map(backlog).collect();
+        self.backlogs.insert(node.clone(), backlogs);
+    }
+
+    /// How the replica of a group on a node keeps up with applying its log.
+    pub(crate) fn backlog(&self, group: GroupId, node: &NodeName) -> Option<&Backlog> {
+        self.backlogs.get(node)?.get(&group.0)
+    }
+
+    /// Whether a replica is not applying the committed entries in time.
+    pub(crate) fn has_backlog(&self, group: GroupId, node: &NodeName, now: Duration) -> bool {
+        self.backlog(group, node).is_some_and(|backlog| backlog.behind(now).is_some())
+    }
+
+    /// How far a follower or learner has applied the log, as of the report of its leader.
+    pub(crate) fn applied_by(&self, leader: &GroupReport, replica: &Replica) -> u64 {
+        let received = leader.matched.get(&replica.raft_id.0).copied().unwrap_or(0);
+        let own = self.get(&replica.node).and_then(|heartbeat| heartbeat.groups.get(&leader.group));
+        applied_position(leader, received, own)
+    }
+
+    /// How much of the log a new replica has applied, in percent.
+    pub(crate) fn caught_up_percent(&self, leader: &GroupReport, replica: &Replica) -> f64 {
+        let last = leader.last_index.max(1);
+        (self.applied_by(leader, replica).min(last).saturating_mul(100) / last) as f64
     }
 
     /// A new member registers under this name. Its silence counts from now, and the last heartbeat of an earlier member
@@ -186,8 +233,9 @@ impl Heartbeats {
 
     /// From now on this process is the node, and heartbeats of an earlier one no longer count.
     pub fn accept_process(&mut self, node: &NodeName, boot_id: u64) {
-        if let Some(heartbeat) = self.nodes.get_mut(node) {
+        if let Some(heartbeat) = self.nodes.get_mut(node).filter(|heartbeat| heartbeat.boot_id != boot_id) {
             heartbeat.boot_id = boot_id;
+            self.backlogs.remove(node);
         }
     }
 

@@ -145,8 +145,7 @@ impl Controller {
         for (name, record) in &state.nodes {
             let (health, reason) = {
                 let heartbeats = self.heartbeats.lock();
-                let last = heartbeats.get(name).map(|heartbeat| &heartbeat.load);
-                (heartbeats.health(name, now), why_down(heartbeats.why_silent(name, now), last))
+                (heartbeats.health(name, now), why_down(heartbeats.why_silent(name, now), heartbeats.get(name)))
             };
             let new = match health {
                 // This leader has no heartbeat of the node yet, so that it knows nothing of it.

@@ -26,6 +26,7 @@
 //! | `votes`, `control_votes` | who votes in the control group, pure; and how the group agrees on it |
 //! | `balancing`, `request_rates` | when copies and leaders move to even out the nodes, and how busy each shard is; pure |
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
+//! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
 //! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
 //! | [`machine`], [`durable_file`] | the replicated state behind Raft, and its file |
@@ -38,6 +39,7 @@
 
 pub mod absentees;
 mod access;
+mod backlogs;
 mod balancing;
 mod capacity;
 mod change_settings;
@@ -52,6 +54,7 @@ mod event_text;
 #[cfg(test)]
 mod fixture;
 pub mod heartbeats;
+mod incoming;
 mod index_builds;
 mod index_changes;
 mod leader_duties;

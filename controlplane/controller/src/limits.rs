@@ -25,6 +25,18 @@ pub const DUTY_INTERVAL_MS: u64 = 100;
 /// heartbeats under load.
 pub const LAGGING_ENTRIES: u64 = 1_000;
 
+/// Time that a replica may take to apply a committed entry before it counts as lagging, in milliseconds: longer than a
+/// large write or a stall of the database takes on a busy node.
+pub const APPLY_LAG_MS_MAX: u64 = 5_000;
+
+/// Entries that a replica may have yet to apply when it is first heard from, without counting as lagging, in entries: what
+/// an idle cluster logs while its nodes start.
+pub const CAUGHT_UP_ENTRIES: u64 = 16;
+
+/// Uptime from which the replicas of a node are presumed to keep up when a new control leader first hears from it, in
+/// milliseconds: longer than a node takes to start and to send its first heartbeat.
+pub const ESTABLISHED_AFTER_MS: u64 = 30_000;
+
 /// Longest time a new control leader waits for heartbeats before it shows the cluster, in milliseconds: one interval,
 /// and the time that a node needs to find the new leader; shorter than a caller waits.
 pub const HEARTBEAT_WAIT_MS: u64 = 800;

@@ -6,7 +6,7 @@
 
 use crate::capacity::LACKS_SPACE;
 use crate::copies::{PlacedGroup, Planner};
-use crate::heartbeats::{Health, Heartbeats, caught_up_percent, has_vote};
+use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::index_builds;
 use crate::limits::OPERATION_STEPS_MAX;
 use crate::problems::subject;
@@ -91,7 +91,7 @@ impl View<'_> {
             group: subject(one.group),
             from: from.to_owned(),
             to: to.node.to_string(),
-            percent: one.report.map_or(0.0, |report| caught_up_percent(report, to.raft_id)),
+            percent: one.report.map_or(0.0, |report| self.known.heartbeats.caught_up_percent(report, to)),
             waits_for,
         }
     }
@@ -169,9 +169,11 @@ impl View<'_> {
     }
 
     /// Whether a node that answers, and is in service, could lead a group.
-    fn can_lead(&self, name: &NodeName) -> bool {
+    fn can_lead(&self, group: GroupId, name: &NodeName) -> bool {
         let Operations { state, heartbeats, now, .. } = *self.known;
-        !state.is_in_maintenance(name) && heartbeats.health(name, now) == Health::Healthy
+        !state.is_in_maintenance(name)
+            && heartbeats.health(name, now) == Health::Healthy
+            && !heartbeats.has_backlog(group, name, now)
     }
 
     fn maintenance(&self, record: &NodeRecord, since_ms: u64) -> OperationView {
@@ -192,7 +194,7 @@ impl View<'_> {
         let led = here.iter().filter(|(.., leader)| leader.map_or(is_unheard, |leader| leader == name.as_str()));
         let steps: Vec<OperationStep> = led
             .map(|(group, voters, _)| {
-                let can_go = voters.iter().any(|other| *other != name && self.can_lead(other));
+                let can_go = voters.iter().any(|other| *other != name && self.can_lead(*group, other));
                 let why = if can_go { "" } else { "no other replica can currently become leader" };
                 Self::waiting(*group, name.as_str(), why.to_owned())
             })

@@ -4,8 +4,10 @@
 //! is missing.
 
 use crate::disk_space::{is_read_only, room};
-use crate::heartbeats::{Health, Heartbeats, has_vote};
-use crate::limits::{CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS};
+use crate::heartbeats::{Health, Heartbeat, Heartbeats, has_vote};
+use crate::limits::{
+    BEHIND_AFTER_MS, CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS,
+};
 use crate::time_span::span;
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{NodeLoad, Problem};
@@ -18,7 +20,10 @@ use std::time::Duration;
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 5] = ["copies", "members", "timestamps", "disk", "clock"];
+pub const KINDS: [&str; 6] = ["copies", "members", "timestamps", "disk", "clock", "corruption"];
+
+/// The cause of a node that is down after it reported corruption.
+pub(crate) const CORRUPT_DATA: &str = "corrupt data";
 
 /// Most groups that one line names; `shards` lists all of them.
 const GROUPS_NAMED_MAX: usize = 8;
@@ -61,22 +66,28 @@ fn filling(load: &NodeLoad) -> Option<String> {
     is_filling.then(|| format!("disk {}% full, {} left", (all - free) / (all / 100).max(1), size(free)))
 }
 
+/// What may have stopped a node, judging by its last heartbeat.
+fn reported_cause(last: &Heartbeat) -> Option<String> {
+    if last.corruption.is_empty() { full(&last.load) } else { Some(CORRUPT_DATA.to_owned()) }
+}
+
 /// Why a node is down, as the replicated state keeps it: a later leader has no heartbeat that would tell the cause.
-pub(crate) fn why_down(silence: String, last: Option<&NodeLoad>) -> String {
-    let cause = last.and_then(full).map(|cause| format!("{CAUSE}{cause}")).unwrap_or_default();
+pub(crate) fn why_down(silence: String, last: Option<&Heartbeat>) -> String {
+    let cause = last.and_then(reported_cause).map(|cause| format!("{CAUSE}{cause}")).unwrap_or_default();
     silence + &cause
 }
 
 /// What may have stopped a node that is down, from its last heartbeat or else from the replicated state.
-pub(crate) fn cause(record: &NodeRecord, last: Option<&NodeLoad>) -> String {
+pub(crate) fn cause(record: &NodeRecord, last: Option<&Heartbeat>) -> String {
     let agreed = || record.reason.split_once(CAUSE).filter(|_| record.state == NodeState::Down);
-    last.and_then(full).or_else(|| agreed().map(|(_, cause)| cause.to_owned())).unwrap_or_default()
+    last.and_then(reported_cause).or_else(|| agreed().map(|(_, cause)| cause.to_owned())).unwrap_or_default()
 }
 
 /// All problems, the most urgent first.
 pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     let mut found: Vec<Problem> = known.timestamps().into_iter().collect();
     found.extend(known.half_changed());
+    found.extend(known.state.nodes.values().filter_map(|record| known.corruption(record)));
     for name in known.state.nodes.keys().filter(|name| known.is_there(name)) {
         // The cause precedes its effect: replicas on a full disk fall behind.
         found.extend(known.disk(name));
@@ -92,6 +103,30 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
 impl Observations<'_> {
     fn is_there(&self, name: &NodeName) -> bool {
         matches!(self.heartbeats.health(name, self.now), Health::Healthy | Health::Suspect)
+    }
+
+    /// A node has found corrupt data. This outlasts repairs of single blocks, because the damaged file remains, and the
+    /// node stops when a compaction or a snapshot reads it.
+    fn corruption(&self, record: &NodeRecord) -> Option<Problem> {
+        let name = &record.node.name;
+        let text = match self.heartbeats.get(name) {
+            _ if record.draining && !self.is_there(name) => return None,
+            Some(last) if last.corruption.is_empty() => return None,
+            Some(last) => format!("{CORRUPT_DATA} on its disk: {}", last.corruption),
+            None if cause(record, None) == CORRUPT_DATA => format!("{CORRUPT_DATA} on its disk"),
+            None => return None,
+        };
+        let is_only_replica = |replicas: &[Replica]| matches!(replicas, [only] if only.node == *name);
+        let next = if self.state.shards.shards.iter().any(|shard| is_only_replica(&shard.replicas)) {
+            "check its disk; rebuild-node needs other replicas, so restore a backup: phoenixmldb-cluster restore --help"
+                .to_owned()
+        } else {
+            format!(
+                "stop it, check its disk, start it with an empty data directory, and run: phoenixmldb-cluster \
+                 rebuild-node {name}"
+            )
+        };
+        Some(problem("corruption", "warn", name, text, next))
     }
 
     fn disk(&self, name: &NodeName) -> Option<Problem> {
@@ -127,7 +162,13 @@ impl Observations<'_> {
     /// The groups in which the copy of this node does not catch up, and for how long that has lasted at most.
     fn behind(&self, name: &NodeName) -> (Vec<GroupId>, u64) {
         let Some(disk) = self.state.nodes.get(name).map(|record| record.node.raft_id) else { return (Vec::new(), 0) };
-        let behind_ms = |group: GroupId| self.trends.behind_ms(group, disk);
+        let backlog_ms = |group: GroupId| {
+            let is_voter = self.heartbeats.leader(group, self.now).is_some_and(|(_, leader)| has_vote(leader, disk));
+            let behind =
+                self.heartbeats.backlog(group, name)?.behind(self.now).filter(|_| is_voter && self.is_there(name))?;
+            u64::try_from(behind.as_millis()).ok().filter(|ms| *ms >= BEHIND_AFTER_MS)
+        };
+        let behind_ms = |group: GroupId| self.trends.behind_ms(group, disk).max(backlog_ms(group).unwrap_or(0));
         let all = self.state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]);
         let groups: Vec<GroupId> = all.filter(|group| behind_ms(*group) > 0).collect();
         let longest_ms = groups.iter().map(|group| behind_ms(*group)).max().unwrap_or(0);
@@ -145,8 +186,12 @@ impl Observations<'_> {
         let named: Vec<String> = groups.iter().take(GROUPS_NAMED_MAX).map(|group| subject(*group)).collect();
         let more = if groups.len() > named.len() { ", …" } else { "" };
         let text = format!("copies behind for {}: {}{more}", span(longest_ms / 1_000), named.join(", "));
+        let is_advancing =
+            |group: &GroupId| self.heartbeats.backlog(*group, name).is_some_and(|one| one.is_advancing(self.now));
         let next = if self.heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load)) {
             "free up disk space; the replicas then catch up without a restart"
+        } else if groups.iter().all(is_advancing) {
+            "wait while the node applies its logs; if the lag keeps growing, check its disk and load"
         } else {
             "check the node's log, disk and load; if they look healthy, restart the node"
         };

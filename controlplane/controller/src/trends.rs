@@ -89,9 +89,9 @@ impl Trends {
             known.insert(group);
             self.resolved = self.resolved.max(Timestamp(report.resolved_timestamp));
             let matched = |copy: RaftId| report.matched.get(&copy.0).copied().unwrap_or(0);
-            let others = replicas.iter().filter(|copy| copy.node != *leader);
             // A replica that has not answered the leader has no lag to measure.
-            let replicated = others.map(|copy| matched(copy.raft_id)).filter(|index| *index > 0).min().unwrap_or(0);
+            let answering = replicas.iter().filter(|copy| copy.node != *leader && matched(copy.raft_id) > 0);
+            let replicated = answering.map(|copy| heartbeats.applied_by(report, copy)).fold(report.applied, u64::min);
             let reported = heartbeats.get(leader).map_or(now, |heartbeat| heartbeat.at);
             self.logs.entry(group).or_default().record(report.last_index, replicated, reported);
             self.led.insert(group, now);
@@ -178,9 +178,9 @@ impl Trends {
         self.lasting(self.marks.get(&(group, copy)).map(|mark| mark.since), BEHIND_AFTER_MS)
     }
 
-    /// The age of the oldest entry after `matched` when the leader reported at the time `reported`, in milliseconds.
-    pub(crate) fn lag_ms(&self, group: GroupId, matched: u64, reported: Duration) -> u64 {
-        self.logs.get(&group).map_or(0, |log| ms(log.lag(matched, reported)))
+    /// The age of the oldest entry after `applied` when the leader reported at the time `reported`, in milliseconds.
+    pub(crate) fn lag_ms(&self, group: GroupId, applied: u64, reported: Duration) -> u64 {
+        self.logs.get(&group).map_or(0, |log| ms(log.lag(applied, reported)))
     }
 
     /// Milliseconds since the group was last seen with a leader. `None`: this control leader has never seen one.

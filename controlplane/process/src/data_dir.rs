@@ -8,6 +8,7 @@
 //! | `map.json` | the latest cluster map, so that the node can serve without controllers |
 //! | `bootstrap.json` | what `init` or `join` recorded for the first start |
 //! | `control.state` | the state of the control group at its last snapshot |
+//! | `corruption.json` | the first corrupt data that the node found, see `corruption.rs` |
 //! | `reserved-space` | disk space that is released when the disk is full, see `ballast.rs` |
 //! | `raftdb/`, `datadb/` | Raft logs; documents |
 
@@ -50,6 +51,13 @@ pub struct Identity {
     /// The cluster generation that the node has seen. Its logs and data may use the features of that generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     generation: Option<u32>,
+}
+
+impl Identity {
+    /// Whether the node is known to have received a cluster map.
+    pub(crate) fn has_seen_map(&self) -> bool {
+        self.generation.is_some()
+    }
 }
 
 /// The folder, locked as long as this value lives.
@@ -153,7 +161,10 @@ impl DataDir {
                         "unsupported format {format}, expected {expected}{newest_format}; use the version that wrote it"
                     )))
                 }
-                _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| fault(error.to_string())),
+                _ => serde_json::from_slice(&bytes).map(Some).map_err(|error| StartError::Corrupt {
+                    path: path.clone(),
+                    reason: format!("the file is corrupt: {error}"),
+                }),
             },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(fault(error.to_string())),
@@ -242,8 +253,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let open = DataDir::open(folder.path()).unwrap();
         std::fs::write(folder.path().join("node.json"), "{").unwrap();
-        let message = open.identity(&name("node1")).unwrap_err().to_string();
-        assert!(message.contains("node.json"), "{message}");
+        let error = open.identity(&name("node1")).unwrap_err();
+        assert!(error.to_string().contains("node.json") && error.help().contains("rebuild-node"), "{error}");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::forming::greeting::{hello_from_wire, hello_to_wire};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};
-use phoenixmldb_types::{ClusterMap, Code, RaftId, boxed};
+use phoenixmldb_types::{Code, RaftId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ impl Process {
     /// then on this process may take part in Raft. Error: another process has the identity and the better claim.
     pub(crate) async fn ensure_unique_identity(&self, membership: &Membership) -> Result<(), StartError> {
         let own_id = self.own.raft_id;
-        let map = self.dir.read::<ClusterMap>("map.json")?;
+        let map = self.saved_map.get().cloned();
         let is_there = |voter: &&Member| !map.as_ref().is_some_and(|map| map.is_replaced(&voter.name, voter.raft_id));
         let voters = membership.voters.iter().filter(is_there).map(|voter| (voter.raft_id, voter.peer_address.clone()));
         let mut members: BTreeMap<RaftId, String> = voters.collect();

@@ -5,11 +5,38 @@ use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::NodeName;
 use std::path::PathBuf;
 
+/// What to do about a data directory that is corrupt or incomplete.
+pub(crate) const REPLACE_DATA: &str = "check the disk and move the data directory aside; then, in a cluster, start the \
+    server and run: phoenixmldb-cluster rebuild-node NODE; without other replicas, restore a backup: phoenixmldb-admin \
+    restore NEW-DIRECTORY --from backup.tar";
+
+/// Parts of the messages of storage errors that leave the data intact, each with its remedy. RocksDB reports them as text.
+const NOT_DAMAGE: [(&str, &str); 7] = [
+    ("Permission denied", "check the ownership and permissions of the files in --data"),
+    ("Read-only file system", "mount the disk that holds --data for writing"),
+    ("No space left", "free up space on the disk that holds --data"),
+    ("Disk quota exceeded", "free up space on the disk that holds --data"),
+    ("Too many open files", "raise the limit on open files"),
+    ("While lock file", "stop the other process that uses --data"),
+    ("use the version that wrote it", "install the version that this node ran before"),
+];
+
+/// What to do about a state or a log that cannot be read or written.
+pub(crate) fn storage_help(reason: &str) -> &'static str {
+    NOT_DAMAGE.iter().find(|(sign, _)| reason.contains(sign)).map_or(REPLACE_DATA, |(_, help)| help)
+}
+
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StartError {
     /// A file or folder cannot be used.
     #[error("{}: {reason}", path.display())]
     DataDir { path: PathBuf, reason: String },
+    /// A file of the data directory is corrupt or missing.
+    #[error("{}: {reason}", path.display())]
+    Corrupt { path: PathBuf, reason: String },
+    /// A state or a log cannot be read or written.
+    #[error("{0}")]
+    Storage(String),
     /// Another process uses the folder.
     #[error("{} is in use by pid {pid}", path.display())]
     InUse { path: PathBuf, pid: String },
@@ -43,7 +70,7 @@ pub enum StartError {
     /// The peers belong to another cluster, or to another incarnation of it.
     #[error("{0}")]
     WrongCluster(String),
-    /// A state or a log cannot be read or written.
+    /// Any other failure.
     #[error("{0}")]
     Fault(String),
 }
@@ -54,6 +81,8 @@ impl StartError {
     pub fn help(&self) -> String {
         match self {
             Self::DataDir { .. } => "check the path, its ownership and the free disk space".to_owned(),
+            Self::Corrupt { .. } => REPLACE_DATA.to_owned(),
+            Self::Storage(reason) => storage_help(reason).to_owned(),
             Self::InUse { pid, .. } => format!("stop process {pid}, or choose another --data"),
             Self::OtherNode { owner, .. } => format!("start it with --node-id {owner}, or choose another --data"),
             Self::Duplicate { address, .. } => format!(

@@ -21,6 +21,7 @@
 //! | [`rpc`], [`view`] | the services that every node has, and the cluster as any node can show it |
 //! | `raft_settings` | the Raft groups follow the settings that operators change |
 //! | `disk_monitor`, `ballast` | watches the free disk space; sets space aside for a full disk |
+//! | `saved_files`, [`corruption`] | files that the data directory has lost; corrupt data that the node has found |
 //! | `drills` | recovery drills ask the process for faults |
 //! | `hand_over` | a node in maintenance lets others lead |
 //! | [`control_plane`] | calls to the control leader; registration, cluster map, heartbeats |
@@ -37,6 +38,7 @@ mod ballast;
 mod catch_up;
 pub mod config;
 pub mod control_plane;
+pub mod corruption;
 pub mod data_dir;
 pub mod descriptors;
 mod disk_monitor;
@@ -55,6 +57,7 @@ pub mod program;
 mod raft_settings;
 pub mod readiness;
 pub mod rpc;
+mod saved_files;
 pub mod security;
 mod service_manager;
 pub mod signals;

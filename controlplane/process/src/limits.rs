@@ -122,6 +122,10 @@ pub const HAND_OVER_MS_MAX: u64 = 3_000;
 /// the leader finds out by missing heartbeats.
 pub const LAST_HEARTBEAT_MS_MAX: u64 = 300;
 
+/// Longest time that a node which corrupt data has stopped stays alive to tell the control leader, in milliseconds: three
+/// heartbeats.
+pub const CORRUPTION_REPORT_MS_MAX: u64 = 1_500;
+
 /// Default of `--shutdown-timeout`, in milliseconds: the default grace period of Kubernetes.
 pub const SHUTDOWN_TIMEOUT_MS_DEFAULT: u64 = 30_000;
 

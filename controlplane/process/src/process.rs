@@ -10,6 +10,7 @@ use crate::config::{Given, OpenTo, Origin, ProcessConfig, check_settings};
 use crate::control_plane::client::ControlClient;
 use crate::control_plane::link::Link;
 use crate::control_plane::own_controller::{ControllerConfig, OwnController, votes};
+use crate::corruption::Corruption;
 use crate::data_dir::{DataDir, new_boot_id};
 use crate::descriptors::Descriptors;
 use crate::disk_monitor;
@@ -34,6 +35,7 @@ use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
 use crate::rpc::control::{ControlRpc, Rejections};
 use crate::rpc::node_metrics::MetricsRpc;
+use crate::saved_files::{SavedMap, check_complete};
 use crate::security::certificate_files::CertificateFiles;
 use crate::security::follow::Follower;
 use crate::security::given_users;
@@ -52,12 +54,12 @@ use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_proto::internal::control_service_server::ControlServiceServer;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
-use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, Peer, rpc};
+use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, LogEngine, Peer, rpc};
 use phoenixmldb_raft_rocks::RocksLog;
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
-use phoenixmldb_types::{ClusterMap, Settings, boxed};
+use phoenixmldb_types::{GroupId, Settings, boxed};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::sync::{Arc, OnceLock};
@@ -89,6 +91,10 @@ impl DataRole<'_> {
 pub struct Process {
     pub(crate) config: ProcessConfig,
     pub(crate) dir: Arc<DataDir>,
+    pub(crate) saved_map: SavedMap,
+    /// Whether the node has a log of the control group. Set when the log is opened.
+    has_control_log: OnceLock<bool>,
+    corruption: Arc<Corruption>,
     /// This node, as others know it.
     pub(crate) own: Member,
     client_address: String,
@@ -116,6 +122,7 @@ impl Process {
         let descriptors = Descriptors::raised();
         disk_monitor::make_room_to_start(&config.data);
         let dir = Arc::new(DataDir::open(&config.data)?);
+        check_complete(dir.path())?;
         let identity = dir.identity(&config.node_id)?;
         let readiness = Readiness::new("starting", config.clock.clone());
         readiness.set_pending(Milestone::CaughtUp, "catching up: waiting for the cluster map");
@@ -158,11 +165,11 @@ impl Process {
             None => identity.answers_near_only,
         };
         let protects = (config.tls.is_required, answers_near_only);
-        let saved = dir.read::<ClusterMap>("map.json")?;
-        let security =
-            NodeSecurity::open(dir.path(), saved.as_ref(), protects, ports.0, ports.1).map_err(StartError::Tls)?;
+        let saved_map = SavedMap::read(&dir, &identity)?;
+        let saved = saved_map.get();
+        let security = NodeSecurity::open(dir.path(), saved, protects, ports.0, ports.1).map_err(own_tls_error)?;
         let secure_with = match &config.callers.secure_with {
-            Some(file) => SecureWith::prepare(file, dir.path(), saved.as_ref())?,
+            Some(file) => SecureWith::prepare(file, dir.path(), saved)?,
             None => None,
         };
         let requires_login = config.callers.require_auth
@@ -207,7 +214,10 @@ impl Process {
         service_manager.started(readiness.clone());
         Ok(Self {
             config,
+            corruption: Arc::new(Corruption::load(dir.clone())),
             dir,
+            saved_map,
+            has_control_log: OnceLock::new(),
             own,
             client_address,
             client_port,
@@ -232,6 +242,11 @@ impl Process {
     }
 
     #[must_use]
+    pub fn corruption(&self) -> Arc<Corruption> {
+        self.corruption.clone()
+    }
+
+    #[must_use]
     pub fn descriptors(&self) -> Descriptors {
         self.descriptors
     }
@@ -250,8 +265,7 @@ impl Process {
     /// The settings of the cluster: from its map, or from the greeting of a member before there is a map. A node that
     /// forms the cluster uses its own.
     fn settings(&self, membership: &Membership) -> Result<Settings, StartError> {
-        let map = self.dir.read::<ClusterMap>("map.json")?;
-        let known = map.map(|map| map.settings).or_else(|| membership.settings.clone());
+        let known = self.saved_map.get().map(|map| map.settings.clone()).or_else(|| membership.settings.clone());
         if let Some(known) = &known {
             let typed = |given: &&Given| matches!(given.origin, Origin::Flag(_) | Origin::Env(_));
             let shards = self.config.given.iter().filter(typed).find(|given| given.key == "sharding.shardCount");
@@ -273,7 +287,9 @@ impl Process {
     ) -> Result<Arc<Groups>, StartError> {
         let settings = self.settings(membership)?;
         let log = RocksLog::open_with(&self.dir.path().join("raftdb"), self.descriptors.for_logs());
-        let log = log.map_err(|error| StartError::Fault(error.to_string()))?;
+        let log = log.map_err(|error| StartError::Storage(error.to_string()))?;
+        let control = log.head(GroupId::CONTROL).map_err(|error| StartError::Storage(error.to_string()))?;
+        self.has_control_log.get_or_init(|| control.vote.is_some());
         let config = GroupsConfig {
             own: Peer {
                 raft_id: self.own.raft_id.0,
@@ -319,9 +335,14 @@ impl Process {
             clock: self.config.clock.clone(),
         });
         // Votes may have changed since the node became a member.
-        let by_map = self.dir.read::<ClusterMap>("map.json")?.and_then(|map| votes(&map, self.own.raft_id));
-        if by_map.unwrap_or(votes_first(membership, &self.own) || membership.wants_vote) {
-            controller.start().await.map_err(|fault| StartError::Fault(fault.to_string()))?;
+        let is_voter = match &self.saved_map {
+            SavedMap::Intact(map) => votes(map, self.own.raft_id),
+            // A node that loses its vote deletes that log.
+            SavedMap::Lost => self.has_control_log.get().copied(),
+            SavedMap::Absent => None,
+        };
+        if is_voter.unwrap_or(votes_first(membership, &self.own) || membership.wants_vote) {
+            controller.start().await.map_err(|fault| StartError::Storage(fault.to_string()))?;
         }
         Ok(controller)
     }
@@ -346,10 +367,10 @@ impl Process {
             boot_id: self.greeting_state.lock().boot_id,
             generation: phoenixmldb_types::GENERATION,
         };
-        let known = self.dir.read::<ClusterMap>("map.json")?;
+        let known = self.saved_map.get().cloned();
         let (given, dir, addresses) = (self.config.given.clone(), self.dir.clone(), self.addresses.clone());
         let link = Link::new(Arc::new(client), node, self.config.controller, given, dir, known, addresses);
-        Ok(link.with_security(self.security.clone()))
+        Ok(link.with_security(self.security.clone()).with_disk_state(self.corruption(), self.saved_map.is_lost()))
     }
 
     /// Serves everything on both ports.
@@ -368,7 +389,13 @@ impl Process {
         tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone()));
         let (own, maintained) = (self.own.raft_id, link.maintained());
         tokio::spawn(hand_over_in_maintenance(Arc::downgrade(groups), own, maintained, link.map()));
-        tokio::spawn(catch_up::follow(Arc::downgrade(groups), own, link.map(), self.readiness.clone()));
+        tokio::spawn(catch_up::follow(
+            Arc::downgrade(groups),
+            own,
+            link.map(),
+            link.incoming(),
+            self.readiness.clone(),
+        ));
         if let Some(secure_with) = self.secure_with.clone() {
             secure_with.start(membership, link.clone(), self.readiness.clone());
         }
@@ -503,6 +530,15 @@ impl Process {
         if let Some(groups) = groups {
             groups.shutdown().await;
         }
+    }
+}
+
+/// An error about the certificate that the node keeps in its data directory.
+fn own_tls_error(error: TlsError) -> StartError {
+    if matches!(error, TlsError::File { .. } | TlsError::OtherKey { .. }) {
+        StartError::Storage(error.to_string())
+    } else {
+        StartError::Tls(error)
     }
 }
 

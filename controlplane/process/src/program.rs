@@ -1,7 +1,8 @@
 //! What the `main` functions of both server programs share: the log, errors on the terminal, and the exit code.
 
 use crate::config::LogConfig;
-use crate::error::StartError;
+use crate::corruption::{Corruption, is_corruption};
+use crate::error::{StartError, storage_help};
 use crate::signals::end;
 use std::fs::{File, OpenOptions};
 use std::io::{IsTerminal, Write};
@@ -85,10 +86,22 @@ pub fn finish(program: &str, ended: Result<(), StartError>) -> ! {
 
 /// Handles a replica that cannot go on: the process ends, because the replica could differ from the others.
 #[must_use]
-pub fn end_on_fatal() -> Arc<dyn Fn(String) + Send + Sync> {
-    Arc::new(|reason| {
-        tracing::error!(%reason, "a replica cannot continue; exiting");
-        end(1);
+pub fn end_on_fatal(corruption: Arc<Corruption>) -> Arc<dyn Fn(String) + Send + Sync> {
+    Arc::new(move |reason| {
+        tracing::error!(%reason, next = storage_help(&reason), "a replica cannot continue; exiting");
+        if !is_corruption(&reason) {
+            end(1);
+        }
+        corruption.record(&reason);
+        // The replica has stopped, and the heartbeat that tells operators why may need the calling thread.
+        let corruption = corruption.clone();
+        let exit = std::thread::Builder::new().spawn(move || {
+            corruption.wait_until_reported();
+            end(1);
+        });
+        if exit.is_err() {
+            end(1);
+        }
     })
 }
 

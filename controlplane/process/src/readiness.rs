@@ -223,6 +223,10 @@ impl Readiness {
         self.state.lock().pending.remove(&milestone);
     }
 
+    pub(crate) fn is_pending(&self, milestone: Milestone) -> bool {
+        self.state.lock().pending.contains_key(&milestone)
+    }
+
     /// Why the node is not ready or has not passed every milestone; `None` if it has.
     pub(crate) fn caught_up_reason(&self) -> Option<String> {
         let state = self.state.lock();

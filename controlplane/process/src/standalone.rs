@@ -18,7 +18,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
     };
     let serving = async {
         let membership = process.find_cluster().await?;
-        let groups = process.open_groups(&membership, end_on_fatal())?;
+        let groups = process.open_groups(&membership, end_on_fatal(process.corruption()))?;
         let controller = process.start_controller(&groups, &membership).await?;
         let link = process.link(&membership, controller.get().is_some())?;
         process.serve(&groups, &membership, controller, &link, DataRole::absent())?;

@@ -64,7 +64,7 @@ fn read<T: DeserializeOwned>(
         Ok(Some(content)) => (Some(content), None),
         Ok(None) if is_required => (None, Some("it is missing".to_owned())),
         Ok(None) => return None,
-        Err(StartError::DataDir { reason, .. }) => (None, Some(reason)),
+        Err(StartError::DataDir { reason, .. } | StartError::Corrupt { reason, .. }) => (None, Some(reason)),
         Err(error) => (None, Some(error.to_string())),
     };
     reports.push(FileReport { name, fault });

@@ -20,8 +20,8 @@ use rocksdb::{
 };
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 type Db = DBWithThreadMode<MultiThreaded>;
 
@@ -69,6 +69,8 @@ pub struct RocksEngine {
     write_buffer_bytes: u64,
     /// The sequence number after the last deletion of a range of documents; 0 if there was none in this process.
     last_deletion: AtomicU64,
+    /// The first corruption that RocksDB has reported in this process.
+    corruption: OnceLock<String>,
 }
 
 /// `what` is the operation that failed, such as `writing`.
@@ -111,7 +113,23 @@ impl RocksEngine {
         let descriptors = Cf::ALL.map(|cf| ColumnFamilyDescriptor::new(cf.name(), family.clone()));
         let db = DB::open_cf_descriptors(&options, path, descriptors)
             .map_err(|error| KvError::Database { what: "opening", reason: format!("{}: {error}", path.display()) })?;
-        Ok(Self { db, write_buffer_bytes, last_deletion: AtomicU64::new(0) })
+        Ok(Self { db, write_buffer_bytes, last_deletion: AtomicU64::new(0), corruption: OnceLock::new() })
+    }
+
+    /// The first corruption that an operation has run into since the database was opened.
+    #[must_use]
+    pub fn corruption(&self) -> Option<&str> {
+        self.corruption.get().map(String::as_str)
+    }
+
+    /// As [`database`], and remembers corruption: callers may recover from it, or pass it on as text.
+    fn failed(&self, what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
+        move |error| {
+            if error.kind() == rocksdb::ErrorKind::Corruption {
+                self.corruption.get_or_init(|| error.to_string());
+            }
+            database(what)(error)
+        }
     }
 
     /// Call it after the batch was written.
@@ -160,7 +178,7 @@ impl Kv for RocksEngine {
     fn write(&self, batch: Batch) -> Result<(), KvError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        self.db.write_opt(self.encoded(&batch), &options).map_err(database("writing"))?;
+        self.db.write_opt(self.encoded(&batch), &options).map_err(self.failed("writing"))?;
         self.note_deletions(&batch);
         Ok(())
     }
@@ -175,14 +193,14 @@ impl Kv for RocksEngine {
                 Ok(true)
             }
             Err(error) if error.kind() == rocksdb::ErrorKind::Incomplete => Ok(false),
-            Err(error) => Err(database("writing")(error)),
+            Err(error) => Err(self.failed("writing")(error)),
         }
     }
 
     fn flush(&self) -> Result<(), KvError> {
         let families = Cf::ALL.map(|cf| self.family(cf));
         let families: Vec<_> = families.iter().collect();
-        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(database("flushing"))
+        self.db.flush_cfs_opt(&families, &FlushOptions::default()).map_err(self.failed("flushing"))
     }
 }
 
@@ -251,14 +269,15 @@ struct RocksSnapshot<'a> {
 
 impl Snapshot for RocksSnapshot<'_> {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let value = self.snapshot.get_cf(&self.engine.family(cf), key).map_err(database("reading"))?;
+        let value = self.snapshot.get_cf(&self.engine.family(cf), key).map_err(self.engine.failed("reading"))?;
         Ok(value.map(Bytes::from))
     }
 
     fn get_uncached(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
-        let value = self.snapshot.get_cf_opt(&self.engine.family(cf), key, options).map_err(database("reading"))?;
+        let value =
+            self.snapshot.get_cf_opt(&self.engine.family(cf), key, options).map_err(self.engine.failed("reading"))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -280,8 +299,8 @@ impl RocksSnapshot<'_> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(range);
         let pairs = self.snapshot.iterator_cf_opt(&self.engine.family(cf), options, from);
-        Box::new(pairs.map(|pair| {
-            let (key, value) = pair.map_err(database("scanning"))?;
+        Box::new(pairs.map(move |pair| {
+            let (key, value) = pair.map_err(self.engine.failed("scanning"))?;
             Ok((Bytes::from(key), Bytes::from(value)))
         }))
     }
@@ -329,6 +348,24 @@ mod tests {
         assert_eq!(backwards, [6, 4, 2]);
         assert_eq!(before.get(Cf::Write, &[4]).unwrap().as_deref(), Some(&[4][..]));
         assert_eq!(before.scan(Cf::Write, vec![]..vec![255]).count(), 10);
+    }
+
+    #[test]
+    fn a_checksum_error_is_remembered() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(folder.path()).unwrap();
+        let mut written = Batch::default();
+        written.put(Cf::Write, vec![1], vec![1; 100]);
+        engine.write(written).unwrap();
+        engine.flush().unwrap();
+        let mut files = std::fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().path());
+        let table = files.find(|path| path.extension().is_some_and(|extension| extension == "sst")).unwrap();
+        let mut bytes = std::fs::read(&table).unwrap();
+        bytes[5] ^= 1;
+        std::fs::write(table, bytes).unwrap();
+        assert_eq!(engine.corruption(), None);
+        engine.snapshot().get(Cf::Write, &[1]).unwrap_err();
+        assert!(engine.corruption().unwrap().contains("checksum"));
     }
 
     #[test]

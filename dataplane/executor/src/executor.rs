@@ -142,6 +142,12 @@ impl Executor {
         Ok(receiver.boxed())
     }
 
+    /// Whether a read has found a corrupt or missing block since the start.
+    #[must_use]
+    pub fn has_found_damage(&self) -> bool {
+        self.caches.counters.damaged_blocks.load(Ordering::Relaxed) > 0
+    }
+
     #[must_use]
     pub fn metrics(&self) -> Vec<Family> {
         let Caches { counters, documents, values, projections, positions, .. } = &*self.caches;

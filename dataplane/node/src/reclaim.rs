@@ -72,6 +72,10 @@ impl DiskReclaimer {
         let mut settled_deletion = None;
         loop {
             sleep(Duration::from_millis(RECLAIM_INTERVAL_MS)).await;
+            // A compaction that reads a corrupt file fails all later writes, which stops the node.
+            if self.engine.corruption().is_some() {
+                return;
+            }
             let deletion = Some(self.engine.last_deletion());
             let Some(map) = self.replicas.map() else { continue };
             if deletion == settled_deletion || self.engine.is_deletion_pinned() {

@@ -9,6 +9,7 @@ use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
 use phoenixmldb_http::HttpApi;
 use phoenixmldb_node::{DataNode, DataNodeConfig, raise_priority};
+use phoenixmldb_process::control_plane::link::DataReport;
 use phoenixmldb_process::ports::dispatch::{GrpcServices, HttpHandler};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
@@ -108,7 +109,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         process.stop(None).await;
         return Ok(());
     };
-    let on_fatal = end_on_fatal();
+    let on_fatal = end_on_fatal(process.corruption());
     let groups = process.open_groups(&membership, on_fatal.clone())?;
     let controller = process.start_controller(&groups, &membership).await?;
     let link = process.link(&membership, controller.get().is_some())?;
@@ -127,8 +128,13 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         query_limits: config.query_limits,
         on_fatal,
     })
-    .map_err(|fault| StartError::Fault(fault.to_string()))?;
+    .map_err(|fault| StartError::Storage(fault.to_string()))?;
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
+    let probe = Arc::new(move || {
+        let corruption = load.corruption();
+        let (load, groups) = load.load();
+        DataReport { load, groups, corruption }
+    });
     let data_role = DataRole {
         metrics: Arc::new(move || metrics.families()),
         add_client_services: &|routes| node.add_client_services(routes),
@@ -162,7 +168,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         }
     };
     tokio::select! {
-        () = link.clone().run(groups.clone(), Arc::new(move || load.load()), process.readiness().clone()) => {}
+        () = link.clone().run(groups.clone(), probe, process.readiness().clone()) => {}
         error = process.until_conflict(&membership) => return Err(error),
         () = until_resigned => {}
     }

@@ -185,6 +185,8 @@ async fn a_query_reads_the_blocks_that_it_needs_of_a_document() {
 
 /// Changes one byte in the fourth block that a stopped node has of a shard.
 fn damage(data: &Path, shard: u32) {
+    // An earlier finding would keep the cluster from becoming healthy.
+    drop(std::fs::remove_file(data.join("corruption.json")));
     let engine = RocksEngine::open(&data.join("datadb")).unwrap();
     let (key, block) =
         engine.snapshot().scan(Cf::Block, keyspace::shard_range(ShardId(shard))).nth(3).unwrap().unwrap();
@@ -230,6 +232,19 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
         assert_eq!(counts.map(|count| count as u64), [1, 1], "{reader}");
         assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
     }
+
+    // The finding outlasts the repair, and a restart.
+    let is_reported = || async {
+        let cluster = client.get_cluster().await.unwrap();
+        let is_running = cluster.nodes.iter().all(|node| node.state == "healthy");
+        is_running && cluster.problems.iter().any(|found| found.next.ends_with("rebuild-node node3"))
+    };
+    until("the corruption is reported", is_reported).await;
+    cluster.nodes[2].stop().unwrap();
+    until("node3 is down", || async { run(&["status"]).contains("node3: down") }).await;
+    assert!(!run(&["status"]).contains("restart the node"));
+    cluster.nodes[2].start().unwrap();
+    until("the corruption is reported again", is_reported).await;
 
     cluster.stop().unwrap();
     cluster.nodes.iter().for_each(|node| damage(&folder.path().join(&node.name), shard));

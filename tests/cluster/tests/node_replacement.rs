@@ -39,7 +39,13 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
         // An operator who ends the command may type it again.
         let begun = ok(&cli(&at, &["rebuild-node", name, "--no-wait"]));
         assert!(begun.ends_with(&format!(" replicas of {name}\n")), "it is running already: {begun}");
-        assert_eq!(ok(&cli(&at, &["rebuild-node", name, "--timeout", "60s"])), format!("{name} is rebuilt\n"));
+        if round == 3 {
+            until("it has caught up", || async { http::get(&page, "/ready?caught-up").await.status == 200 }).await;
+            let running = ok(&cli(&at, &["ops", "ls"]));
+            assert!(!running.contains("rebuild-"), "it is caught up only after the rebuild: {running}");
+        } else {
+            assert_eq!(ok(&cli(&at, &["rebuild-node", name, "--timeout", "60s"])), format!("{name} is rebuilt\n"));
+        }
         healthy(&client).await;
         let status = || ok(&cli(&at, &["status"]));
         until("three nodes vote again", || async { !status().contains("(data)") }).await;
@@ -145,4 +151,12 @@ async fn the_vote_of_a_removed_node_goes_to_another_one() {
     until("it joins again", || async { ok(&cli(&at, &["status"])).contains(&format!("  {leader}: healthy (data)\n")) })
         .await;
     check_documents(&client, 2).await;
+
+    // The other nodes take over the replicas of one that never comes back, which is not a successful rebuild.
+    cluster.node(&leader).unwrap().kill().unwrap();
+    until("it is down", || async { ok(&cli(&at, &["status"])).contains(&format!("{leader}: down")) }).await;
+    ok(&cli(&at, &["rebuild-node", &leader, "--no-wait"])).clear();
+    until("its replicas are rebuilt", || async { !ok(&cli(&at, &["status"])).contains("-old") }).await;
+    let (code, error) = refused(&cli(&at, &["ops", "wait", &format!("rebuild-{leader}"), "--timeout", "2s"]));
+    assert!(code == 7 && error.contains("not running"), "{error}");
 }

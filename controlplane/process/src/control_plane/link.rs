@@ -3,12 +3,14 @@
 
 use super::client::{ControlClient, decode_map};
 use super::resources::ResourceProbe;
+use crate::catch_up::Incoming;
 use crate::config::Given;
+use crate::corruption::Corruption;
 use crate::data_dir::DataDir;
 use crate::forming::duplicate::RUNS_AT;
 use crate::hand_over::Maintained;
 use crate::limits::LAST_HEARTBEAT_MS_MAX;
-use crate::readiness::Readiness;
+use crate::readiness::{Milestone, Readiness};
 use crate::security::node_security::NodeSecurity;
 use parking_lot::Mutex;
 use phoenixmldb_controller::heartbeats::election_report;
@@ -24,9 +26,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Measures what the data role adds to a heartbeat: the load of the node, and reports on its groups beyond what Raft
-/// knows.
-pub type LoadProbe = Arc<dyn Fn() -> (NodeLoad, BTreeMap<GroupId, GroupReport>) + Send + Sync>;
+/// What the data role adds to a heartbeat.
+#[derive(Default)]
+pub struct DataReport {
+    pub load: NodeLoad,
+    /// Reports on its groups beyond what Raft knows.
+    pub groups: BTreeMap<GroupId, GroupReport>,
+    /// Corrupt data that a read has found since the start.
+    pub corruption: Option<String>,
+}
+
+pub type LoadProbe = Arc<dyn Fn() -> DataReport + Send + Sync>;
 
 /// The probe of a node without the data role.
 #[must_use]
@@ -51,6 +61,10 @@ pub struct Link {
     accepting: Arc<Mutex<u64>>,
     /// `None`: nothing is known of certificates.
     security: Option<Arc<NodeSecurity>>,
+    corruption: Option<Arc<Corruption>>,
+    /// The map on the disk was lost, so only the control leader may supply the first one.
+    has_lost_map: bool,
+    incoming: Arc<watch::Sender<Incoming>>,
     /// The heartbeat that was sent last.
     sent: Arc<Mutex<Option<HeartbeatRequest>>>,
 }
@@ -99,6 +113,9 @@ impl Link {
             maintained: Arc::default(),
             accepting: Arc::default(),
             security: None,
+            corruption: None,
+            has_lost_map: false,
+            incoming: Arc::default(),
             sent: Arc::default(),
         }
     }
@@ -107,6 +124,17 @@ impl Link {
     #[must_use]
     pub fn with_security(self, security: Arc<NodeSecurity>) -> Self {
         Self { security: Some(security), ..self }
+    }
+
+    /// Heartbeats report corrupt data, and a lost map is not replaced with one that may be outdated.
+    #[must_use]
+    pub(crate) fn with_disk_state(self, corruption: Arc<Corruption>, has_lost_map: bool) -> Self {
+        Self { corruption: Some(corruption), has_lost_map, ..self }
+    }
+
+    /// Whether this node has yet to receive replicas, as the control leader last said.
+    pub(crate) fn incoming(&self) -> watch::Receiver<Incoming> {
+        self.incoming.subscribe()
     }
 
     /// The latest cluster map that this node knows.
@@ -161,7 +189,7 @@ impl Link {
     #[boxed]
     pub async fn run(self, groups: Arc<Groups>, load: LoadProbe, readiness: Readiness) {
         let mut registered = self.try_to_register(&groups, &readiness).await;
-        if !registered {
+        if !registered && !self.has_lost_map {
             self.fetch_map_without_leader().await;
         }
         if let Some(security) = &self.security {
@@ -251,7 +279,11 @@ impl Link {
         let system = ResourceProbe::new(self.dir.path());
         loop {
             pulse.tick().await;
-            let (mut load, mut reports) = load();
+            let DataReport { mut load, groups: mut reports, corruption: found } = load();
+            if let Some((corruption, reason)) = self.corruption.as_ref().zip(found) {
+                corruption.record(&reason);
+            }
+            let corruption = self.corruption.as_ref().and_then(|corruption| corruption.reason());
             system.fill(&mut load);
             let is_full = groups.is_disk_full();
             load.read_only = is_full;
@@ -300,6 +332,8 @@ impl Link {
                     .collect(),
                 groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
                 notes,
+                corruption: corruption.clone().unwrap_or_default(),
+                is_catching_up: readiness.is_pending(Milestone::CaughtUp),
                 ..HeartbeatRequest::default()
             };
             // If the map has another address for this identity, the control leader took another process for this node. If the
@@ -310,6 +344,10 @@ impl Link {
             *self.sent.lock() = Some(request.clone());
             match self.client.heartbeat(request).await {
                 Ok(answer) => {
+                    if let Some(reported) = self.corruption.as_ref().filter(|_| corruption.is_some()) {
+                        reported.set_reported();
+                    }
+                    self.incoming.send_replace(Incoming::from_answer(&answer));
                     self.maintained.send_replace(Arc::new(answer.maintenance.into_iter().collect()));
                     // The watch may be connected to a controller that has lost its quorum.
                     if answer.map_version > known || !registered {
@@ -320,7 +358,13 @@ impl Link {
                 Err(error) if matches!(error.code, Code::IdentityMismatch | Code::TlsRequired) => {
                     registered = self.try_to_register(&groups, &readiness).await
                 }
-                Err(error) => tracing::debug!(%error, "a heartbeat did not reach a control leader"),
+                Err(error) => {
+                    tracing::debug!(%error, "a heartbeat did not reach a control leader");
+                    // A node that has started without a control plane does not wait for it.
+                    if !registered && matches!(*self.incoming.borrow(), Incoming::Pending) {
+                        self.incoming.send_replace(Incoming::Unknown);
+                    }
+                }
             }
         }
     }

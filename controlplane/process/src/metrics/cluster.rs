@@ -129,6 +129,9 @@ fn nodes(snapshot: &ClusterSnapshot) -> Vec<Family> {
             "Offset of the node's clock from the majority of nodes; positive when it is ahead.",
             &|node| node.clock_offset_ms as f64 / 1e3,
         ),
+        each("phoenixmldb_node_corrupt", "1 once the node has found corrupt data, until it is rebuilt.", &|node| {
+            f64::from(snapshot.problems.iter().any(|one| one.kind == "corruption" && one.subject == node.name))
+        }),
         Family::gauge(
             "phoenixmldb_shard_leader_imbalance",
             "Difference between the highest and the lowest number of shards led by a data node.",

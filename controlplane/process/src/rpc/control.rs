@@ -262,6 +262,7 @@ impl ControlService for ControlRpc {
             load: NodeLoad::decode(request.load).map_err(invalid)?,
             groups: request.groups.into_iter().map(|group| (group.group, group)).collect(),
             notes: request.notes,
+            corruption: request.corruption,
             epoch: Epoch(request.epoch),
             boot_id: request.boot_id,
             map_version: request.map_version,
@@ -281,8 +282,11 @@ impl ControlService for ControlRpc {
             ..Heartbeat::default()
         };
         let node = NodeName::parse(&request.node).map_err(invalid)?;
-        let map_version = controller.heartbeat(node, RaftId(request.raft_id), heartbeat)?;
-        Ok(Response::new(HeartbeatResponse { map_version, maintenance: controller.maintained() }))
+        let map_version = controller.heartbeat(node.clone(), RaftId(request.raft_id), heartbeat)?;
+        let incoming_replicas = request.is_catching_up.then(|| controller.incoming_replicas(&node).unwrap_or_default());
+        // The node has to know every replica that the answer takes for granted.
+        let map_version = map_version.max(controller.state().borrow().version);
+        Ok(Response::new(HeartbeatResponse { map_version, maintenance: controller.maintained(), incoming_replicas }))
     }
 
     async fn create_container(

@@ -15,6 +15,6 @@ pub(crate) mod given_users;
 pub mod node_security;
 pub(crate) mod secure_with;
 pub mod signer;
-mod tls_folder;
+pub(crate) mod tls_folder;
 pub(crate) mod tls_names;
 pub(crate) mod user_reset;

@@ -105,6 +105,10 @@ impl TlsFolder {
         }
     }
 
+    pub(crate) fn has_own(&self) -> bool {
+        self.0.join(OWN).exists()
+    }
+
     /// The node's own certificate. `None`: it has none yet.
     pub(crate) fn own(&self) -> std::result::Result<Option<Pair>, TlsError> {
         let path = self.0.join(OWN);

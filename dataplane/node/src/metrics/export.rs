@@ -111,6 +111,13 @@ impl NodeMetrics {
         (load, reports)
     }
 
+    /// The corrupt data that this node has found since its start, whether or not it was repaired.
+    #[must_use]
+    pub fn corruption(&self) -> Option<String> {
+        let block = self.replicas.executor().has_found_damage().then_some("a document block is corrupt or missing");
+        self.engine.corruption().or(block).map(str::to_owned)
+    }
+
     /// The metrics of the data role.
     #[must_use]
     pub fn families(&self) -> Vec<Family> {

@@ -1,0 +1,100 @@
+//! Remembers that the node has found corrupt data on its disk, until its data directory is replaced.
+//!
+//! A corrupt block can be repaired from another replica, but the damaged file remains. The node stops when a compaction or
+//! a snapshot reads that file, so operators have to hear of the first finding, also after a restart.
+
+use crate::data_dir::DataDir;
+use crate::error::REPLACE_DATA;
+use crate::limits::CORRUPTION_REPORT_MS_MAX;
+use parking_lot::{Condvar, Mutex};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) const CORRUPTION_FILE: &str = "corruption.json";
+
+/// The content of [`CORRUPTION_FILE`].
+#[derive(Serialize, Deserialize)]
+struct Finding {
+    reason: String,
+}
+
+#[derive(Default)]
+struct State {
+    reason: Option<String>,
+    is_stored: bool,
+    /// The control leader has received it.
+    is_reported: bool,
+}
+
+/// The first corruption that was found in a data directory.
+pub struct Corruption {
+    dir: Arc<DataDir>,
+    state: Mutex<State>,
+    reported: Condvar,
+}
+
+/// Whether the text of a storage error describes corrupt data. RocksDB, openraft and the replicas pass errors on as text.
+pub(crate) fn is_corruption(reason: &str) -> bool {
+    // A path or a name may contain the word too, but not followed by a colon or a space.
+    ["Corruption:", "corrupt ", "is corrupt"].iter().any(|sign| reason.contains(sign))
+}
+
+impl Corruption {
+    pub(crate) fn load(dir: Arc<DataDir>) -> Self {
+        let reason = match dir.read::<Finding>(CORRUPTION_FILE) {
+            Ok(finding) => finding.map(|finding| finding.reason),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(reason) = &reason {
+            tracing::error!("this node has found corrupt data before: {reason}; {REPLACE_DATA}");
+        }
+        let state = State { is_stored: reason.is_some(), reason, is_reported: false };
+        Self { dir, state: Mutex::new(state), reported: Condvar::new() }
+    }
+
+    /// Records a finding, unless there is an earlier one.
+    pub(crate) fn record(&self, reason: &str) {
+        let mut state = self.state.lock();
+        if state.is_stored {
+            return;
+        }
+        if state.reason.is_none() {
+            tracing::error!("found corrupt data on this node's disk: {reason}; {REPLACE_DATA}");
+        }
+        let finding = Finding { reason: state.reason.get_or_insert_with(|| reason.to_owned()).clone() };
+        // On a full or failing disk, the next call tries again.
+        state.is_stored = self.dir.write(CORRUPTION_FILE, &finding).is_ok();
+    }
+
+    pub(crate) fn reason(&self) -> Option<String> {
+        self.state.lock().reason.clone()
+    }
+
+    pub(crate) fn set_reported(&self) {
+        self.state.lock().is_reported = true;
+        self.reported.notify_all();
+    }
+
+    /// Blocks until a heartbeat has delivered the finding, or for [`CORRUPTION_REPORT_MS_MAX`].
+    pub(crate) fn wait_until_reported(&self) {
+        let limit = Duration::from_millis(CORRUPTION_REPORT_MS_MAX);
+        self.reported.wait_while_for(&mut self.state.lock(), |state| !state.is_reported, limit);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_finding_survives_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = Arc::new(DataDir::open(folder.path()).unwrap());
+        let corruption = Corruption::load(dir.clone());
+        assert_eq!(corruption.reason(), None);
+        corruption.record("checksum mismatch");
+        corruption.record("another one");
+        assert_eq!(Corruption::load(dir).reason().as_deref(), Some("checksum mismatch"));
+    }
+}
