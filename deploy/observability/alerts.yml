@@ -129,7 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: 'clock skew on {{ $labels.node }}'
-          description: 'The clock differs from most other nodes by {{ $value | humanizeDuration }}, so timestamps may run ahead of real time. Run `phoenixmldb-cluster status` and synchronise the clock on {{ $labels.node }} with NTP.'
+          description: 'The clock differs from most other nodes by {{ $value | humanizeDuration }}, so the node uses their time instead. Run `phoenixmldb-cluster status` and synchronise the clock on {{ $labels.node }} with NTP.'
 
       # 5 minutes is ample: a membership change or a failover of the timestamp oracle takes seconds.
       - alert: PhoenixmlDbNeedsAttention

@@ -2,6 +2,7 @@
 //!
 //! They share a log engine, a transport, a runtime and one clock.
 
+use crate::cluster_clock::ClusterClock;
 use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
 use crate::group::RaftGroup;
@@ -82,6 +83,7 @@ pub struct Groups {
     runtime_clock: Arc<RuntimeClock>,
     lease_policy: Arc<LeasePolicy>,
     request_handler: OnceLock<RequestHandler>,
+    pub(crate) cluster_clock: OnceLock<Arc<ClusterClock>>,
     /// The number of open groups, which share the memory for log tails.
     open_count: Arc<AtomicU64>,
     has_new_groups: AtomicBool,
@@ -98,6 +100,7 @@ impl Groups {
         let groups = Arc::new(Self {
             lease_policy: Arc::new(lease_policy),
             request_handler: OnceLock::new(),
+            cluster_clock: OnceLock::new(),
             open_count: Arc::default(),
             has_new_groups: AtomicBool::new(false),
             tuning: SharedTuning::new(config.tuning),

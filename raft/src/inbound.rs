@@ -44,6 +44,9 @@ impl Groups {
         if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat) {
             return self.receive_heartbeat(kind, body);
         }
+        if kind == Kind::Request && group == GroupId::CONTROL {
+            return self.tell_time();
+        }
         if kind == Kind::Request {
             let handler = self.request_handler().ok_or("this node handles no requests")?;
             return handler(group, body).await;

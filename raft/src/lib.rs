@@ -29,6 +29,7 @@
 //! | [`snapshot`] | a state in chunks, on its way to another node |
 //! | [`peer`], [`addresses`] | members of groups, and where they can be reached now |
 //! | [`timing`], `tuning` | timeouts; all settings that can change while groups run |
+//! | `cluster_clock`, `clock_comparison` | the time of day that most nodes agree on; asks them for it |
 //! | [`limits`], [`error`] | bounds, errors |
 //! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
@@ -75,6 +76,8 @@
 
 pub mod addresses;
 mod campaign;
+mod clock_comparison;
+mod cluster_clock;
 mod commit_notices;
 mod confirm_leadership;
 mod disk_health;
@@ -132,6 +135,7 @@ mod type_config;
 mod watermark;
 
 pub use addresses::Addresses;
+pub use cluster_clock::ClusterClock;
 pub use error::{GroupError, StateFault};
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig, RequestHandler};

@@ -248,6 +248,28 @@ pub const WATERMARK_SAVE_MS: u64 = 10_000;
 /// wait that long, and a look after every entry would cost more than the entry.
 pub const SUPERVISOR_PAUSE_MS: u64 = 100;
 
+/// Clocks that a node compares, including its own: enough to outvote three wrong ones, and the traffic does not grow
+/// with the square of the cluster's size.
+pub const COMPARED_CLOCKS_MAX: usize = 7;
+
+/// Pause between two comparisons of the clocks, in milliseconds: how long a step of all clocks goes unnoticed.
+pub const CLOCK_COMPARISON_INTERVAL_MS: u64 = 2_000;
+
+/// Longest wait for another node's time, in milliseconds: longer than any round trip that Raft can work with.
+pub const CLOCK_COMPARISON_MS_MAX: u64 = 3_000;
+
+/// Pause between attempts at the first comparison, and the wait for further nodes once one has responded, in
+/// milliseconds: about as long as an election, which timestamps wait for anyway.
+pub const CLOCK_FIRST_COMPARISON_MS: u64 = 200;
+
+/// Difference from the agreed time up to which a node uses its system clock, in milliseconds: `status` reports larger
+/// ones.
+pub const CLOCK_TOLERANCE_MS: u64 = 1_000;
+
+/// Difference up to which two clocks confirm each other when no third is available, in milliseconds: more than the drift
+/// of unsynchronized clocks, and less than a mistaken time zone.
+pub const CLOCK_DISPUTE_MS: u64 = 10 * 60 * 1_000;
+
 /// Groups whose log tails may all reach their full size, in groups: the default number of shards, the clock group and the
 /// control group. More groups share that memory.
 pub const FULL_TAILS_MAX: u64 = 18;

@@ -43,4 +43,5 @@ pub mod output;
 mod progress_line;
 mod secrets;
 mod table;
+mod time_of_day;
 mod values;

@@ -44,7 +44,7 @@ pub(crate) fn now() -> Moment {
 /// A point in the past as a timestamp: given as a version, or as a time with its zone.
 pub(crate) fn moment(text: &str) -> Result<u64, String> {
     let time = |text: &str| text.parse::<jiff::Timestamp>().ok().and_then(|time| time.as_millisecond().try_into().ok());
-    let found = version(text).ok().or_else(|| time(text).map(|ms| Timestamp::from_ms(ms).0));
+    let found = version(text).ok().or_else(|| time(text).map(|ms| Timestamp::end_of_ms(ms).0));
     found.ok_or_else(|| "expected a version, or a time such as 2026-01-31T12:00:00Z".to_owned())
 }
 

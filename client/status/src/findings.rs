@@ -84,7 +84,7 @@ const CHECKS: &[Check] = &[
     ),
     check("votes", "one more failure blocks writes, or changes to nodes, containers and settings", votes),
     check("zones", "writes stop if that zone fails", zones),
-    check("clock", "point-in-time reads by wall-clock time return the wrong snapshot", |known| {
+    check("clock", "if most clocks are wrong, reads and backups at a time of day fail", |known| {
         reported(known, "clock")
     }),
     check("round-trip", "unnecessary leader elections delay writes", round_trips),

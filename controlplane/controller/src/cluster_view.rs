@@ -3,7 +3,7 @@
 use crate::backlogs::applied_position;
 use crate::event_text;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
-use crate::limits::{DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
+use crate::limits::{DATABASE_AHEAD_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
 use crate::problems::{Observations, cause, full, problems};
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{
@@ -119,7 +119,11 @@ pub fn snapshot(
         // The control leader adds these: they depend on moves that have failed.
         balance: None,
         operations: Vec::new(),
-        last_backup: state.last_backup.map(|Backup { at_ms, documents, bytes }| LastBackup { at_ms, documents, bytes }),
+        // A backup that a wrong clock has dated in the future would count as recent until then.
+        last_backup: state
+            .last_backup
+            .filter(|last| last.at_ms <= viewpoint.wall_ms + DATABASE_AHEAD_MS)
+            .map(|Backup { at_ms, documents, bytes }| LastBackup { at_ms, documents, bytes }),
     }
 }
 
@@ -675,6 +679,18 @@ mod tests {
         let seen = snapshot(&cluster(), &Heartbeats::default(), &Trends::default(), &control, &viewpoint);
         let roles: Vec<&str> = seen.nodes.iter().map(|node| node.control_role.as_str()).collect();
         assert_eq!(roles, ["leader", "follower", "data"]);
+    }
+
+    #[test]
+    fn a_backup_dated_in_the_future_is_ignored_and_replaced_by_the_next() {
+        let mut state = cluster();
+        let viewpoint = Viewpoint { from: "node1", now: Duration::ZERO, wall_ms: WALL_MS, forming: String::new() };
+        for (now_ms, shown_ms) in [(WALL_MS + 86_400_000, None), (WALL_MS, Some(WALL_MS))] {
+            let backup = Backup { at_ms: now_ms, documents: 1, bytes: 1 };
+            phoenixmldb_state::apply(&mut state, &Command::RecordBackup { backup, now_ms });
+            let seen = snapshot(&state, &Heartbeats::default(), &Trends::default(), &control(), &viewpoint);
+            assert_eq!(seen.last_backup.map(|last| last.at_ms), shown_ms);
+        }
     }
 
     #[test]

@@ -155,8 +155,13 @@ impl Observations<'_> {
             "time of the database is {} ahead of the system clocks, because a clock was wrong",
             span(ahead_ms / 1_000)
         );
-        let next = "no action is needed; until the clocks catch up, read past data by version instead of by time";
-        (ahead_ms > 0).then(|| problem("clock", "notice", GroupId::CLOCK, text, next.to_owned()))
+        // Timestamps advance a tenth slower than the clocks.
+        let next = format!(
+            "check the clocks; if they are right, reads and backups at a time of day fail for about {}, so pass \
+             versions to --at, or restore a backup into a new cluster",
+            span(ahead_ms / 100)
+        );
+        (ahead_ms > 0).then(|| problem("clock", "notice", GroupId::CLOCK, text, next))
     }
 
     /// The groups in which the copy of this node does not catch up, and for how long that has lasted at most.

@@ -214,9 +214,13 @@ impl Trends {
         own.zip(self.middle_ms()).map_or(0, |(own, middle)| own - middle)
     }
 
-    /// How far the median of all clocks is ahead of that of this leader.
+    /// How far the median of all clocks is ahead of the time of this leader. That time is the one the nodes have agreed on,
+    /// so it breaks a tie.
     fn middle_ms(&self) -> Option<i64> {
         let mut all: Vec<i64> = self.clocks.values().filter_map(ClockSamples::offset_ms).collect();
+        if !all.is_empty() && all.len().is_multiple_of(2) {
+            all.push(0);
+        }
         all.sort_unstable();
         all.get(all.len().saturating_sub(1) / 2).copied()
     }
@@ -321,6 +325,13 @@ mod tests {
             let trends = after(10, |node, _| Beat { ahead_ms: ahead_ms[node as usize - 1], ..Beat::default() });
             assert_eq!([1, 2, 3].map(|node| trends.clock_offset_ms(&name(node))), off_ms, "{what}");
         }
+    }
+
+    #[test]
+    fn of_two_clocks_the_one_that_left_the_agreed_time_is_off() {
+        let ahead_ms = |node| if node == 2 { -3_600_000 } else { 0 };
+        let trends = after(20, |node, _| Beat { is_silent: node == 3, ahead_ms: ahead_ms(node), ..Beat::default() });
+        assert_eq!([1, 2].map(|node| trends.clock_offset_ms(&name(node))), [0, -3_600_000]);
     }
 
     #[test]

@@ -71,6 +71,10 @@ pub const CERTIFICATE_LOOK_MS: u64 = 60_000;
 /// has a new certificate every month, and a year to find a controller.
 pub const CERTIFICATE_RENEW_MS: u64 = 335 * 24 * 60 * 60 * 1_000;
 
+/// How far ahead the issuer's clock may have been before a valid node certificate is replaced, in milliseconds: a day,
+/// which covers a mistaken time zone and extends the certificate's life only slightly.
+pub const CERTIFICATE_CLOCK_SLACK_MS: u64 = 24 * 60 * 60 * 1_000;
+
 /// How long the first certificate of a node holds that joins with a token, in milliseconds: a day. It is less than
 /// [`CERTIFICATE_RENEW_MS`], so that the node gets another one as soon as it is a member.
 pub const NEWCOMER_CERTIFICATE_MS: u64 = 24 * 60 * 60 * 1_000;

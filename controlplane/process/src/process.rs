@@ -54,7 +54,7 @@ use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_proto::internal::control_service_server::ControlServiceServer;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
-use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, LogEngine, Peer, rpc};
+use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, rpc};
 use phoenixmldb_raft_rocks::RocksLog;
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::drill::DRILL_FILE;
@@ -105,6 +105,8 @@ pub struct Process {
     pub(crate) readiness: Readiness,
     pub(crate) addresses: Addresses,
     descriptors: Descriptors,
+    /// The same clock as in `config`.
+    clock: Arc<ClusterClock>,
     shutdown_deadline: OnceLock<Instant>,
     security: Arc<NodeSecurity>,
     secure_with: Option<SecureWith>,
@@ -124,6 +126,8 @@ impl Process {
         let dir = Arc::new(DataDir::open(&config.data)?);
         check_complete(dir.path())?;
         let identity = dir.identity(&config.node_id)?;
+        let clock = ClusterClock::new(config.clock.clone());
+        config.clock = clock.clone();
         let readiness = Readiness::new("starting", config.clock.clone());
         readiness.set_pending(Milestone::CaughtUp, "catching up: waiting for the cluster map");
         let member = Member {
@@ -167,7 +171,8 @@ impl Process {
         let protects = (config.tls.is_required, answers_near_only);
         let saved_map = SavedMap::read(&dir, &identity)?;
         let saved = saved_map.get();
-        let security = NodeSecurity::open(dir.path(), saved, protects, ports.0, ports.1).map_err(own_tls_error)?;
+        let security =
+            NodeSecurity::open(dir.path(), saved, protects, ports.0, ports.1, clock.clone()).map_err(own_tls_error)?;
         let secure_with = match &config.callers.secure_with {
             Some(file) => SecureWith::prepare(file, dir.path(), saved)?,
             None => None,
@@ -227,6 +232,7 @@ impl Process {
             readiness,
             addresses,
             descriptors,
+            clock,
             shutdown_deadline: OnceLock::new(),
             security,
             secure_with,
@@ -385,6 +391,7 @@ impl Process {
         let mut peer = RoutesBuilder::default();
         peer.add_service(rpc::raft_service(groups.clone()));
         tokio::spawn(controller.clone().run(link.map()));
+        self.config.raft_runtime.spawn(groups.compare_clocks(self.clock.clone(), link.map()));
         tokio::spawn(follow_settings(Arc::downgrade(groups), link.map()));
         tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone()));
         let (own, maintained) = (self.own.raft_id, link.maintained());
@@ -407,7 +414,7 @@ impl Process {
             signer: signer.clone(),
             client: link.client().clone(),
             greeting: self.greeting_state.clone(),
-            clock: self.config.clock.clone(),
+            clock: self.clock.clone(),
         };
         tokio::spawn(follower.run(link.map()));
         let control = ControlRpc::new(self.greeting_state.clone(), self.rejections.clone(), controller, signer, link);

@@ -165,8 +165,9 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::BeginRestore { containers, restore, now_ms } => restores::begin(state, containers, restore, *now_ms),
         Command::EndRestore { containers, restore, now_ms } => Ok(restores::end(state, containers, restore, *now_ms)),
         Command::RecordBackup { backup, now_ms } => {
-            // A backup with --at, or one that took long, may show an earlier moment than the last one.
-            if state.last_backup.is_none_or(|last| last.at_ms < backup.at_ms) {
+            // A backup with --at, or one that took long, may show an earlier moment than the last one. A record in
+            // the future comes from a wrong clock. Releases before 0.4.0 keep it, which affects only what they report.
+            if state.last_backup.is_none_or(|last| last.at_ms < backup.at_ms || last.at_ms > *now_ms) {
                 state.last_backup = Some(*backup);
             }
             let text = format!("{} documents backed up", backup.documents);

@@ -247,6 +247,10 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn distorted_below(&self) -> Timestamp {
+        Timestamp::ZERO
+    }
+
     async fn timestamp(&self, _: Duration) -> Result<Timestamp, String> {
         Ok(Timestamp(1_000))
     }

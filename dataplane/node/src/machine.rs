@@ -151,8 +151,9 @@ impl ClockMachine {
 
     fn write(&self, state: ClockState, position: &Bytes) -> Result<(), KvError> {
         let mut batch = Batch::default();
-        let bound = keyspace::meta(CLOCK_PARTITION, MetaTag::LastCommit);
-        batch.put(Cf::Meta, bound, state.bound.0.to_be_bytes().to_vec());
+        for (tag, value) in [(MetaTag::LastCommit, state.bound), (MetaTag::SafePoint, state.distorted_below)] {
+            batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, tag), value.0.to_be_bytes().to_vec());
+        }
         batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, MetaTag::Position), position.to_vec());
         self.kv.write(batch)
     }
@@ -160,11 +161,15 @@ impl ClockMachine {
 
 /// The clock group's state, as far as this replica has applied the log.
 pub(crate) fn clock_state(kv: &dyn Kv) -> Result<ClockState, KvError> {
-    let stored = kv.snapshot().get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, MetaTag::LastCommit))?;
-    let Some(bytes) = stored else { return Ok(ClockState::default()) };
-    let bound = bytes.as_ref().try_into().map(u64::from_be_bytes);
-    let bound = bound.map_err(|_| KvError::damaged("clock bound", "the value is not 8 bytes long"))?;
-    Ok(ClockState { bound: Timestamp(bound) })
+    let view = kv.snapshot();
+    let read = |tag| -> Result<Timestamp, KvError> {
+        let Some(bytes) = view.get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, tag))? else {
+            return Ok(Timestamp::ZERO);
+        };
+        let value = bytes.as_ref().try_into().map(u64::from_be_bytes);
+        value.map(Timestamp).map_err(|_| KvError::damaged("clock bound", "the value is not 8 bytes long"))
+    };
+    Ok(ClockState { bound: read(MetaTag::LastCommit)?, distorted_below: read(MetaTag::SafePoint)? })
 }
 
 impl ReplicatedState for ClockMachine {
@@ -189,7 +194,7 @@ impl ReplicatedState for ClockMachine {
 
     fn snapshot(&mut self) -> Result<Box<dyn SnapshotReader>, StateFault> {
         let state = clock_state(&*self.kv).map_err(storage_fault("reading the timestamp oracle's snapshot"))?;
-        Ok(Box::new(vec![Bytes::from(ClockState::raise(state.bound))].into_iter()))
+        Ok(Box::new(vec![Bytes::from(state.to_command())].into_iter()))
     }
 
     fn install(&mut self, mut chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {

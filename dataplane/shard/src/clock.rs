@@ -4,15 +4,19 @@
 //! raises the bound through Raft before it reaches it. A new leader starts at the bound, which is above every timestamp
 //! that earlier leaders can have given out.
 //!
-//! Timestamps follow the leader's wall clock. If the wall clock jumps ahead, so do the timestamps, which does no harm.
-//! If it is behind the last timestamp, because it jumped back or because the leader changed, timestamps go on growing
-//! with the monotonic clock, but a tenth slower, until the wall clock has caught up. They never stand still, because
-//! deadlines of transactions are timestamps too.
+//! Timestamps follow the time of day that the leader is given, which is the one that most nodes agree on. If it jumps
+//! ahead, so do the timestamps. If it is behind the last timestamp, because it jumped back or because the leader changed,
+//! timestamps go on growing with the monotonic clock, but a tenth slower, until the time of day has caught up. They never
+//! stand still, because deadlines of transactions are timestamps too.
+//!
+//! Around a jump, timestamps do not tell when a write happened. The group records how far that *distortion* reaches, so
+//! that reads at such a time of day can be refused.
 
-use crate::limits::{CLOCK_WINDOW_MS, GRANT_MAX};
+use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_JUMP_MS, CLOCK_WINDOW_MS, GRANT_MAX};
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::Timestamp;
+use phoenixmldb_types::clock::offset_ms;
 use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 
@@ -20,23 +24,33 @@ use std::time::Duration;
 pub struct ClockState {
     /// Every timestamp that was ever given out is smaller.
     pub bound: Timestamp,
+    /// Smaller timestamps may not match the time of day at which they were given out. Zero if there was no distortion.
+    pub distorted_below: Timestamp,
 }
 
 const ENCODING: u8 = 1;
 
 impl ClockState {
-    /// The log entry that raises the bound.
+    /// The log entry that raises a replica to this state. Releases before 0.4.0 ignore what follows the bound.
     #[must_use]
-    pub fn raise(bound: Timestamp) -> Vec<u8> {
-        Writer::new().u8(ENCODING).u64(bound.0).finish()
+    pub fn to_command(self) -> Vec<u8> {
+        Writer::new().u8(ENCODING).u64(self.bound.0).u64(self.distorted_below.0).finish()
     }
 
-    /// Applies a log entry of [`ClockState::raise`]. The bound never falls.
+    /// Applies a log entry of [`ClockState::to_command`].
     pub fn apply(&mut self, command: &[u8]) -> Result<(), KvError> {
         let mut reader = Reader::new("clock command", command);
         reader.version(ENCODING)?;
-        self.bound = self.bound.max(Timestamp(reader.u64()?));
+        let bound = Timestamp(reader.u64()?);
+        let distorted_below = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
+        self.raise(Self { bound, distorted_below });
         Ok(())
+    }
+
+    /// Neither value ever falls.
+    fn raise(&mut self, to: Self) {
+        self.bound = self.bound.max(to.bound);
+        self.distorted_below = self.distorted_below.max(to.distorted_below);
     }
 }
 
@@ -45,36 +59,47 @@ impl ClockState {
 pub enum Grant {
     /// The first of the requested timestamps. The others follow without a gap.
     Given(Timestamp),
-    /// The leader has to raise the bound to this timestamp first, and then ask again.
-    RaiseTo(Timestamp),
+    /// The leader has to replicate this state first, and then ask again.
+    RaiseTo(ClockState),
 }
 
 /// Gives out timestamps on the leader. It exists in memory only, as long as the leadership.
 #[derive(Clone, Debug)]
 pub struct TimestampAllocator {
     next: Timestamp,
-    bound: Timestamp,
+    state: ClockState,
     /// The last time that the wall clock has set (at first the bound), in milliseconds, and the monotonic clock at that
     /// moment. While the wall clock is behind, time is counted from there.
     reference: (u64, Duration),
+    /// The wall clock minus the monotonic clock at the last request.
+    offset_ms: Option<i64>,
+    /// A distortion has begun, and the wall clock has not caught up since.
+    is_distorted: bool,
+    /// What [`ClockState::distorted_below`] must reach before the next timestamp is given out.
+    distorted_below: Timestamp,
 }
 
 impl TimestampAllocator {
     /// Begins above everything that earlier leaders can have given out.
     #[must_use]
     pub fn new(state: ClockState, monotonic: Duration) -> Self {
-        if planted::on(Bug::ClockBelowBound) {
-            return Self { next: Timestamp(1), bound: state.bound, reference: (0, monotonic) };
+        let start = if planted::on(Bug::ClockBelowBound) { Timestamp::ZERO } else { state.bound };
+        Self {
+            next: start,
+            state,
+            reference: (start.ms(), monotonic),
+            offset_ms: None,
+            is_distorted: state.distorted_below == state.bound,
+            distorted_below: state.distorted_below,
         }
-        Self { next: state.bound.max(Timestamp(1)), bound: state.bound, reference: (state.bound.ms(), monotonic) }
     }
 
-    /// The group has agreed on a higher bound.
-    pub fn raised(&mut self, bound: Timestamp) {
-        self.bound = self.bound.max(bound);
+    /// The group has agreed on a higher state.
+    pub fn raised(&mut self, state: ClockState) {
+        self.state.raise(state);
     }
 
-    /// Gives out `count` timestamps (1 to [`GRANT_MAX`]), or says how far the bound has to be raised first.
+    /// Gives out `count` timestamps (1 to [`GRANT_MAX`]), or says which state has to be replicated first.
     pub fn grant(&mut self, count: u32, wall_ms: u64, monotonic: Duration) -> Grant {
         let count = u64::from(count.clamp(1, GRANT_MAX));
         let (then_ms, then) = self.reference;
@@ -85,14 +110,28 @@ impl TimestampAllocator {
         if wall_ms > steady_ms {
             self.reference = (wall_ms, monotonic);
         }
-        let now_ms = wall_ms.max(steady_ms);
-        let first = self.next.max(Timestamp::from_ms(now_ms));
+        let now_ms = wall_ms.max(steady_ms).max(self.next.ms());
+        let first = self.next.max(Timestamp(Timestamp::from_ms(now_ms).0 + Timestamp::ISSUED_LOGICAL_MIN));
         let after = Timestamp(first.0 + count);
-        if after > self.bound {
-            return Grant::RaiseTo(after.plus_ms(CLOCK_WINDOW_MS));
+        self.track_distortion(offset_ms(wall_ms, monotonic), now_ms - wall_ms, after);
+        let is_recorded = self.distorted_below <= self.state.distorted_below;
+        if after > self.state.bound || !is_recorded {
+            let bound = after.plus_ms(CLOCK_WINDOW_MS);
+            let distorted_below = if is_recorded { self.state.distorted_below } else { bound };
+            return Grant::RaiseTo(ClockState { bound, distorted_below });
         }
         self.next = after;
         Grant::Given(first)
+    }
+
+    /// A jump in either direction means that the clock was wrong before it or is wrong after it.
+    fn track_distortion(&mut self, offset_ms: i64, ahead_ms: u64, after: Timestamp) {
+        let has_jumped = self.offset_ms.replace(offset_ms).is_some_and(|last| last.abs_diff(offset_ms) > CLOCK_JUMP_MS);
+        let tolerated_ms = if self.is_distorted { 0 } else { CLOCK_AHEAD_MS_MAX };
+        self.is_distorted = has_jumped || ahead_ms > tolerated_ms;
+        if self.is_distorted {
+            self.distorted_below = after;
+        }
     }
 }
 
@@ -123,16 +162,16 @@ mod tests {
                         monotonic += Duration::from_millis(number % 100);
                         let first = match allocator.grant(count, now, monotonic) {
                             Grant::Given(first) => first,
-                            Grant::RaiseTo(bound) => {
-                                state.apply(&ClockState::raise(bound)).unwrap();
-                                allocator.raised(state.bound);
+                            Grant::RaiseTo(raised) => {
+                                state.apply(&raised.to_command()).unwrap();
+                                allocator.raised(state);
                                 let Grant::Given(first) = allocator.grant(count, now, monotonic) else {
                                     panic!("a raised bound is enough");
                                 };
                                 first
                             }
                         };
-                        prop_assert!(first > last);
+                        prop_assert!(first > last && !first.is_time_of_day() && !first.prev().is_time_of_day());
                         last = Timestamp(first.0 + u64::from(count) - 1);
                         prop_assert!(last < state.bound);
                     }
@@ -141,15 +180,41 @@ mod tests {
         }
     }
 
+    /// A leader whose log commits at once.
+    struct Leader {
+        state: ClockState,
+        allocator: TimestampAllocator,
+    }
+
+    impl Leader {
+        fn new(state: ClockState) -> Self {
+            Self { state, allocator: TimestampAllocator::new(state, Duration::ZERO) }
+        }
+
+        fn at_bound(ms: u64) -> Self {
+            Self::new(ClockState { bound: Timestamp::from_ms(ms), ..ClockState::default() })
+        }
+
+        /// The time of a new timestamp.
+        fn ask(&mut self, wall_ms: u64, monotonic: Duration) -> u64 {
+            loop {
+                match self.allocator.grant(1, wall_ms, monotonic) {
+                    Grant::Given(first) => return first.ms(),
+                    Grant::RaiseTo(raised) => self.state.apply(&raised.to_command()).unwrap(),
+                }
+                self.allocator.raised(self.state);
+            }
+        }
+
+        fn is_distorted(&self, wall_ms: u64) -> bool {
+            Timestamp::end_of_ms(wall_ms) < self.state.distorted_below
+        }
+    }
+
     #[test]
     fn time_goes_on_when_the_wall_clock_jumps_back() {
-        let mut allocator =
-            TimestampAllocator::new(ClockState { bound: Timestamp::from_ms(20_000_000) }, Duration::ZERO);
-        allocator.raised(Timestamp::from_ms(90_000_000));
-        let mut ask = |wall_ms, seconds| match allocator.grant(1, wall_ms, Duration::from_secs(seconds)) {
-            Grant::Given(first) => first.ms(),
-            Grant::RaiseTo(bound) => panic!("the bound is far away, and not {bound}"),
-        };
+        let mut leader = Leader::at_bound(20_000_000);
+        let mut ask = |wall_ms, seconds| leader.ask(wall_ms, Duration::from_secs(seconds));
         // A new leader's clock is hours behind the bound.
         assert_eq!([ask(1_000, 0), ask(2_000, 1), ask(9_000, 8)], [20_000_000, 20_000_900, 20_007_200]);
         assert_eq!(ask(30_000_000, 9), 30_000_000, "timestamps follow a clock that is ahead");
@@ -164,24 +229,57 @@ mod tests {
 
     #[test]
     fn time_keeps_its_pace_under_frequent_requests() {
-        let mut allocator = TimestampAllocator::new(ClockState { bound: Timestamp::from_ms(20_000) }, Duration::ZERO);
-        allocator.raised(Timestamp::from_ms(90_000));
+        let mut leader = Leader::at_bound(20_000);
         // One request every 1.5 ms, for three seconds, while the wall clock is behind.
         for step in 1..=2_000 {
-            allocator.grant(1, 0, Duration::from_micros(step * 1_500));
+            leader.ask(0, Duration::from_micros(step * 1_500));
         }
-        assert_eq!(
-            allocator.grant(1, 0, Duration::from_secs(3)),
-            Grant::Given(Timestamp(Timestamp::from_ms(22_700).0 + 1))
-        );
+        assert_eq!(leader.ask(0, Duration::from_secs(3)), 22_700);
+    }
+
+    const START_MS: u64 = 1_800_000_000_000;
+
+    #[test]
+    fn a_failover_is_not_a_distortion() {
+        let mut leader = Leader::at_bound(START_MS + CLOCK_WINDOW_MS);
+        for second in 0..60 {
+            leader.ask(START_MS + second * 1_000, Duration::from_secs(second));
+        }
+        assert_eq!(leader.state.distorted_below, Timestamp::ZERO);
+    }
+
+    #[test]
+    fn every_time_of_day_that_a_jump_has_displaced_is_recorded() {
+        for jump_ms in [5_000, 60_000, -5_000, -60_000] {
+            let mut leader = Leader::at_bound(START_MS);
+            let mut displaced = Vec::new();
+            for second in 0..1_000 {
+                let true_ms = START_MS + second * 1_000;
+                let error_ms = if (100..130).contains(&second) { jump_ms } else { 0 };
+                if leader.ask(true_ms.saturating_add_signed(error_ms), Duration::from_secs(second)) != true_ms {
+                    displaced.push(true_ms);
+                }
+            }
+            assert!(!displaced.is_empty() && displaced.iter().all(|ms| leader.is_distorted(*ms)), "{jump_ms}");
+            assert!(!leader.is_distorted(START_MS + 800_000), "{jump_ms}: the clock has caught up");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_begins_far_ahead_of_the_clock_records_it() {
+        let mut leader = Leader::at_bound(START_MS + 60_000);
+        leader.ask(START_MS, Duration::ZERO);
+        assert!(leader.is_distorted(START_MS));
     }
 
     #[test]
     fn a_bound_never_falls_and_damage_is_an_error() {
         let mut state = ClockState::default();
-        state.apply(&ClockState::raise(Timestamp(9))).unwrap();
-        state.apply(&ClockState::raise(Timestamp(4))).unwrap();
-        assert_eq!(state.bound, Timestamp(9));
+        let high = ClockState { bound: Timestamp(9), distorted_below: Timestamp(7) };
+        state.apply(&high.to_command()).unwrap();
+        // As releases before 0.4.0 write it.
+        state.apply(&[1, 0, 0, 0, 0, 0, 0, 0, 4]).unwrap();
+        assert_eq!(state, high);
         assert!(state.apply(&[1, 2]).is_err());
         assert!(state.apply(&[9, 0, 0, 0, 0, 0, 0, 0, 0]).is_err());
     }

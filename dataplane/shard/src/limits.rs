@@ -19,6 +19,14 @@ pub const SESSION_OUTCOMES_MAX: u64 = 10_000;
 /// timestamps need no consensus. After a change of leader, timestamps may be ahead of the wall clock by as much.
 pub const CLOCK_WINDOW_MS: u64 = 3_000;
 
+/// Step of the time of day that counts as a jump, in milliseconds: twice the difference that is tolerated between a
+/// node's clock and the others.
+pub const CLOCK_JUMP_MS: u64 = 2_000;
+
+/// How far timestamps may be ahead of the time of day without a jump before they no longer stand for it, in
+/// milliseconds: more than three changes of leader in a row add.
+pub const CLOCK_AHEAD_MS_MAX: u64 = 10_000;
+
 /// Most timestamps in one request, in timestamps: a tenth of what one millisecond has.
 pub const GRANT_MAX: u32 = 26_000;
 

@@ -4,12 +4,15 @@ use crate::certificate::Certificate;
 use crate::error::TlsError;
 use crate::handshake::handshake;
 use crate::pair::Pair;
+use crate::validity::ValidityClock;
 use phoenixmldb_types::Identity;
-use rustls::pki_types::CertificateDer;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
-use rustls::{RootCertStore, ServerConfig};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig, SignatureScheme};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
@@ -25,6 +28,15 @@ impl Acceptor {
     /// Shows the certificate of a pair. Callers may show one that an authority of `callers` has signed, and need not:
     /// what a caller without a name may do is decided for each request.
     pub fn new(shown: &Pair, callers: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
+        Self::with_clock(shown, callers, ValidityClock::default())
+    }
+
+    /// Like [`Acceptor::new`], but checks validity periods against `clock`.
+    pub fn with_clock(
+        shown: &Pair,
+        callers: &[CertificateDer<'static>],
+        clock: ValidityClock,
+    ) -> Result<Self, TlsError> {
         let malformed = |error: &dyn std::fmt::Display| TlsError::Malformed(error.to_string());
         let cryptography = crate::cryptography();
         let config = ServerConfig::builder_with_provider(cryptography.clone()).with_protocol_versions(&[&TLS13]);
@@ -38,7 +50,7 @@ impl Acceptor {
             }
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), cryptography);
             let verifier = verifier.allow_unauthenticated().build().map_err(|error| malformed(&error))?;
-            config.with_client_cert_verifier(verifier)
+            config.with_client_cert_verifier(Arc::new(CallerVerifier { verifier, clock }))
         };
         let shown = SingleCertAndKey::from(shown.certified.clone());
         let mut config = config.with_cert_resolver(Arc::new(shown));
@@ -67,5 +79,53 @@ impl Acceptor {
             None => None,
         };
         Ok((stream, identity))
+    }
+}
+
+/// The standard verifier, with another source of time.
+#[derive(Debug)]
+struct CallerVerifier {
+    verifier: Arc<dyn ClientCertVerifier>,
+    clock: ValidityClock,
+}
+
+impl ClientCertVerifier for CallerVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.verifier.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.verifier.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        links: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.clock.check(shown, now, |at| self.verifier.verify_client_cert(shown, links, at))
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verifier.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.verifier.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.verifier.supported_verify_schemes()
     }
 }

@@ -17,10 +17,18 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 const AUTHORITY_MS: u64 = 10 * 365 * DAY_MS;
 
 /// How long certificates of nodes and users hold, in milliseconds. Nodes get new ones long before.
-const SUBJECT_MS: u64 = 365 * DAY_MS;
+pub const CERTIFICATE_MS: u64 = 365 * DAY_MS;
 
-/// How far the clock of a machine may be behind that of the signer, in milliseconds.
-const SKEW_MS: u64 = 60 * 60 * 1_000;
+/// How long before its issue a certificate becomes valid, in milliseconds, in case the signer's clock is ahead. Apple's
+/// TLS clients reject server certificates that are valid for more than 825 days in total.
+const BACKDATING_MS: u64 = 365 * DAY_MS;
+
+/// When every CA certificate becomes valid, in milliseconds since 1970: on 1 January 2000. Replacing a CA that a wrong
+/// clock has dated in the future would involve every client.
+const AUTHORITY_BEGINS_MS: u64 = 946_684_800_000;
+
+/// A time before this release, in milliseconds since 1970: 1 January 2026. A clock that shows less has not been set.
+const SET_CLOCK_MS_MIN: u64 = 1_767_225_600_000;
 
 /// Whose certificates an authority signs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,12 +55,12 @@ fn fault(error: rcgen::Error) -> TlsError {
     TlsError::Malformed(error.to_string())
 }
 
-fn holds(params: &mut CertificateParams, now_ms: u64, length_ms: u64) -> Result<(), TlsError> {
+fn holds(params: &mut CertificateParams, begins_ms: u64, ends_ms: u64) -> Result<(), TlsError> {
     let time = |ms: u64| {
         let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
         OffsetDateTime::from_unix_timestamp(seconds).map_err(|error| TlsError::Malformed(error.to_string()))
     };
-    (params.not_before, params.not_after) = (time(now_ms.saturating_sub(SKEW_MS))?, time(now_ms + length_ms)?);
+    (params.not_before, params.not_after) = (time(begins_ms)?, time(ends_ms)?);
     Ok(())
 }
 
@@ -79,7 +87,7 @@ fn of_authority(cluster: &ClusterId, signs: Signs, key: &KeyPair, now_ms: u64) -
     // One more than itself: the authority after it.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    holds(&mut params, now_ms, AUTHORITY_MS)?;
+    holds(&mut params, AUTHORITY_BEGINS_MS, now_ms.max(SET_CLOCK_MS_MIN) + AUTHORITY_MS)?;
     Ok(params)
 }
 
@@ -136,7 +144,7 @@ impl Authority {
     /// Signs a certificate for the owner of a key, and returns it in PEM form. It holds for a year. `hosts` are names and
     /// addresses by which others reach the subject.
     pub fn sign(&self, subject: &Subject, hosts: &[String], key: &[u8], now_ms: u64) -> Result<String, TlsError> {
-        self.sign_for(SUBJECT_MS, subject, hosts, key, now_ms)
+        self.sign_for(CERTIFICATE_MS, subject, hosts, key, now_ms)
     }
 
     /// As [`sign`](Self::sign), for `length_ms` milliseconds.
@@ -166,7 +174,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
-        holds(&mut params, now_ms, length_ms)?;
+        holds(&mut params, now_ms.saturating_sub(BACKDATING_MS), now_ms + length_ms)?;
         Ok(params.signed_by(&key, &self.issuer).map_err(fault)?.pem() + &self.link)
     }
 }

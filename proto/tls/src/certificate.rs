@@ -33,6 +33,12 @@ fn host(name: &GeneralName<'_>) -> Option<String> {
 }
 
 impl Certificate {
+    /// Whether it names a node with its disk. A join token does not.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.subject.as_ref().is_some_and(|subject| subject.identity.disk().is_some())
+    }
+
     /// Reads the first certificate of a text in PEM form.
     pub fn from_text(text: &str) -> Result<Self, TlsError> {
         let der = CertificateDer::from_pem_slice(text.as_bytes());

@@ -4,6 +4,7 @@ use crate::certificate::Certificate;
 use crate::error::TlsError;
 use crate::handshake::handshake;
 use crate::pair::Pair;
+use crate::validity::ValidityClock;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -45,6 +46,11 @@ impl std::fmt::Debug for Connector {
 impl Connector {
     /// `own` is the certificate that this side shows if the other one asks for it.
     pub fn new(trust: Trust, own: Option<&Pair>) -> Result<Self, TlsError> {
+        Self::with_clock(trust, own, ValidityClock::default())
+    }
+
+    /// Like [`Connector::new`], but checks validity periods against `clock`.
+    pub fn with_clock(trust: Trust, own: Option<&Pair>, clock: ValidityClock) -> Result<Self, TlsError> {
         let malformed = |error: &dyn std::fmt::Display| TlsError::Malformed(error.to_string());
         let cryptography = crate::cryptography();
         let mut roots = RootCertStore::empty();
@@ -70,7 +76,7 @@ impl Connector {
         let algorithms = cryptography.signature_verification_algorithms;
         let config = ClientConfig::builder_with_provider(cryptography).with_protocol_versions(&[&TLS13]);
         let config = config.map_err(|error| malformed(&error))?.dangerous();
-        let config = config.with_custom_certificate_verifier(Arc::new(Verifier { accepts, roots, algorithms }));
+        let config = config.with_custom_certificate_verifier(Arc::new(Verifier { accepts, roots, algorithms, clock }));
         let mut config = match own {
             Some(own) => {
                 let own: Arc<dyn ResolvesClientCert> = Arc::new(SingleCertAndKey::from(own.certified.clone()));
@@ -113,6 +119,7 @@ struct Verifier {
     accepts: Accepts,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
+    clock: ValidityClock,
 }
 
 fn other(why: String) -> Error {
@@ -142,8 +149,9 @@ impl ServerCertVerifier for Verifier {
         }
         let certificate = ParsedCertificate::try_from(shown)?;
         let subject = Certificate::read(shown).ok().and_then(|certificate| certificate.subject);
-        let signed =
-            verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, links, now, self.algorithms.all);
+        let signed = self.clock.check(shown, now, |at| {
+            verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, links, at, self.algorithms.all)
+        });
         match (&signed, &subject) {
             (
                 Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)),

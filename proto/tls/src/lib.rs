@@ -24,9 +24,10 @@ mod join_token;
 mod name_constraints;
 mod names;
 mod pair;
+mod validity;
 
 pub use acceptor::Acceptor;
-pub use authority::{Authority, Signs, new_key};
+pub use authority::{Authority, CERTIFICATE_MS, Signs, new_key};
 pub use certificate::{Certificate, fingerprint};
 pub use chain::Chain;
 pub use connector::{Connector, Trust};
@@ -35,6 +36,7 @@ pub use join_token::JoinToken;
 pub use names::Subject;
 pub use pair::{Pair, authorities_from_text, check_private, read_authorities};
 pub use tokio_rustls::client::TlsStream as ClientStream;
+pub use validity::{CheckTimes, ValidityClock};
 
 use rustls::crypto::CryptoProvider;
 use std::sync::Arc;

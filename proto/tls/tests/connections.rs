@@ -3,7 +3,8 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_tls::{
-    Acceptor, Authority, Chain, Connector, JoinToken, Pair, Signs, Subject, TlsError, Trust, new_key, read_authorities,
+    Acceptor, Authority, Certificate, Chain, CheckTimes, Connector, JoinToken, Pair, Signs, Subject, TlsError, Trust,
+    ValidityClock, new_key, read_authorities,
 };
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::{ClusterId, Identity, NodeName, RaftId};
@@ -88,11 +89,46 @@ async fn a_wrong_certificate_is_refused_with_its_reason() {
     let cases = [
         (signed(&others, "b", &node("node1"), now_ms()), "its certificate belongs to cluster b and was not issued by"),
         (signed(&ours, "c", &node("node1"), now_ms() - 2 * YEAR_MS), "its certificate has expired"),
-        (signed(&ours, "c", &node("node1"), now_ms() + YEAR_MS), "its certificate is not yet valid"),
+        (signed(&ours, "c", &node("node1"), now_ms() + 2 * YEAR_MS), "its certificate is not yet valid"),
     ];
     for (shown, reason) in cases {
         let refused = meet(&Acceptor::new(&shown, &[]).unwrap(), &client, "node1.example").await.1.unwrap_err();
         assert!(refused.to_string().starts_with(reason), "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn certificates_from_a_clock_that_is_months_ahead_are_valid() {
+    let ahead_ms = now_ms() + YEAR_MS / 2;
+    let nodes = Authority::new(&ClusterId::parse("c").unwrap(), Signs::Nodes, ahead_ms + 20 * YEAR_MS).unwrap();
+    assert!(Certificate::from_text(nodes.certificate()).unwrap().begins_ms < now_ms());
+    let port = Acceptor::new(&signed(&nodes, "c", &node("node1"), ahead_ms), &[]).unwrap();
+    let client = Connector::new(Trust::Authorities(trusted(&nodes)), None).unwrap();
+    assert_eq!(meet(&port, &client, "x").await, (Ok(None), Ok(())));
+}
+
+#[tokio::test]
+async fn members_connect_despite_wrong_clocks_but_expiry_is_enforced() {
+    let nodes = authority("c", Signs::Nodes);
+    let right_ms = now_ms();
+    let ahead_ms = right_ms + 2 * YEAR_MS;
+    let token = Identity::Node { name: NodeName::parse("node4").unwrap(), raft_id: phoenixmldb_types::NEWCOMER };
+    let cases = [
+        ("issued by a clock that was ahead", node("node1"), ahead_ms, right_ms, right_ms, true),
+        ("checked by an unconfirmed clock that is ahead", node("node1"), right_ms, ahead_ms, right_ms, true),
+        ("expired by a confirmed clock", node("node1"), right_ms, ahead_ms, ahead_ms, false),
+        ("an expired join token", token, right_ms, ahead_ms, right_ms, false),
+    ];
+    for (what, identity, issued_ms, now_ms, member_ms, accepts) in cases {
+        let clock = ValidityClock::new(move || CheckTimes { now_ms, member_ms });
+        let checked = signed(&nodes, "c", &identity, issued_ms);
+        let current = signed(&nodes, "c", &node("node2"), now_ms);
+        let port = Acceptor::with_clock(&current, &trusted(&nodes), clock.clone()).unwrap();
+        let caller = Connector::new(Trust::Anybody, Some(&checked)).unwrap();
+        assert_eq!(meet(&port, &caller, "x").await.0.is_ok(), accepts, "caller: {what}");
+        let caller = Connector::with_clock(Trust::Nodes(trusted(&nodes)), None, clock).unwrap();
+        let port = Acceptor::new(&checked, &[]).unwrap();
+        assert_eq!(meet(&port, &caller, "x").await.1.is_ok(), accepts, "port: {what}");
     }
 }
 

@@ -13,6 +13,19 @@ pub trait Clock: Send + Sync + 'static {
     fn wall_ms(&self) -> u64;
     /// Time since a fixed moment of this process. Never goes back, and means nothing to other processes.
     fn monotonic(&self) -> Duration;
+
+    /// The time of day for decisions that cannot be undone, given the current reading of [`Clock::monotonic`]. `None`:
+    /// this clock has yet to be compared with others.
+    fn agreed_ms(&self, _monotonic: Duration) -> Option<u64> {
+        Some(self.wall_ms())
+    }
+}
+
+/// A time of day minus a reading of the monotonic clock, in milliseconds. It changes only when the clock jumps.
+#[must_use]
+pub fn offset_ms(wall_ms: u64, monotonic: Duration) -> i64 {
+    let monotonic_ms = i64::try_from(monotonic.as_millis()).unwrap_or(i64::MAX);
+    i64::try_from(wall_ms).unwrap_or(i64::MAX) - monotonic_ms
 }
 
 /// The operating system's clocks.

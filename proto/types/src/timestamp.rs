@@ -19,6 +19,24 @@ impl Timestamp {
     /// Larger than the timestamp of every commit. Reading at it gives the newest state.
     pub const MAX: Self = Self(u64::MAX);
 
+    /// The smallest counter that the oracle issues. It leaves a margin, so that neither a version nor the timestamps
+    /// just before it are mistaken for [a time of day](Self::is_time_of_day).
+    pub const ISSUED_LOGICAL_MIN: u64 = 16;
+    const LOGICAL_MAX: u64 = (1 << Self::LOGICAL_BITS) - 1;
+
+    /// The last timestamp of a millisecond since 1970; [`Self::MAX`] if that is too large.
+    #[must_use]
+    pub const fn end_of_ms(ms: u64) -> Self {
+        if ms > Self::MAX.ms() { Self::MAX } else { Self(Self::from_ms(ms).0 | Self::LOGICAL_MAX) }
+    }
+
+    /// Whether this is the first or last timestamp of a millisecond. Those are computed from a time of day, and not
+    /// issued by the oracle, except by releases before 0.4.0.
+    #[must_use]
+    pub const fn is_time_of_day(self) -> bool {
+        matches!(self.logical(), 0 | Self::LOGICAL_MAX)
+    }
+
     /// The first timestamp of a millisecond since 1970.
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
@@ -34,7 +52,7 @@ impl Timestamp {
     /// The counter: the timestamp's place within its millisecond, from 0.
     #[must_use]
     pub const fn logical(self) -> u64 {
-        self.0 & ((1 << Self::LOGICAL_BITS) - 1)
+        self.0 & Self::LOGICAL_MAX
     }
 
     /// The next larger timestamp. The caller makes sure that this one is not [`Self::MAX`].
@@ -87,5 +105,7 @@ mod tests {
         assert_eq!(a.plus_ms(3).ms_since(a), 3);
         assert_eq!(a.ms_since(a.plus_ms(3)), 0);
         assert_eq!(a.next().to_string(), "5.1");
+        assert_eq!(Timestamp::end_of_ms(5).next(), Timestamp::from_ms(6));
+        assert_eq!(Timestamp::end_of_ms(1 << 50), Timestamp::MAX);
     }
 }

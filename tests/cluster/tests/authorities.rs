@@ -3,7 +3,7 @@
 use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, single, skipped, turn, until};
 use phoenixmldb_local::LocalCluster;
-use phoenixmldb_tls::{Authority, Certificate, new_key};
+use phoenixmldb_tls::{Authority, CERTIFICATE_MS, Certificate, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::path::Path;
 use std::process::{Command, Output};
@@ -18,6 +18,15 @@ fn authority(folder: &Path) -> Authority {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
+    restart_with_certificates_from(SystemClock.wall_ms() - 2 * CERTIFICATE_MS).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_replaces_certificates_that_are_not_yet_valid() {
+    restart_with_certificates_from(SystemClock.wall_ms() + 2 * CERTIFICATE_MS).await;
+}
+
+async fn restart_with_certificates_from(issued_ms: u64) {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
@@ -33,18 +42,22 @@ async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
     .await;
     cluster.stop().unwrap();
 
-    let two_years_ago = SystemClock.wall_ms() - 2 * 365 * 24 * 60 * 60 * 1_000;
     for node in &folders {
         let own = node.join("tls/node.pem");
         let subject = Certificate::from_text(&std::fs::read_to_string(&own).unwrap()).unwrap().subject.unwrap();
         let (key, public) = new_key().unwrap();
-        write_private(&own, &(authority(node).sign(&subject, &[], &public, two_years_ago).unwrap() + &key));
+        write_private(&own, &(authority(node).sign(&subject, &[], &public, issued_ms).unwrap() + &key));
     }
-    let security = formed(&mut cluster).await.get_security().await.unwrap();
-    assert!(
-        security.level == "peers" && security.nodes.iter().all(|node| node.ends_ms > SystemClock.wall_ms()),
-        "{security:?}"
-    );
+    let client = formed(&mut cluster).await;
+    until("every node has a current certificate", || async {
+        let now_ms = SystemClock.wall_ms();
+        let is_current = |ends_ms| (now_ms..now_ms + 2 * CERTIFICATE_MS).contains(&ends_ms);
+        let security = client.get_security().await;
+        security.is_ok_and(|security| {
+            security.level == "peers" && security.nodes.iter().all(|node| is_current(node.ends_ms))
+        })
+    })
+    .await;
 }
 
 /// The commands of `docs/operate/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.

@@ -5,6 +5,7 @@ use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -76,6 +77,7 @@ impl Command for Get {
             Some(Format::Xml) => DocumentFormat::Xml,
             Some(Format::Json) => DocumentFormat::Json,
         };
+        check_clocks(&client, self.at).await?;
         let consistency = self.consistency.into();
         let options = ReadOptions { consistency, at_timestamp: self.at, shard_key: self.shard_key, format };
         let mut document = client.read_document(&self.container, &self.name, options).await?;

@@ -8,6 +8,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
+use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
@@ -45,6 +46,7 @@ impl Command for Ls {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         let Some(container) = self.container else { return list_containers(&out, &client, self.consistency).await };
+        check_clocks(&client, self.at).await?;
         let (prefix, consistency, at_timestamp) = (self.prefix, self.consistency.into(), self.at);
         let options = ListOptions { prefix, consistency, at_timestamp, ..ListOptions::default() };
         list_documents(&out, &client, &container, options).await

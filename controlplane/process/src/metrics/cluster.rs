@@ -53,8 +53,13 @@ fn time_without_backup(snapshot: &ClusterSnapshot) -> Family {
         "Age of the last backup of all containers or, if there is none, of the oldest member.",
     );
     let created_ms = Some(snapshot.oldest_member_since_ms).filter(|ms| *ms > 0 && !snapshot.containers.is_empty());
-    if let Some(since_ms) = snapshot.last_backup.map(|last| last.at_ms).or(created_ms) {
-        family.add(&[], snapshot.taken_ms.saturating_sub(since_ms) as f64 / 1e3);
+    let age_ms = |since_ms| snapshot.taken_ms.saturating_sub(since_ms);
+    // A wrong clock may have dated the members in the future. The cluster is at least as old as its oldest process.
+    let uptime_ms = snapshot.nodes.iter().map(|node| node.uptime_s.saturating_mul(1_000)).max().unwrap_or(0);
+    let cluster_age_ms =
+        created_ms.map(|since_ms| if since_ms > snapshot.taken_ms { uptime_ms } else { age_ms(since_ms) });
+    if let Some(without_ms) = snapshot.last_backup.map(|last| age_ms(last.at_ms)).or(cluster_age_ms) {
+        family.add(&[], without_ms as f64 / 1e3);
     }
     family
 }
@@ -201,6 +206,9 @@ mod tests {
         assert_eq!(value(&snapshot), None::<u64>, "there is nothing to back up");
         snapshot.containers.push(ContainerView::default());
         assert_eq!(value(&snapshot), Some(99));
+        snapshot.oldest_member_since_ms = 900_000;
+        snapshot.nodes.push(NodeView { uptime_s: 70, ..NodeView::default() });
+        assert_eq!(value(&snapshot), Some(70), "the members are dated in the future");
         snapshot.last_backup = Some(LastBackup { at_ms: 90_000, ..LastBackup::default() });
         assert_eq!(value(&snapshot), Some(10));
     }

@@ -482,8 +482,10 @@ impl ControlService for ControlRpc {
     ) -> Result<Response<RecordBackupResponse>, Status> {
         let RecordBackupRequest { cluster_id, incarnation, at_ms, documents, bytes } = request.into_inner();
         let controller = self.controller(&cluster_id, &incarnation)?;
-        let backup = Backup { at_ms, documents, bytes };
-        controller.propose(&Command::RecordBackup { backup, now_ms: controller.now_ms() }).await?;
+        let now_ms = controller.now_ms();
+        // `at_ms` is the time of the database, which may be ahead of the clocks that the backup's age is measured with.
+        let backup = Backup { at_ms: at_ms.min(now_ms), documents, bytes };
+        controller.propose(&Command::RecordBackup { backup, now_ms }).await?;
         Ok(Response::new(RecordBackupResponse {}))
     }
 

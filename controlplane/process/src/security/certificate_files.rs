@@ -112,7 +112,9 @@ mod tests {
             fs_err::set_permissions(file("node.key"), private).unwrap();
         };
         let port = Arc::new(tokio::sync::watch::Sender::default());
-        let security = NodeSecurity::open(folder.path(), None, (false, false), port.clone(), Arc::default()).unwrap();
+        let clock = phoenixmldb_raft::ClusterClock::new(Arc::new(phoenixmldb_types::clock::SystemClock));
+        let security =
+            NodeSecurity::open(folder.path(), None, (false, false), port.clone(), Arc::default(), clock).unwrap();
         assert!(CertificateFiles::show(&TlsConfig::default(), &security).unwrap().is_none());
         write(true, 0);
         let mut files = CertificateFiles::show(&config, &security).unwrap().unwrap();

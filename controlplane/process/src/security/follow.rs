@@ -5,12 +5,13 @@ use super::node_security::NodeSecurity;
 use super::signer::{Signer, hosts};
 use crate::control_plane::client::ControlClient;
 use crate::forming::greeting_state::GreetingState;
-use crate::limits::{CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
+use crate::limits::{CERTIFICATE_CLOCK_SLACK_MS, CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_raft::ClusterClock;
 use phoenixmldb_raft::encryption::plain_peers;
 use phoenixmldb_raft::peer_connection::encrypt_the_rest;
-use phoenixmldb_tls::{Pair, new_key};
-use phoenixmldb_types::clock::Clock;
+use phoenixmldb_tls::{CERTIFICATE_MS, Certificate, Pair, new_key};
+use phoenixmldb_types::clock::{Clock, offset_ms};
 use phoenixmldb_types::{ClusterMap, Code, NodeName, RaftId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub(crate) struct Follower {
     pub(crate) signer: Signer,
     pub(crate) client: Arc<ControlClient>,
     pub(crate) greeting: GreetingState,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<ClusterClock>,
 }
 
 /// A new certificate and its key, both in PEM form and parsed.
@@ -48,12 +49,38 @@ async fn until_a_peer_is_plain() {
     }
 }
 
+/// Whether a certificate has to be replaced. An unconfirmed clock may be the one that is wrong, so it only replaces a
+/// certificate that has expired: with that one, the node may never reach the others.
+fn is_due(certificate: &Certificate, now_ms: u64, is_confirmed: bool) -> bool {
+    if !is_confirmed {
+        return certificate.ends_ms <= now_ms;
+    }
+    let regular_ends_ms = now_ms + CERTIFICATE_RENEW_MS..=now_ms + CERTIFICATE_MS + CERTIFICATE_CLOCK_SLACK_MS;
+    certificate.begins_ms > now_ms || !regular_ends_ms.contains(&certificate.ends_ms)
+}
+
 impl Follower {
+    /// Changes when the clock is confirmed or jumps.
+    fn confirmed_offset_ms(&self) -> Option<i64> {
+        self.clock.confirmed_ms().map(|now_ms| offset_ms(now_ms, self.clock.monotonic()))
+    }
+
+    async fn until_the_clock_changes(&self, before: Option<i64>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(CERTIFICATE_RETRY_MS)).await;
+            let differs = |now: i64| before.is_none_or(|before| before.abs_diff(now) > CERTIFICATE_LOOK_MS);
+            if self.confirmed_offset_ms().is_some_and(differs) {
+                return;
+            }
+        }
+    }
+
     /// Goes on for as long as the process runs.
     pub(crate) async fn run(self, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
         let mut logged = String::new();
         loop {
             let map = maps.borrow_and_update().clone();
+            let clock_offset_ms = self.confirmed_offset_ms();
             let done = match &map {
                 Some(map) => self.step(map).await,
                 // Without a certificate of its own, the node gets no map.
@@ -77,6 +104,7 @@ impl Follower {
                 // The sender lives as long as the process.
                 _ = tokio::time::timeout(Duration::from_millis(pause_ms), maps.changed()) => {}
                 () = until_a_peer_is_plain() => {}
+                () = self.until_the_clock_changes(clock_offset_ms) => {}
             }
         }
     }
@@ -88,12 +116,18 @@ impl Follower {
             return Ok(true);
         }
         self.security.folder.write_certificates(&map.security.node_authorities).map_err(|error| fault(&error))?;
-        let soon_ms = self.clock.wall_ms() + CERTIFICATE_RENEW_MS;
+        let confirmed_ms = self.clock.confirmed_ms();
+        let now_ms = confirmed_ms.unwrap_or_else(|| self.clock.wall_ms());
         let own = map.nodes.iter().find(|node| node.raft_id == self.own.1);
         let wanted = own.map(|own| hosts(own, &self.names, &map.security.chain));
-        let is_due = self.security.certificate_ends_ms(map).is_none_or(|ends_ms| ends_ms < soon_ms);
+        let is_due = self.security.certificate(map).is_none_or(|own| is_due(&own, now_ms, confirmed_ms.is_some()));
         if is_due || wanted.is_some_and(|wanted| !self.security.has_hosts(&wanted)) {
             let issued = self.request(Some(map)).await?;
+            // The control leader may notice a jump of the clocks a moment later than this node.
+            let Certificate { begins_ms, ends_ms, .. } = *issued.pair.certificate();
+            if confirmed_ms.is_some() && !(begins_ms..ends_ms).contains(&now_ms) {
+                return Err(fault(&"the control leader issued one that is not valid now; check its clock"));
+            }
             // A control leader of an earlier release omits the additional names. Installing its certificate at every
             // attempt would reopen all connections to other nodes each time.
             if is_due || !self.security.has_hosts(&issued.pair.certificate().hosts) {
@@ -148,5 +182,40 @@ impl Follower {
         self.security.use_own(issued.pair).map_err(|error| fault(&error))?;
         tracing::info!("this node has a new certificate");
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY_MS: u64 = 86_400_000;
+    const NOW_MS: u64 = 20_000 * DAY_MS;
+
+    fn issued(days_from_now: i64, backdating_ms: u64) -> Certificate {
+        let at_ms = NOW_MS.saturating_add_signed(days_from_now * 86_400_000);
+        Certificate {
+            subject: None,
+            begins_ms: at_ms - backdating_ms,
+            ends_ms: at_ms + CERTIFICATE_MS,
+            hosts: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn wrong_dates_are_replaced_once_the_clock_is_confirmed() {
+        let legacy = Certificate { begins_ms: NOW_MS + 7 * 3_600_000, ..issued(0, 0) };
+        let cases = [
+            ("new", issued(0, CERTIFICATE_MS), false, false),
+            ("older than a month", issued(-31, CERTIFICATE_MS), false, true),
+            ("expired", issued(-400, CERTIFICATE_MS), true, true),
+            ("not yet valid", issued(730, CERTIFICATE_MS), false, true),
+            ("valid for too long", issued(100, CERTIFICATE_MS), false, true),
+            ("issued hours ahead by an earlier release", legacy, false, true),
+        ];
+        for (what, certificate, unconfirmed, confirmed) in cases {
+            assert_eq!(is_due(&certificate, NOW_MS, false), unconfirmed, "{what}");
+            assert_eq!(is_due(&certificate, NOW_MS, true), confirmed, "{what}");
+        }
     }
 }

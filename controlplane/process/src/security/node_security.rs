@@ -5,9 +5,11 @@ use super::tls_folder::TlsFolder;
 use crate::limits::JOIN_TOKEN_POLL_MS;
 use crate::ports::encryption::Encryption;
 use parking_lot::Mutex;
+use phoenixmldb_raft::ClusterClock;
 use phoenixmldb_raft::encryption::{self, Rule};
 use phoenixmldb_tls::{
-    Acceptor, Chain, Connector, JoinToken, Pair, TlsError, Trust, authorities_from_text, check_private,
+    Acceptor, CERTIFICATE_MS, Certificate, Chain, CheckTimes, Connector, JoinToken, Pair, TlsError, Trust,
+    ValidityClock, authorities_from_text, check_private,
 };
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::Family;
@@ -30,6 +32,8 @@ struct Known {
     has_users: bool,
     /// The level and the authorities come from a join token, because no cluster map has named any yet.
     trusts_token: bool,
+    /// When the oldest regular certificate that this process has had was issued, in milliseconds since 1970.
+    first_issued_ms: Option<u64>,
 }
 
 impl Known {
@@ -54,6 +58,7 @@ impl Known {
 pub struct NodeSecurity {
     known: Mutex<Known>,
     pub(super) folder: TlsFolder,
+    clock: Arc<ClusterClock>,
     /// This node wants clients to encrypt, whatever the cluster wants.
     is_required_here: bool,
     /// As long as nothing else protects a port, it answers private networks only.
@@ -75,6 +80,7 @@ impl NodeSecurity {
         (is_required_here, answers_near_only): (bool, bool),
         client_port: Arc<watch::Sender<Encryption>>,
         raft_port: Arc<watch::Sender<Encryption>>,
+        clock: Arc<ClusterClock>,
     ) -> Result<Arc<Self>, TlsError> {
         let folder = TlsFolder::of(data);
         folder.restrict_keys();
@@ -82,6 +88,7 @@ impl NodeSecurity {
         let open = Self {
             known,
             folder,
+            clock,
             is_required_here,
             answers_near_only,
             client_port,
@@ -109,7 +116,11 @@ impl NodeSecurity {
             return Err(wrong(format!("this token was issued for {}, not for {own}", token.node)));
         }
         if token.ends_ms <= now_ms {
-            return Err(wrong("this token has expired".to_owned()));
+            // A clock that is far ahead makes both the token and the certificate seem expired. The other nodes decide.
+            if self.known.lock().first_issued_ms.is_some() && self.clock.confirmed_ms().is_none() {
+                return Ok(());
+            }
+            return Err(wrong("this token has expired, or the clock of this machine is ahead".to_owned()));
         }
         if self.known.lock().own.as_ref().is_some_and(|own| own.same(&token.pair)) {
             return Ok(());
@@ -186,9 +197,27 @@ impl NodeSecurity {
     /// When the node's certificate ends, in milliseconds since 1970. `None`: it has none of the newest authority in the map.
     #[must_use]
     pub fn certificate_ends_ms(&self, map: &ClusterMap) -> Option<u64> {
+        self.certificate(map).map(|certificate| certificate.ends_ms)
+    }
+
+    /// The node's certificate, if the newest authority in the map has signed it.
+    pub(super) fn certificate(&self, map: &ClusterMap) -> Option<Certificate> {
         let known = self.known.lock();
         let newest = map.security.node_authorities.first()?;
-        known.own.as_ref().filter(|own| own.is_signed_by(newest)).map(|own| own.certificate().ends_ms)
+        known.own.as_ref().filter(|own| own.is_signed_by(newest)).map(|own| own.certificate().clone())
+    }
+
+    /// A node whose clock is far ahead would consider every certificate expired, and could never learn the right time.
+    /// Until its clock is confirmed, it therefore accepts members whose certificates were valid when it got its own.
+    fn validity_clock(&self, first_issued_ms: Option<u64>) -> ValidityClock {
+        let clock = self.clock.clone();
+        ValidityClock::new(move || match clock.confirmed_ms() {
+            Some(now_ms) => CheckTimes { now_ms, member_ms: now_ms },
+            None => {
+                let now_ms = clock.wall_ms();
+                CheckTimes { now_ms, member_ms: first_issued_ms.map_or(now_ms, |issued_ms| issued_ms.min(now_ms)) }
+            }
+        })
     }
 
     /// Whether the node's certificate is for exactly these hosts, which must be sorted.
@@ -230,6 +259,11 @@ impl NodeSecurity {
         let mut known = self.known.lock();
         let before = (known.security.level, known.own.clone());
         change(&mut known);
+        // Join tokens and the first certificates of newcomers name no hosts, and have other lifetimes.
+        let regular = known.own.as_ref().map(Pair::certificate).filter(|own| !own.hosts.is_empty());
+        let issued_ms = regular.map(|own| own.ends_ms.saturating_sub(CERTIFICATE_MS));
+        known.first_issued_ms = known.first_issued_ms.into_iter().chain(issued_ms).min();
+        let clock = self.validity_clock(known.first_issued_ms);
         let Known { given, own, security, removed, has_users, .. } = &*known;
         let nodes = authorities_from_text(&security.node_authorities)?;
         let users = authorities_from_text(&security.user_authorities)?;
@@ -237,21 +271,23 @@ impl NodeSecurity {
         let shown = given.as_ref().or(chained.as_ref());
         let is_required = self.is_required_here || security.level >= SecurityLevel::Clients;
         self.client_port.send_replace(Encryption {
-            acceptor: shown.map(|shown| Acceptor::new(shown, &users)).transpose()?,
+            acceptor: shown.map(|shown| Acceptor::with_clock(shown, &users, clock.clone())).transpose()?,
             is_required,
             is_near_only: self.answers_near_only && !has_users,
             removed: Arc::clone(removed),
         });
         let is_closed = security.level >= SecurityLevel::Peers;
         self.raft_port.send_replace(Encryption {
-            acceptor: own.as_ref().map(|own| Acceptor::new(own, &nodes)).transpose()?,
+            acceptor: own.as_ref().map(|own| Acceptor::with_clock(own, &nodes, clock.clone())).transpose()?,
             is_required: is_closed,
             is_near_only: self.answers_near_only && !is_closed,
             removed: Arc::clone(removed),
         });
         let encrypts = security.level >= SecurityLevel::Tls;
         let connector = match own {
-            Some(own) if encrypts && !nodes.is_empty() => Some(Connector::new(Trust::Nodes(nodes), Some(own))?),
+            Some(own) if encrypts && !nodes.is_empty() => {
+                Some(Connector::with_clock(Trust::Nodes(nodes), Some(own), clock)?)
+            }
             _ => None,
         };
         let renews = before.0 != security.level

@@ -55,8 +55,8 @@ impl Coordinator {
     }
 
     /// Checks a timestamp that the client has given. A timestamp in the future is refused, because what it sees could
-    /// still change. Returns the consistency of the read, which becomes stale if the clock group is out of reach and
-    /// the client allows that.
+    /// still change, and so is a time of day that may select the state of another time. Returns the consistency of the
+    /// read, which becomes stale if the clock group is out of reach and the client allows that.
     pub(crate) async fn check_given_timestamp(
         &self,
         at: u64,
@@ -67,15 +67,24 @@ impl Coordinator {
         if at == 0 {
             return refused("0 precedes every write; omit the timestamp to read the current state".to_owned());
         }
-        if consistency == ReadConsistency::Stale {
-            return Ok(consistency);
+        let consistency = match consistency {
+            ReadConsistency::Stale => consistency,
+            ReadConsistency::Auto | ReadConsistency::Strong => match self.now(limit).await {
+                Ok(now) if at > now.0 => {
+                    return refused(format!("{at} is in the future; the current timestamp is {now}"));
+                }
+                Ok(_) => consistency,
+                Err(error) if falls_back_to_stale(&error, consistency) => ReadConsistency::Stale,
+                Err(error) => return Err(error),
+            },
+        };
+        if Timestamp(at).is_time_of_day() && Timestamp(at) < self.transport().distorted_below().await {
+            return refused(format!(
+                "{at} stands for a time of day, but a clock was wrong, and timestamps did not match the time of day \
+                 then or since; read at a version instead"
+            ));
         }
-        match self.now(limit).await {
-            Ok(now) if at > now.0 => refused(format!("{at} is in the future; the current timestamp is {now}")),
-            Ok(_) => Ok(consistency),
-            Err(error) if falls_back_to_stale(&error, consistency) => Ok(ReadConsistency::Stale),
-            Err(error) => Err(error),
-        }
+        Ok(consistency)
     }
 
     /// A stale point: the newest timestamp that a replica of each shard has resolved, or the given timestamp. Also

@@ -571,6 +571,9 @@ pub trait ShardTransport: Send + Sync + 'static {
     /// Whether another node responds within `limit`, however busy it is with requests.
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
 
+    /// Smaller timestamps may not match the time of day at which they were issued, because a clock was wrong.
+    async fn distorted_below(&self) -> Timestamp;
+
     /// A timestamp that is larger than every timestamp given out before the call.
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String>;
 }

@@ -10,7 +10,7 @@ use crate::metrics::counters::increment;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{GroupError, Peer};
-use phoenixmldb_shard::clock::{self, Grant, TimestampAllocator};
+use phoenixmldb_shard::clock::{Grant, TimestampAllocator};
 use phoenixmldb_shard::limits::GRANT_MAX;
 use phoenixmldb_types::{GroupId, MapNode, Timestamp};
 use std::sync::Arc;
@@ -24,7 +24,8 @@ impl Replicas {
         let token = group.leadership().filter(|token| group.is_confirmed() && group.leadership() == Some(*token))?;
         let mut allocator = self.allocator.try_lock().ok()?;
         let (_, current) = allocator.as_mut().filter(|(term, _)| *term == token.term)?;
-        let Grant::Given(timestamp) = current.grant(1, self.clock.wall_ms(), self.clock.monotonic()) else {
+        let now = self.clock.monotonic();
+        let Grant::Given(timestamp) = current.grant(1, self.clock.agreed_ms(now)?, now) else {
             return None;
         };
         increment(&self.counters.clock_grants);
@@ -33,15 +34,21 @@ impl Replicas {
     }
 
     /// Lets other nodes ask for timestamps with Raft frames: the count, and in return the first timestamp, both big-endian.
+    /// An empty request asks for [`Replicas::distorted_below`].
     pub(super) fn serve_grants(self: &Arc<Self>) {
         let replicas = Arc::downgrade(self);
         self.groups.handle_requests(Box::new(move |group, body| {
+            let asks_for_distortion = group == GroupId::CLOCK && body.is_empty();
             let count = body.try_into().map(u32::from_be_bytes).ok();
             let count = count.filter(|count| group == GroupId::CLOCK && (1..=GRANT_MAX).contains(count));
             let replicas = replicas.upgrade();
             Box::pin(async move {
+                let replicas = replicas.ok_or("the node is stopping")?;
+                if asks_for_distortion {
+                    return replicas.tell_distortion().await;
+                }
                 let count = count.ok_or("the request for timestamps is malformed")?;
-                let first = replicas.ok_or("the node is stopping")?.grant(count).await;
+                let first = replicas.grant(count).await;
                 Ok(Bytes::copy_from_slice(&first.map_err(|error| error.to_string())?.0.to_be_bytes()))
             })
         }));
@@ -49,7 +56,7 @@ impl Replicas {
 
     /// Asks another node for timestamps with a Raft frame. `Ok(None)`: the node has refused, and a call tells why.
     pub(crate) async fn request_grant(&self, node: &MapNode, count: u32) -> Result<Option<Timestamp>, TransportError> {
-        let peer = Peer { raft_id: node.raft_id.0, name: node.name.to_string(), address: node.peer_address.clone() };
+        let peer = Peer::from(node);
         match self.groups.request(&peer, GroupId::CLOCK, Bytes::copy_from_slice(&count.to_be_bytes())).await {
             Ok(body) => Ok(body[..].try_into().ok().map(|first| Timestamp(u64::from_be_bytes(first)))),
             Err(phoenixmldb_raft::TransportError::Refused { .. }) => Ok(None),
@@ -78,16 +85,18 @@ impl Replicas {
         }
         let (_, current) = allocator.as_mut().expect("just set");
         loop {
-            match current.grant(count, self.clock.wall_ms(), self.clock.monotonic()) {
+            let now = self.clock.monotonic();
+            let unknown = || TransportError::Failed("the node has not compared its clock with others yet".to_owned());
+            match current.grant(count, self.clock.agreed_ms(now).ok_or_else(unknown)?, now) {
                 Grant::Given(first) => {
                     increment(&self.counters.clock_grants);
                     self.counters.clock_timestamps.fetch_add(u64::from(count), Ordering::Relaxed);
                     return Ok(first);
                 }
-                Grant::RaiseTo(bound) => {
-                    let command = Bytes::from(clock::ClockState::raise(bound));
+                Grant::RaiseTo(state) => {
+                    let command = Bytes::from(state.to_command());
                     group.propose_as(token, command).await.map_err(|error| self.group_error(&group, &error))?;
-                    current.raised(bound);
+                    current.raised(state);
                 }
             }
         }

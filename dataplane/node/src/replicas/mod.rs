@@ -14,11 +14,13 @@
 //! | `in_flight` | writes that are not decided yet, and latches |
 //! | `index_builds` | which shards this node builds indexes for |
 //! | `clock_leader` | gives out timestamps while this node leads the clock group |
+//! | `distortion` | which times of day the timestamps do not match |
 //!
 //! `transactions/` and `maintenance/` add methods to [`Replicas`] as well.
 
 mod clock_leader;
 mod contact;
+mod distortion;
 mod failback;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;

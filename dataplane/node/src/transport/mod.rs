@@ -511,6 +511,10 @@ impl ShardTransport for NodeTransport {
         self.replicas.ping(node, limit).await
     }
 
+    async fn distorted_below(&self) -> Timestamp {
+        self.replicas.distorted_below().await
+    }
+
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {
         if let Some(timestamp) = self.replicas.grant_at_once() {
             return Ok(timestamp);

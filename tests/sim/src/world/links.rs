@@ -311,6 +311,10 @@ impl ShardTransport for Links {
         self.local.ping(node, limit).await
     }
 
+    async fn distorted_below(&self) -> Timestamp {
+        self.local.distorted_below().await
+    }
+
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {
         let next = tokio::time::timeout(limit, self.timestamps().next()).await;
         next.unwrap_or_else(|_| Err("the clock group gave no timestamp in time".to_owned()))

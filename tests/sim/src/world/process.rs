@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use phoenixmldb_coordinator::{Coordinator, Router};
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
 use phoenixmldb_raft::testing::{Dice, SimLog};
-use phoenixmldb_raft::{Groups, GroupsConfig, Tuning};
+use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, Tuning};
 use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
 use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;
@@ -102,10 +102,12 @@ impl World {
         };
         let groups = Groups::new(config, Arc::new(node.log.clone()), self.network.transport("sim", node.id));
         groups.use_lease_heartbeats();
+        let cluster_clock = ClusterClock::new(node.clock.clone());
+        let comparing = tokio::spawn(groups.compare_clocks(cluster_clock.clone(), node.map.subscribe()));
         self.network.attach(&groups);
         let kv: Arc<dyn Kv> = Arc::new(SimKv { memory: node.datadb.lock().clone(), disk: node.log.clone() });
         let (counters, spool) = (Arc::default(), self.folder.path().join(node.name.as_str()));
-        let (clock, map, own) = (node.clock.clone(), node.map.subscribe(), node.name.clone());
+        let (clock, map, own) = (cluster_clock, node.map.subscribe(), node.name.clone());
         let (groups_here, history_ms) = (groups.clone(), self.config.history_ms);
         let config = ReplicasConfig {
             own,
@@ -133,7 +135,7 @@ impl World {
                 fail(fault.to_string());
             }
         });
-        let (controller, tasks) = (Mutex::default(), Mutex::new(vec![tending]));
+        let (controller, tasks) = (Mutex::default(), Mutex::new(vec![tending, comparing]));
         let running = Arc::new(Running { groups, replicas, timestamps, coordinator, controller, tasks, dying });
         *node.running.lock() = Some(running.clone());
         if !self.config.controllers {

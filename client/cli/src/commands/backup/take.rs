@@ -23,6 +23,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, complain, document};
+use crate::time_of_day::check_clocks;
 use phoenixmldb_backup::limits::LAYERS_MAX;
 use phoenixmldb_backup::manifest::{Node, Shard};
 use phoenixmldb_backup::{Archive, Container, Earlier, Manifest, Secrets, Since, Source, Writer};
@@ -174,6 +175,7 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
 async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_>) -> Result<Written, CliError> {
     let Inputs { what, base, secrets, scratch_folder, existing } = inputs;
     let client = &patient(client).await?;
+    check_clocks(client, what.at).await?;
     // Without it, a backup that takes long may go on at a later moment.
     let fixed = if what.stale { Some(last_common(client).await?) } else { what.at };
     let mut at = match fixed {

@@ -15,6 +15,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, Output, report};
+use crate::time_of_day::check_clocks;
 use flags::Source;
 use phoenixmldb_client::ClientError;
 use phoenixmldb_client::query::QueryStream;
@@ -56,6 +57,7 @@ impl Command for Query {
             indent: self.indent,
         };
         let client = global.client()?;
+        check_clocks(&client, self.cluster.at).await?;
         if self.explain {
             return match client.explain(&source.text, variables, options).await {
                 Ok(plan) => out.line(plan.trim_end()).map(|()| Exit::Ok),
