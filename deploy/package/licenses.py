@@ -81,6 +81,9 @@ def components(packages: list[str]) -> Iterator[Component]:
         if name in VENDORED:
             for library in sorted(path for path in VENDORED[name].iterdir() if path.is_dir()):
                 yield Component(f"{library.name} (web console)", "see its license file", [library / "LICENSE"])
+        if name == "phoenixmldb-xdm":
+            notice = directories[name] / "iso-entities/LICENSE"
+            yield Component("ISO 8879 entity sets", "see its license file", [notice])
         if crate["source"] is None:
             continue
         directory = directories[SIBLINGS[name]] if name in SIBLINGS else Path(crate["manifest_path"]).parent

@@ -2,7 +2,8 @@
 //! subsets. External subsets are never read, but documents use these entities all the time.
 //!
 //! XHTML, MathML, DocBook and JATS take the names from the same sets, which W3C publishes as "XML Entity Definitions
-//! for Characters". One table therefore serves all of them, as in browsers.
+//! for Characters". The table of HTML therefore serves all of them, together with the entities of ISO 8879 that it
+//! lacks.
 
 use crate::document_types::file_name;
 use hashbrown::HashMap;
@@ -11,11 +12,26 @@ use std::sync::LazyLock;
 /// Parts of public identifiers that identify sets of character entities.
 const CHARACTER_SETS: [&str; 7] = ["ISO 8879", "ISO 9573", "XHTML", "HTML", "MathML", "Character", "Combined Set"];
 
-static CHARACTERS: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
+static HTML: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
     // The table also has names that HTML accepts without a semicolon.
     let entities = entities::ENTITIES.iter();
     entities.filter_map(|known| Some((known.entity.strip_prefix('&')?.strip_suffix(';')?, known.characters))).collect()
 });
+
+/// Extracted from the entity sets of OASIS and ISO, whose notices are in the same directory.
+static ISO_ONLY: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
+    include_str!("../iso-entities/entities.txt").lines().filter_map(|line| line.split_once(' ')).collect()
+});
+
+fn characters(name: &str) -> Option<&'static str> {
+    HTML.get(name).or_else(|| ISO_ONLY.get(name)).copied()
+}
+
+/// Whether a reference to any known set is taken to declare this entity. Documents may declare the rarer ones
+/// themselves.
+pub(crate) fn is_common(name: &str) -> bool {
+    HTML.contains_key(name)
+}
 
 /// What the names of files begin with that declare sets of character entities.
 const SET_FILES: [&str; 5] = ["iso", "xhtml-", "htmlmathml", "mml", "dbcent"];
@@ -34,13 +50,13 @@ pub(crate) fn is_character_set(public: Option<&str>, system: &str) -> bool {
 
 /// An entity for a character as references to its characters, which need no declaration: `&#xA0;` for `nbsp`.
 pub(crate) fn references(name: &str) -> Option<String> {
-    let characters = CHARACTERS.get(name)?;
+    let characters = characters(name)?;
     Some(characters.chars().map(|c| format!("&#x{:X};", u32::from(c))).collect())
 }
 
 /// The text that replaces an entity for a character. A few entities stand for two characters.
 pub(crate) fn replacement(name: &str) -> Option<String> {
-    let characters = CHARACTERS.get(name)?;
+    let characters = characters(name)?;
     // The replacement text is parsed again, so characters that begin markup have to be escaped.
     Some(characters.replace('&', "&#38;").replace('<', "&#60;"))
 }
@@ -105,6 +121,17 @@ mod tests {
         assert_eq!(document(&format!("{set} %latin; <!ENTITY v '1'><!ENTITY eacute 'e'>")), "é1");
         assert_eq!(document(&format!("<!ENTITY eacute 'e'><!ENTITY v '1'> {set} %latin;")), "e1");
         assert!(document(&format!("{set} <!ENTITY v '1'>")).starts_with("entity &eacute; is not declared"));
+    }
+
+    #[test]
+    fn docbook_and_dita_have_the_iso_entities() {
+        let docbook = r#"<!DOCTYPE para PUBLIC "-//OASIS//DTD DocBook XML V4.2//EN" "docbookx.dtd">"#;
+        assert_eq!(text(&format!("{docbook}<para>&agr;&OHacgr;&b.pi;&darr2;</para>")), "αΏπ⇊");
+        for id in ["PUBLIC '-//OASIS//DTD DITA Concept//EN' 'c.dtd'", "SYSTEM '../dtd/concept.dtd'"] {
+            assert_eq!(text(&format!("<!DOCTYPE concept {id}><concept>&nbsp;</concept>")), "\u{A0}");
+        }
+        let own = "<!DOCTYPE a [<!ENTITY % l SYSTEM 'isolat1.ent'> %l; <!ENTITY agr 'agreement'>]><a>&agr;</a>";
+        assert_eq!(text(own), "agreement");
     }
 
     #[test]

@@ -45,6 +45,15 @@ pub(crate) fn is_known(public: Option<&str>, system: &str) -> bool {
     }
 }
 
+/// Whether the external subset is one of DITA. It has character entities, but its `id` attributes need not be unique.
+pub(crate) fn is_dita(public: Option<&str>, system: &str) -> bool {
+    const FILES: [&str; 8] = ["bookmap", "concept", "ditabase", "glossentry", "map", "reference", "task", "topic"];
+    match public {
+        Some(public) => public.contains("//DTD DITA"),
+        None => file_name(system).strip_suffix(".dtd").is_some_and(|file| FILES.contains(&file)),
+    }
+}
+
 /// The type of an attribute in these document types.
 pub(crate) fn attribute_type(attribute: &str) -> AttributeType {
     match attribute {

@@ -90,7 +90,8 @@ impl Dtd {
     pub(crate) fn external_subset(&mut self, id: ExternalId<'_>) {
         self.external = Some(id.system.to_owned());
         self.is_known_type = document_types::is_known(id.public, id.system) && !self.stands_alone;
-        self.has_characters |= self.is_known_type;
+        let is_dita = document_types::is_dita(id.public, id.system) && !self.stands_alone;
+        self.has_characters |= self.is_known_type || is_dita;
     }
 
     /// Notes that the document type has no external subset. `<!DOCTYPE html>` stands for HTML all the same.
@@ -244,7 +245,7 @@ impl Dtd {
         }
         if parameter {
             self.parameters.entry(name).or_insert(text);
-        } else if !self.has_characters || character_entities::replacement(&name).is_none() {
+        } else if !self.has_characters || !character_entities::is_common(&name) {
             self.entities.entry(name).or_insert(general);
         }
         Ok(())
