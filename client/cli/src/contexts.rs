@@ -183,7 +183,12 @@ pub fn target(flag: &[String], context: Option<&str>) -> Result<Target, CliError
     {
         return Err(CliError::usage(format!("context {name:?} does not exist")).next("phoenixmldb-cluster context ls"));
     }
-    let chosen = named.or(contexts.current).and_then(|name| contexts.contexts.get_key_value(&name));
+    let current = contexts.current.filter(|name| !name.is_empty());
+    if let Some(name) = current.as_ref().filter(|name| named.is_none() && !contexts.contexts.contains_key(*name)) {
+        let why = format!("context {name:?} does not exist, but is the current one in {}", path()?.display());
+        return Err(CliError::usage(why).next("phoenixmldb-cluster context ls, then context use NAME"));
+    }
+    let chosen = named.or(current).and_then(|name| contexts.contexts.get_key_value(&name));
     let chosen = chosen.map(|(name, context)| (name.clone(), context.clone()));
     let local = || vec![format!("127.0.0.1:{}", client_port())];
     Ok((chosen.as_ref().map_or_else(local, |(_, context)| context.endpoints.clone()), chosen))
