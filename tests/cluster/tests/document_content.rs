@@ -280,9 +280,15 @@ async fn the_output_that_a_query_declares_holds_in_a_cluster() {
     // A node that keeps compiled queries still runs the module as it is now.
     for divisor in [2, 4] {
         std::fs::write(&module, text.replace("div 2", &format!("div {divisor}"))).unwrap();
-        ok(&cli(&at, &["module", "put", module.to_str().unwrap()])).clear();
+        let put = cli(&at, &["module", "put", module.to_str().unwrap()]);
+        assert!(String::from_utf8_lossy(&put.stderr).starts_with("replaced module urn:shop"), "{put:?}");
         assert_eq!(ok(&cli(&at, &["query", &import("shop:half(8)")])), format!("{}\n", 8 / divisor));
     }
+    std::fs::write(&module, text.replace("$n div 2", "util:half($n)")).unwrap();
+    assert!(refused(&cli(&at, &["module", "put", module.to_str().unwrap()])).1.contains("XPST0081"));
+    std::fs::write(&module, text.replacen(";\n", "; import module 'urn:later';\n", 1)).unwrap();
+    let put = cli(&at, &["module", "put", module.to_str().unwrap()]);
+    assert!(put.status.success() && String::from_utf8_lossy(&put.stderr).contains("urn:later"), "{put:?}");
     ok(&cli(&at, &["module", "rm", "urn:shop"])).clear();
     assert_eq!(ok(&cli(&at, &["module", "ls"])), "");
 

@@ -6,12 +6,15 @@ use crate::exit::Exit;
 use crate::files::read_text;
 use crate::global::Global;
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
-use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_client::{Client, Code};
+use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
+use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of, namespace_of};
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::{EventSink, Node, ParseOptions, QName, SinkError, parse_xml};
-use phoenixmldb_xquery::syntax::{ast::ModuleKind, parse_module};
+use phoenixmldb_xquery::NoResolver;
+use phoenixmldb_xquery::interface::Interface;
+use phoenixmldb_xquery::syntax::ast::{DeclarationKind, ModuleKind};
+use phoenixmldb_xquery::syntax::parse_module;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -71,11 +74,19 @@ impl Command for Module {
         let (out, client) = (global.out()?, global.client()?);
         match self {
             Self::Put { file } => {
-                let (namespace, document) = document(&file)?;
+                let Library { namespace, document, has_imports } = library(&file)?;
                 client.create_container(MODULES_CONTAINER, ContainerOptions::default(), true).await?;
-                client.put_document(MODULES_CONTAINER, name(&namespace)?.as_str(), document).await?;
+                let stored = client.put_document(MODULES_CONTAINER, name(&namespace)?.as_str(), document).await?;
                 if out.json() {
-                    out.value("Module", &json!({ "namespace": namespace }))?;
+                    out.value("Module", &json!({ "namespace": namespace, "replaced": !stored.created }))?;
+                } else if stored.created {
+                    out.note(&format!("stored module {namespace}"));
+                } else {
+                    out.note(&format!("replaced module {namespace}; a namespace has only one module"));
+                }
+                // The modules that it imports may be stored later, so this is only a warning.
+                if has_imports && let Some(error) = import_error(&client, &namespace).await {
+                    out.note(&format!("warning: queries cannot import the module yet: {error}"));
                 }
             }
             Self::Ls => {
@@ -105,14 +116,32 @@ fn name(namespace: &str) -> Result<String, CliError> {
     document_of(namespace).map(|name| name.to_string()).map_err(|error| CliError::usage(error.to_string()))
 }
 
-/// The namespace of the module in a file, and the document that stores it. Error: the file has no library module.
-fn document(file: &Path) -> Result<(String, String), CliError> {
+/// The static error of a query that imports a stored module.
+async fn import_error(client: &Client, namespace: &str) -> Option<ClientError> {
+    let literal = namespace.replace('&', "&amp;").replace('"', "&quot;");
+    let plan = client.explain(&format!("import module \"{literal}\"; ()"), Vec::new(), QueryOptions::default()).await;
+    plan.err().filter(|error| error.code() == Some(Code::QueryStatic))
+}
+
+struct Library {
+    namespace: String,
+    /// The document that stores the module.
+    document: String,
+    has_imports: bool,
+}
+
+/// Reads a module. Errors: the file has no library module, or one that imports nothing and does not compile.
+fn library(file: &Path) -> Result<Library, CliError> {
     let text = read_text(file, &file.display().to_string())?;
     let wrong = |why: String| CliError::usage(why).next("a module begins with: module namespace shop = \"urn:shop\";");
     let module = parse_module(&text, None).map_err(|error| wrong(error.to_string()))?;
     let ModuleKind::Library { uri, .. } = &module.kind else {
         return Err(wrong("the file contains a query, not a library module".to_owned()));
     };
+    let has_imports = module.prolog.iter().any(|declared| matches!(declared.kind, DeclarationKind::ImportModule(_)));
+    if !has_imports && let Err(error) = Interface::of(&text, &NoResolver) {
+        return Err(CliError::usage(error.to_string()).next("correct the module; no query could import it"));
+    }
     let mut writer = XmlWriter::default();
     let mut write = || {
         writer.start_element(&QName::local("module"))?;
@@ -121,7 +150,7 @@ fn document(file: &Path) -> Result<(String, String), CliError> {
         writer.end_element()
     };
     write().map_err(|error: SinkError| wrong(error.to_string()))?;
-    Ok((uri.to_string(), writer.into_text()))
+    Ok(Library { namespace: uri.to_string(), document: writer.into_text(), has_imports })
 }
 
 /// The namespaces of all modules, sorted.
