@@ -12,8 +12,8 @@ use std::io::{BufRead, Error, ErrorKind, Result};
 pub struct Dialect {
     /// Separates fields.
     pub delimiter: u8,
-    /// Encloses fields that contain special bytes.
-    pub quote: u8,
+    /// Encloses fields that contain special bytes; `None` if the text has no quoting.
+    pub quote: Option<u8>,
     /// Ends a record; `None` for LF, CR or CRLF.
     pub terminator: Option<u8>,
     /// Whether spaces before a field and after its closing quote are ignored.
@@ -59,11 +59,30 @@ impl<R: BufRead> Reader<R> {
     /// The text must not begin with a byte order mark.
     pub fn new(from: R, dialect: Dialect) -> Self {
         let terminator = dialect.terminator.map_or(Terminator::CRLF, Terminator::Any);
-        let mut parser =
-            ReaderBuilder::new().delimiter(dialect.delimiter).quote(dialect.quote).terminator(terminator).build();
+        let mut builder = ReaderBuilder::new();
+        builder.delimiter(dialect.delimiter).terminator(terminator);
+        builder.quoting(dialect.quote.is_some()).quote(dialect.quote.unwrap_or(b'"'));
+        let mut reader = Self { from, parser: Box::new(builder.build()), dialect, line: 1, raw: Vec::new() };
+        reader.restart(1);
+        reader
+    }
+
+    /// Forgets any unfinished record, and takes the next byte of the input as the start of this line.
+    pub fn restart(&mut self, line: u64) {
+        self.line = line;
+        self.parser.reset();
         // After its first input the parser no longer drops U+FEFF, which would upset the byte counts in `field`.
-        parser.read_field(&[dialect.terminator.unwrap_or(b'\n')], &mut [0]);
-        Self { from, parser: Box::new(parser), dialect, line: 1, raw: Vec::new() }
+        self.parser.read_field(&[self.dialect.terminator.unwrap_or(b'\n')], &mut [0]);
+    }
+
+    /// The line on which the next record begins.
+    pub fn line(&self) -> u64 {
+        self.line
+    }
+
+    /// The input, of which the reader has consumed exactly the records that it returned.
+    pub fn input(&mut self) -> &mut R {
+        &mut self.from
     }
 
     fn peek(&mut self) -> Result<Option<u8>> {
@@ -107,10 +126,9 @@ impl<R: BufRead> Reader<R> {
             }
         };
         self.line += line_breaks(&self.raw);
-        let quote = self.dialect.quote;
         let mut written = &self.raw[..self.raw.len() - usize::from(has_separator)];
-        let is_quoted = written.first() == Some(&quote);
-        if is_quoted {
+        let quote = self.dialect.quote.filter(|quote| written.first() == Some(quote));
+        if let Some(quote) = quote {
             while let Some(shorter) = written.strip_suffix(b" ").filter(|_| self.dialect.skips_spaces) {
                 written = shorter;
                 bytes.pop();
@@ -119,7 +137,7 @@ impl<R: BufRead> Reader<R> {
             let expected = bytes.len() + memchr::memchr_iter(quote, &bytes).count() + 2;
             record.is_malformed |= written.len() != expected || written.last() != Some(&quote);
         }
-        record.fields.push(Field { bytes, is_quoted });
+        record.fields.push(Field { bytes, is_quoted: quote.is_some() });
         Ok(is_last)
     }
 
@@ -149,24 +167,12 @@ impl<R: BufRead> Reader<R> {
     }
 }
 
-/// Whether a spreadsheet could evaluate the text, so that CSV output prefixes it with an apostrophe. Apostrophes that
-/// are already there are ignored, which lets a reader remove the prefix without ambiguity.
-#[must_use]
-pub fn resembles_formula(text: &str) -> bool {
-    let text = text.trim_start_matches('\'');
-    let visible = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{FEFF}');
-    let is_negative_number = visible.strip_prefix('-').is_some_and(|number| {
-        number.starts_with(|c: char| c.is_ascii_digit() || c == '.') && number.trim_end().parse::<f64>().is_ok()
-    });
-    visible.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) && !is_negative_number
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::io::BufReader;
 
-    const DIALECT: Dialect = Dialect { delimiter: b',', quote: b'"', terminator: None, skips_spaces: true };
+    const DIALECT: Dialect = Dialect { delimiter: b',', quote: Some(b'"'), terminator: None, skips_spaces: true };
 
     /// Each record as `line:field|field`, followed by `!` if it is malformed.
     fn read(text: &str) -> Vec<String> {
@@ -200,15 +206,5 @@ mod tests {
         let widest = ",".repeat(CSV_COLUMNS_MAX - 1);
         assert_eq!(Reader::new(widest.as_bytes(), DIALECT).record().unwrap().unwrap().fields.len(), CSV_COLUMNS_MAX);
         assert!(Reader::new(format!("{widest},").as_bytes(), DIALECT).record().is_err());
-    }
-
-    #[test]
-    fn negative_numbers_are_not_formulas() {
-        for text in ["=1+1", "+49 30", "-1+1", "-INF", "@SUM(A1)", "\t=1", " =1", "＝1", "'=1", "-"] {
-            assert!(resembles_formula(text), "{text}");
-        }
-        for text in ["-1", "-0.5", "-.5", "-1.5E-7", "a=b", "", "'tis"] {
-            assert!(!resembles_formula(text), "{text}");
-        }
     }
 }

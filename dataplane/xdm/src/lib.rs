@@ -29,6 +29,7 @@ pub mod error;
 pub mod events;
 pub mod facts;
 mod flattened;
+pub mod formulas;
 pub mod function;
 pub mod input;
 pub mod item;

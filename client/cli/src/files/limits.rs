@@ -16,6 +16,16 @@ pub const CSV_SAMPLE_BYTES_MAX: usize = 4 << 20;
 /// First rows of a CSV file among which the header is looked for, in rows: more than the title of any report.
 pub const CSV_TOP_ROWS_MAX: usize = 50;
 
+/// Most rows that `--skip-footer` skips, in rows: they are held in memory, and no report has longer footnotes.
+pub const CSV_FOOTER_ROWS_MAX: u16 = 100;
+
+/// Text of a CSV file that may be read again after stray quotes however small the file is, in bytes.
+pub const CSV_REREAD_BYTES_MIN: usize = 1 << 20;
+
+/// How many times its size a CSV file may be read again beyond that. If every line opens a quote that the following
+/// lines keep open, the work would otherwise be quadratic.
+pub const CSV_REREAD_FACTOR: usize = 4;
+
 /// Memory for unpacking xz, in KiB: four times what its strongest preset needs. A file can ask for gigabytes.
 pub const XZ_KIB_MAX: u32 = 256 * 1024;
 

@@ -6,7 +6,7 @@
 use crate::error::CoordinatorError;
 use crate::limits::{CSV_HEADER_BYTES_MAX, CSV_HEADER_ROWS_MAX};
 use crate::query::batch::ItemBatch;
-use crate::shards::items::{CSV_ROW, ResultItem};
+use crate::shards::items::{CSV_ROW, OutputForm, ResultItem};
 use phoenixmldb_xdm::Error;
 use phoenixmldb_xdm::serialize::csv::Table;
 use std::collections::VecDeque;
@@ -31,6 +31,10 @@ pub(crate) fn has_rows(batch: &ItemBatch) -> bool {
 }
 
 impl CsvRows {
+    pub(crate) fn new(form: Option<&OutputForm>) -> Box<Self> {
+        Box::new(Self { table: Table::new(form.map(|form| form.csv).unwrap_or_default()), ..Self::default() })
+    }
+
     pub(crate) fn add(&mut self, batch: &ItemBatch) -> Result<(), CoordinatorError> {
         for (text, run) in batch.items() {
             let row = ResultItem { text: text.to_owned(), kind: run.kind.clone(), document: run.document.clone() };

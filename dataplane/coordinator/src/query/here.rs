@@ -32,6 +32,7 @@ use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::{Method, Parameters};
 use phoenixmldb_xdm::{Item, NodeKind, size};
+use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use phoenixmldb_xquery::{NoResolver, Produced, Sources};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -210,7 +211,9 @@ impl QueryRun<'_> {
             evaluation.await
         };
         // A transaction has to note what was read before its client learns of it.
-        let sources = if self.transaction.is_some() { Sources::Unknown } else { compiled.planned.sources() };
+        // The form of a result is not known until its parameter document has been read.
+        let must_wait = self.transaction.is_some() || has_parameter_document(compiled.planned.query().static_context());
+        let sources = if must_wait { Sources::Unknown } else { compiled.planned.sources() };
         let reader = resolver.reader();
         let may_stream = || {
             let has_begun = sources == Sources::None || reader.has_fetched.load(Ordering::Relaxed);
@@ -273,7 +276,7 @@ impl QueryRun<'_> {
         let begun = Instant::now();
         // Shards of the first releases look only at the style, and not at what the query declares.
         let method = if parameters.is_auto { "auto" } else { parameters.method.name() };
-        let style = Style { method: method.to_owned(), indent: parameters.indent };
+        let style = Style { method: method.to_owned(), indent: parameters.indent, ..Style::default() };
         let request = FragmentRequest { sort_keys, style, ..reader.fragment_request(target, Output::Items, None) };
         let mut merge = Merge::new(reader.start(target, request).await?, reader.error_mapper(&target.request));
         if let Some(sorting) = self.compiled.planned.sorting(target.request.operator) {

@@ -26,7 +26,7 @@ pub(super) async fn start(
     let transport = coordinator.transport().clone();
     let items = || {
         // The items are only counted, and this method can serialize any of them.
-        let style = Style { method: "adaptive".to_owned(), indent: false };
+        let style = Style { method: "adaptive".to_owned(), ..Style::default() };
         let request = FragmentRequest { output: Output::Items, names_in_tuples: false, style, ..(*request).clone() };
         transport.fragment(&node, shard, Arc::new(request), limit)
     };

@@ -130,7 +130,7 @@ impl ClusterReader {
             joined: fragment.map(|fragment| fragment.joined().to_vec()).unwrap_or_default(),
             variables: target.request.variables.clone(),
             // Only a shard of an earlier release writes items that nobody reads, and this method can write any.
-            style: Style { method: "adaptive".to_owned(), indent: false },
+            style: Style { method: "adaptive".to_owned(), ..Style::default() },
             current: self.scope.current,
             output,
         }

@@ -83,7 +83,7 @@ impl ResultSender {
         self.summary.items += count;
         self.summary.truncated |= full;
         let gone = if has_rows(&batch) {
-            self.csv.get_or_insert_default().add(&batch)?;
+            self.csv.get_or_insert_with(|| CsvRows::new(self.form.as_deref())).add(&batch)?;
             self.send_lines().await?.is_err()
         } else {
             batch.form = self.form.take_if(|_| count > 0);

@@ -3,6 +3,7 @@
 
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType, json_number};
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::serialize::csv_layout::Layout;
 use phoenixmldb_xdm::serialize::{Method, Parameters, auto, csv, sequence};
 use phoenixmldb_xdm::{Function, Item, NodeKind, QueryBudget, Sequence};
 use phoenixmldb_xquery::functions::parsing::item_parameters;
@@ -71,11 +72,19 @@ pub struct OutputForm {
     pub byte_order_mark: bool,
     /// The line that precedes the rows of a CSV result.
     pub header: Option<String>,
+    /// How the lines of a CSV result are written. The coordinator applies it.
+    pub csv: Layout,
 }
 
 impl Default for OutputForm {
     fn default() -> Self {
-        Self { item_separator: None, encoding: "UTF-8".to_owned(), byte_order_mark: false, header: None }
+        Self {
+            item_separator: None,
+            encoding: "UTF-8".to_owned(),
+            byte_order_mark: false,
+            header: None,
+            csv: Layout::default(),
+        }
     }
 }
 
@@ -86,7 +95,9 @@ impl OutputForm {
         let (encoding, byte_order_mark) = (parameters.encoding.clone(), parameters.byte_order_mark);
         let item_separator = parameters.item_separator.as_ref().map(ToString::to_string);
         let is_usual = item_separator.is_none() && !byte_order_mark && encoding.eq_ignore_ascii_case("UTF-8");
-        (!is_usual).then(|| Box::new(Self { item_separator, encoding, byte_order_mark, header: None }))
+        let csv = parameters.csv;
+        let form = || Box::new(Self { item_separator, encoding, byte_order_mark, header: None, csv });
+        (!is_usual || csv != Layout::default()).then(form)
     }
 }
 
@@ -97,6 +108,10 @@ pub struct Style {
     pub method: String,
     /// Line breaks and indentation for people.
     pub indent: bool,
+    /// The delimiter of CSV, or empty. Only the coordinator applies it, so it is not sent to shards.
+    pub field_delimiter: String,
+    /// Whether CSV guards against formulas. It is not sent to shards either.
+    pub escape_formulas: Option<bool>,
 }
 
 impl Style {
@@ -115,6 +130,10 @@ impl Style {
         if !self.method.is_empty() {
             parameters.set("method", &self.method)?;
         }
+        if !self.field_delimiter.is_empty() {
+            parameters.set("field-delimiter", &self.field_delimiter)?;
+        }
+        parameters.csv.escapes_formulas = self.escape_formulas.unwrap_or(parameters.csv.escapes_formulas);
         parameters.indent |= self.indent;
         Ok(parameters)
     }

@@ -18,6 +18,7 @@ use phoenixmldb_proto::v1::{
     QuerySummary, RunningQuery, TransactionExecuteRequest, Variable, WriteId,
 };
 use phoenixmldb_types::Code;
+use phoenixmldb_xdm::serialize::csv_layout::Layout;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -40,6 +41,8 @@ struct Members {
     allow_partial: Option<bool>,
     method: Option<String>,
     indent: Option<bool>,
+    field_delimiter: Option<String>,
+    escape_formulas: Option<bool>,
     consistency: Option<String>,
     at: Option<String>,
     shard_key: Option<String>,
@@ -87,6 +90,11 @@ impl Query {
         if let Some(method) = method.as_deref().filter(|method| !METHODS.contains(method)) {
             return Err(wrong_value("method", method, &format!("one of {}", METHODS.join(", "))));
         }
+        let field_delimiter = members.field_delimiter.or(url.string("fieldDelimiter"));
+        if let Some(text) = &field_delimiter {
+            Layout::parse_delimiter(text).map_err(|valid| wrong_value("fieldDelimiter", text, valid))?;
+        }
+        let escapes_in_url = url.text("escapeFormulas").map(|_| url.flag("escapeFormulas")).transpose()?;
         let options = QueryOptions {
             shard_key: members.shard_key.or(url.string("shardKey")),
             default_container: members.container.or(url.string("container")).unwrap_or_default(),
@@ -102,6 +110,8 @@ impl Query {
                 .map(|at| parameters::number("at", at))
                 .transpose()?,
             indent: members.indent.unwrap_or(url.flag("indent")?),
+            field_delimiter: field_delimiter.unwrap_or_default(),
+            escape_formulas: members.escape_formulas.or(escapes_in_url),
         };
         let mut variables = variables::from_json(members.variables.as_deref())?;
         let mut in_url = variables::from_parameters(url.variables());
@@ -125,6 +135,10 @@ impl Query {
         }
         if self.options.method.is_empty() && format != Format::Text {
             self.options.method = "auto".to_owned();
+        }
+        let has_csv_options = !self.options.field_delimiter.is_empty() || self.options.escape_formulas.is_some();
+        if has_csv_options && self.options.method != "csv" {
+            return Err(Problem::invalid("fieldDelimiter and escapeFormulas apply only to CSV").help("add method=csv"));
         }
         let mut writer = ResultWriter::new(format);
         writer.offset = self.offset;

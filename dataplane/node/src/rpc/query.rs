@@ -113,7 +113,12 @@ pub(super) fn query_from_wire(
         consistency: consistency_from_wire(options.consistency),
         shard_key: options.shard_key,
         allow_partial: options.allow_partial,
-        style: Style { method: options.method, indent: options.indent },
+        style: Style {
+            method: options.method,
+            indent: options.indent,
+            field_delimiter: options.field_delimiter,
+            escape_formulas: options.escape_formulas,
+        },
         now_ms,
         peer_address: String::new(),
     };

@@ -110,7 +110,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         query: request.query.clone(),
         aggregate: request.aggregate,
         variables,
-        style: Style { method: request.method.clone(), indent: request.indent },
+        style: Style { method: request.method.clone(), indent: request.indent, ..Style::default() },
         current,
         sort_keys: request.sort_keys as usize,
         output: Output::Items,

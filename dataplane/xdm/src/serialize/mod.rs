@@ -14,6 +14,7 @@
 mod adaptive;
 pub mod auto;
 pub mod csv;
+pub mod csv_layout;
 mod encoding;
 mod html;
 mod json;

@@ -3,6 +3,7 @@
 use crate::Str;
 use crate::error::{Result, fail, quoted};
 use crate::names::QName;
+use crate::serialize::csv_layout::Layout;
 use hashbrown::{HashMap, HashSet};
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use std::borrow::Cow;
@@ -62,6 +63,8 @@ pub struct Parameters {
     pub allow_duplicate_names: bool,
     /// `None`: nodes of JSON documents are written as JSON, and other nodes as XML.
     pub json_node_output_method: Option<Method>,
+    /// `field-delimiter` and `escape-formulas`, which are not standard parameters.
+    pub csv: Layout,
     /// Not a standard parameter, and no query can set it: the host writes each item with [`super::auto::item`].
     pub is_auto: bool,
 }
@@ -90,6 +93,7 @@ impl Default for Parameters {
             character_map: HashMap::new(),
             allow_duplicate_names: false,
             json_node_output_method: None,
+            csv: Layout::default(),
             is_auto: false,
         }
     }
@@ -157,6 +161,11 @@ impl Parameters {
             "normalization-form" => self.normalization_form = Some(trimmed.to_owned()).filter(|form| form != "none"),
             "allow-duplicate-names" => self.allow_duplicate_names = truth()?,
             "json-node-output-method" => self.json_node_output_method = Some(method(trimmed)?),
+            "field-delimiter" => {
+                let wrong = |valid| fail("SEPM0016", format!("field-delimiter must be {valid}, not {}", quoted(value)));
+                self.csv.delimiter = Layout::parse_delimiter(value).map_err(wrong)?;
+            }
+            "escape-formulas" => self.csv.escapes_formulas = truth()?,
             // The engine reads parameter documents, because that takes a resolver.
             "parameter-document" | "use-character-maps" => {}
             other => return Err(fail("SEPM0017", format!("unknown serialization parameter {other}"))),

@@ -195,6 +195,7 @@ fn declared_over(mut parameters: Parameters, context: &StaticContext, resolver: 
 const BOOLEANS: &[&str] = &[
     "allow-duplicate-names",
     "byte-order-mark",
+    "escape-formulas",
     "escape-uri-attributes",
     "include-content-type",
     "indent",
@@ -206,6 +207,7 @@ const STRINGS: &[&str] = &[
     "doctype-public",
     "doctype-system",
     "encoding",
+    "field-delimiter",
     "item-separator",
     "json-node-output-method",
     "media-type",

@@ -74,6 +74,11 @@ async fn csv_has_one_header_for_all_shards(api: &Api) {
     assert_eq!((page.headers["content-type"].as_str(), page.body.as_str()), ("text/csv; charset=utf-8", all));
     let sorted = "for $row in collection('table')/map order by number($row/n) return $row";
     assert_eq!(api.xquery("/v1/query?method=csv&offset=1&limit=1", sorted).await.body, "n,late note\n-7,\n");
+    let raw = api.xquery("/v1/query?method=csv&fieldDelimiter=%3B&escapeFormulas=false", query).await;
+    assert_eq!(raw.body, all.replace(',', ";").replace('\'', ""));
+    let declared = format!("declare option output:field-delimiter 'tab'; {query}");
+    assert_eq!(api.xquery("/v1/query?method=csv", &declared).await.body, all.replace(',', "\t"));
+    problem(400, "only to CSV", api.xquery("/v1/query?escapeFormulas=false", query).await);
     problem(422, "function item", api.xquery("/v1/query?method=csv", "true#0").await);
 }
 

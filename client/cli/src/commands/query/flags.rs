@@ -7,6 +7,7 @@ use crate::files::read_text;
 use crate::output::Output;
 use crate::values::moment;
 use phoenixmldb_types::units::size_bytes;
+use phoenixmldb_xdm::serialize::csv_layout::Layout;
 use std::path::{Path, PathBuf};
 
 /// Run an XQuery query or update
@@ -54,10 +55,20 @@ pub(crate) struct Query {
     /// Output method; same as -o
     #[arg(long, hide = true, value_parser = ["xml", "html", "xhtml", "text", "json", "adaptive", "csv"])]
     method: Option<String>,
+    /// Field delimiter of CSV output: one character, or tab [default: a comma]
+    #[arg(long, value_name = "CHAR", value_parser = delimiter)]
+    pub(super) delimiter: Option<char>,
+    /// Do not prefix CSV values that a spreadsheet could evaluate with an apostrophe
+    #[arg(long)]
+    pub(super) no_escape_formulas: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     pub(super) local: LocalFlags,
+}
+
+fn delimiter(text: &str) -> Result<char, String> {
+    Layout::parse_delimiter(text).map_err(|valid| format!("expected {valid}"))
 }
 
 #[derive(clap::Args)]

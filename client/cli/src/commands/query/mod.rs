@@ -36,6 +36,10 @@ impl Command for Query {
             let error = CliError::usage("query results cannot be printed as a table; choose an output method");
             return Err(error.next("-o xml, json, csv, text or adaptive"));
         }
+        let has_csv_flags = self.delimiter.is_some() || self.no_escape_formulas;
+        if has_csv_flags && self.method(output) != Some("csv") {
+            return Err(CliError::usage("--delimiter and --no-escape-formulas apply only to CSV").next("add -o csv"));
+        }
         if self.is_local() {
             return local::run(self, output, global.timeout);
         }
@@ -55,6 +59,8 @@ impl Command for Query {
             at_timestamp: self.cluster.at,
             method: self.method(output).unwrap_or_default().to_owned(),
             indent: self.indent,
+            field_delimiter: self.delimiter.map(String::from).unwrap_or_default(),
+            escape_formulas: self.no_escape_formulas.then_some(false),
         };
         let client = global.client()?;
         check_clocks(&client, self.cluster.at).await?;

@@ -1,21 +1,32 @@
-//! Infers the type of each column from the first rows, and converts cells to JSON.
+//! Infers the type of each column from the first rows.
 
-use crate::files::csv::numbers::{Decimal, evidence, is_identifier, is_number, number};
+use crate::files::csv::dates::{Order, Readings, readings};
+use crate::files::csv::numbers::{Decimal, evidence, is_convincing, is_identifier, is_number, number, respelled};
 use crate::files::csv::options::CsvOptions;
 use crate::files::csv::rows::Row;
-use phoenixmldb_xdm::csv::resembles_formula;
-use phoenixmldb_xdm::error::quoted;
-use serde_json::Value;
+use std::borrow::Cow;
+use std::collections::HashSet;
+
+/// What programs and people write for a missing value. It says nothing about the type of its column.
+const GAPS: [&str; 14] = ["na", "n/a", "n.a.", "#n/a", "#nv", "nan", "null", "nil", "none", "\\n", "-", "–", ".", "?"];
+
+/// An integer with a plus sign and more digits than this is taken for a phone number.
+const SIGNED_DIGITS_MAX: usize = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Type {
     /// The first rows have no value, so each cell is typed on its own.
     Unknown,
     Text,
+    /// Text with so many numbers that the user may expect a numeric column.
+    Mixed,
     /// Text on the user's request, about which there is nothing to report.
     Verbatim,
     Boolean,
     Number,
+    Date,
+    /// Dates whose order or century the first rows do not show.
+    AmbiguousDate,
 }
 
 pub(super) struct Column {
@@ -25,112 +36,169 @@ pub(super) struct Column {
     pub(super) kind: Type,
     /// `None` if the first rows do not show it.
     pub(super) decimal: Option<Decimal>,
+    /// Whether other columns decided `decimal`.
+    pub(super) borrows_decimal: bool,
+    /// Whether `1.234` has a decimal point if `decimal` does not say.
+    pub(super) assumes_point: bool,
+    /// The orders that fit all dates in the first rows.
+    pub(super) orders: Vec<Order>,
 }
 
-fn boolean(cell: &str) -> Option<&'static str> {
+pub(super) fn boolean(cell: &str) -> Option<&'static str> {
     ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word))
 }
 
-fn values(sample: &[Row], at: usize) -> impl Iterator<Item = &str> {
-    let cells = sample.iter().filter(|row| !row.is_malformed).filter_map(move |row| row.cells.get(at));
-    cells.map(String::as_str).filter(|cell| !cell.is_empty())
+pub(super) fn is_gap(cell: &str) -> bool {
+    GAPS.iter().any(|word| cell.eq_ignore_ascii_case(word))
 }
 
-/// The separator on which all evidence agrees.
-fn unanimous(mut decimals: impl Iterator<Item = Decimal>) -> Option<Decimal> {
-    let first = decimals.next()?;
-    decimals.all(|decimal| decimal == first).then_some(first)
+/// The text of `="01067"`, which keeps a spreadsheet from reading a code as a number.
+pub(super) fn text_formula(cell: &str) -> Option<&str> {
+    cell.strip_prefix("=\"")?.strip_suffix('"').filter(|text| !text.contains('"'))
 }
 
-/// What a text that is stored as a string appears to be, if a user might have expected a conversion.
-fn appearance(cell: &str) -> Option<&'static str> {
-    let parts: Vec<&str> = cell.split(' ').next().unwrap_or_default().split(['/', '.']).collect();
-    let is_date = parts.len() == 3
-        && parts.iter().all(|part| matches!(part.len(), 1 | 2 | 4) && part.bytes().all(|byte| byte.is_ascii_digit()))
-        && parts.iter().any(|part| part.len() == 4);
-    if is_date {
-        return Some("a date that is not in the form 2026-01-31");
+fn is_phone_number(cell: &str) -> bool {
+    cell.starts_with('+') && is_identifier(cell) && cell.len() > SIGNED_DIGITS_MAX + 1
+}
+
+/// The cells of a column that tell its type.
+fn values<'r>(sample: &'r [Row], at: usize, options: &CsvOptions) -> Vec<&'r str> {
+    let cells = sample.iter().filter(|row| !row.is_malformed()).filter_map(|row| row.cells.get(at));
+    let cells = cells.map(String::as_str).filter(|cell| !options.is_null(cell));
+    cells.filter(|cell| options.legacy_types || !is_gap(cell)).collect()
+}
+
+/// The value on which all evidence agrees.
+fn unanimous<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
+    let first = values.next()?;
+    values.all(|value| value == first).then_some(first)
+}
+
+/// The values of a column with their numbers in the plain spelling, if the column shows that they are amounts. On their
+/// own, `+49` may be a calling code and `(1)` a footnote.
+fn plain_numbers<'r>(values: &[&'r str], is_requested: bool, options: &CsvOptions) -> Vec<Cow<'r, str>> {
+    if options.legacy_types {
+        return values.iter().map(|cell| Cow::Borrowed(*cell)).collect();
     }
-    if !is_number(cell) && number(cell, Decimal::Comma).is_some() {
-        return Some("a number only with --decimal comma");
+    let plain: Vec<Cow<'r, str>> = values.iter().map(|cell| respelled(cell)).collect();
+    let numbers = || plain.iter().filter(|cell| is_number(cell));
+    let has_fraction = numbers().any(|cell| cell.contains(['.', ',']));
+    let has_negative = numbers().any(|cell| cell.starts_with(['-', '−']));
+    let has_sign = has_negative || numbers().any(|cell| *cell == "0");
+    let has_unmarked = values.iter().zip(&plain).any(|(cell, plain)| !cell.ends_with([')', '-']) && is_number(plain));
+    let keeps = |cell: &str| {
+        let is_code = if cell.starts_with('+') { !has_sign } else { cell.ends_with([')', '-']) && !has_unmarked };
+        !is_requested && ((is_phone_number(cell) && !has_negative) || (is_code && !has_fraction))
+    };
+    values.iter().zip(plain).map(|(cell, plain)| if keeps(cell) { Cow::Borrowed(*cell) } else { plain }).collect()
+}
+
+/// Whether a column that is stored as text could be numbers with other words for a gap, or with signs.
+fn is_mixed(values: &[&str]) -> bool {
+    let is_code =
+        |cell: &&str| is_phone_number(cell) || text_formula(cell).is_some() || is_identifier(&respelled(cell));
+    let (numbers, words): (Vec<&str>, Vec<&str>) = values.iter().partition(|cell| is_number(&respelled(cell)));
+    let has_few_words = words.iter().collect::<HashSet<_>>().len() <= 2;
+    !numbers.is_empty() && !values.iter().any(is_code) && (has_few_words || numbers.len() * 4 >= values.len())
+}
+
+/// A column, and what its first rows say about others.
+struct Profile {
+    column: Column,
+    /// Whether its numbers are unlikely to be lists or versions.
+    is_convincing: bool,
+    dates: Vec<Readings>,
+}
+
+fn profile(key: String, is_named: bool, values: &[&str], options: &CsvOptions) -> Profile {
+    let is_requested = options.number_column.contains(&key);
+    let plain = plain_numbers(values, is_requested, options);
+    let is_numeric = |cell: &str| is_number(cell) || options.decimal.and_then(|sign| number(cell, sign)).is_some();
+    let numbers: Vec<&str> = plain.iter().map(|cell| &**cell).filter(|cell| is_numeric(cell)).collect();
+    let has_codes =
+        plain.iter().any(|cell| is_identifier(cell) || (!options.legacy_types && text_formula(cell).is_some()));
+    let format = options.date_format.as_ref();
+    let dates = values.iter().filter(|_| options.converts_dates()).filter_map(|cell| readings(cell, format));
+    let dates: Vec<Readings> = dates.collect();
+    let kind = if is_requested {
+        Type::Number
+    } else if options.text_column.iter().any(|name| name == "*" || *name == key) {
+        Type::Verbatim
+    } else if values.is_empty() {
+        Type::Unknown
+    } else if values.iter().all(|cell| boolean(cell).is_some()) {
+        Type::Boolean
+    } else if dates.len() * 2 >= values.len() {
+        Type::Date
+    } else if numbers.len() * 2 >= values.len() && !has_codes {
+        Type::Number
+    } else if !options.legacy_types && is_mixed(values) {
+        Type::Mixed
+    } else {
+        Type::Text
+    };
+    // 1,23,456 has a decimal point, which its plain spelling 123,456 no longer shows.
+    let regrouped =
+        values.iter().zip(&plain).filter(|(cell, plain)| cell.matches(',').count() > plain.matches(',').count());
+    let decimals = numbers.iter().copied().filter_map(evidence).chain(regrouped.map(|_| Decimal::Point));
+    let decimal = unanimous(decimals).filter(|_| kind == Type::Number);
+    let orders = match format.and_then(|format| format.order) {
+        Some(order) => vec![order],
+        None => Order::ALL.into_iter().filter(|order| dates.iter().all(|date| date.fits(*order))).collect(),
+    };
+    let column = Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, orders };
+    Profile { column, is_convincing: is_convincing(&numbers), dates }
+}
+
+/// The decimal separator for columns that do not show their own. Numbers that may be lists or versions count only if
+/// the delimiter is the usual one for their separator.
+fn decimal_of_file(profiles: &[Profile], delimiter: u8, options: &CsvOptions) -> Option<Decimal> {
+    let decimal = unanimous(profiles.iter().filter_map(|profile| profile.column.decimal))?;
+    let is_usual = delimiter == if decimal == Decimal::Comma { b';' } else { b',' };
+    let is_proven = profiles.iter().any(|profile| profile.column.decimal.is_some() && profile.is_convincing);
+    (is_usual || is_proven || options.legacy_types).then_some(decimal)
+}
+
+/// Lets columns of dates share their order, and marks those that stay ambiguous.
+fn settle_dates(profiles: &mut [Profile]) {
+    let of_dates = profiles.iter().filter(|profile| profile.column.kind == Type::Date);
+    let certain = of_dates.filter(|profile| !profile.dates.iter().any(|date| date.is_doubtful));
+    let of_file = unanimous(certain.filter_map(|profile| unanimous(profile.column.orders.iter().copied())));
+    for Profile { column, dates, .. } in profiles.iter_mut().filter(|profile| profile.column.kind == Type::Date) {
+        if let Some(order) = of_file.filter(|order| column.orders.contains(order)) {
+            column.orders = vec![order];
+        }
+        if dates.iter().any(|date| date.is_doubtful || date.iso(&column.orders).is_none()) {
+            column.kind = Type::AmbiguousDate;
+        }
     }
-    let bare = cell.trim_matches(|c: char| c.is_whitespace() || "$€£¥%()".contains(c)).trim_end_matches('-');
-    let has_unit = cell.split_once(' ').is_some_and(|(first, unit)| unit.len() <= 3 && is_number(first));
-    (has_unit || (bare != cell && is_number(bare))).then_some("a number with a unit or in accounting format")
 }
 
 /// `names` is the header, and `keys` has a key for every column.
-pub(super) fn infer(names: &[String], keys: Vec<String>, sample: &[Row], options: &CsvOptions) -> Vec<Column> {
-    let is_numeric =
-        |cell: &str| is_number(cell) || options.decimal.and_then(|decimal| number(cell, decimal)).is_some();
-    let column = |(at, key): (usize, String)| {
-        let count = values(sample, at).count();
-        let numbers = values(sample, at).filter(|cell| is_numeric(cell)).count();
-        let kind = if options.text_column.iter().any(|name| name == "*" || *name == key) {
-            Type::Verbatim
-        } else if count == 0 {
-            Type::Unknown
-        } else if values(sample, at).all(|cell| boolean(cell).is_some()) {
-            Type::Boolean
-        } else if numbers * 2 >= count && !values(sample, at).any(is_identifier) {
-            Type::Number
-        } else {
-            Type::Text
-        };
-        let decimal = unanimous(values(sample, at).filter_map(evidence)).filter(|_| kind == Type::Number);
-        Column { key, is_named: names.get(at).is_some_and(|name| !name.is_empty()), kind, decimal }
+pub(super) fn infer(
+    names: &[String],
+    keys: Vec<String>,
+    sample: &[Row],
+    delimiter: u8,
+    options: &CsvOptions,
+) -> Vec<Column> {
+    let of_column = |(at, key): (usize, String)| {
+        profile(key, names.get(at).is_some_and(|name| !name.is_empty()), &values(sample, at, options), options)
     };
-    let mut columns: Vec<Column> = keys.into_iter().enumerate().map(column).collect();
-    let of_file = unanimous(columns.iter().filter_map(|column| column.decimal));
-    for column in &mut columns {
-        column.decimal = options.decimal.or(column.decimal).or(of_file);
+    let mut profiles: Vec<Profile> = keys.into_iter().enumerate().map(of_column).collect();
+    if options.date_format.is_none() {
+        settle_dates(&mut profiles);
     }
-    columns
-}
-
-pub(super) struct Converted {
-    pub(super) json: String,
-    /// Why the cell is a string although the user may expect another type.
-    pub(super) doubt: Option<&'static str>,
-}
-
-impl Column {
-    /// Error: the cell is a different number with each decimal separator.
-    fn number(&self, cell: &str, delimiter: u8) -> Result<Option<String>, String> {
-        if let Some(decimal) = self.decimal.or_else(|| evidence(cell)) {
-            return Ok(number(cell, decimal));
-        }
-        match (number(cell, Decimal::Point), number(cell, Decimal::Comma)) {
-            // Semicolons are typical of locales with a decimal comma. In other files, 1.234 has a decimal point.
-            (Some(point), Some(comma)) if point != comma && (delimiter == b';' || cell.contains(',')) => Err(format!(
-                "{} in column {} is {point} with --decimal point, and {comma} with --decimal comma; add one of them",
-                quoted(cell),
-                quoted(&self.key)
-            )),
-            (point, _) => Ok(point),
-        }
-    }
-
-    /// Error: the cell is an ambiguous number.
-    pub(super) fn convert(&self, cell: &str, delimiter: u8) -> Result<Converted, String> {
-        let typed = match self.kind {
-            _ if cell.is_empty() => Some("null".to_owned()),
-            Type::Boolean => boolean(cell).map(str::to_owned),
-            Type::Number => self.number(cell, delimiter)?,
-            Type::Unknown => self.number(cell, delimiter)?.or_else(|| boolean(cell).map(str::to_owned)),
-            Type::Text | Type::Verbatim => None,
-        };
-        if let Some(json) = typed {
-            return Ok(Converted { json, doubt: None });
-        }
-        let doubt = match self.kind {
-            Type::Boolean => Some("not a Boolean like the rest of the column"),
-            Type::Number => Some("not a number like the rest of the column"),
-            Type::Text | Type::Unknown => appearance(cell),
-            Type::Verbatim => None,
-        };
-        // Undoes the protection that CSV output gives to text that resembles a formula.
-        let text = cell.strip_prefix('\'').filter(|rest| resembles_formula(rest)).unwrap_or(cell);
-        Ok(Converted { json: Value::from(text).to_string(), doubt })
-    }
+    let of_file = decimal_of_file(&profiles, delimiter, options);
+    // Locales with a decimal comma do not separate fields with commas. A single column shows no delimiter.
+    let has_comma = profiles.iter().any(|profile| profile.column.decimal == Some(Decimal::Comma));
+    let assumes_point =
+        if options.legacy_types { delimiter != b';' } else { delimiter == b',' && profiles.len() > 1 && !has_comma };
+    let settled = |Profile { column, .. }: Profile| Column {
+        decimal: options.decimal.or(column.decimal).or(of_file),
+        borrows_decimal: options.decimal.or(column.decimal).is_none() && of_file.is_some(),
+        assumes_point,
+        ..column
+    };
+    profiles.into_iter().map(settled).collect()
 }

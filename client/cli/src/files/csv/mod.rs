@@ -1,15 +1,20 @@
 //! `import --csv`: one JSON document for each row.
 //!
 //! ```text
-//!  bytes ─► rows (encoding, delimiter) ─► header (title, keys) ─► columns, numbers (types) ─► table ─► documents
+//!  bytes ─► records (quotes) ─► rows (encoding, delimiter) ─► header (title, keys) ─► columns (types)
+//!        ─► cells, numbers, dates (values) ─► table ─► documents
 //! ```
 //!
 //! A guess that affects the data is reported in a note, and has a flag in `options` that overrides it.
 
+mod cells;
 mod columns;
+pub mod dates;
 mod header;
+mod notes;
 pub mod numbers;
 pub mod options;
+mod records;
 mod rows;
 mod table;
 
@@ -57,7 +62,7 @@ impl CsvImport {
         take: &mut Take<'_>,
     ) -> ControlFlow<()> {
         let is_numbered_input = found.is_numbered_input() && naming.template.is_none();
-        let mut notes = table::Notes::new();
+        let mut notes = notes::Notes::default();
         let mut number = 0_u64;
         let mut row = |line: u64, object: Result<String, String>| {
             number += 1;
@@ -72,7 +77,7 @@ impl CsvImport {
         };
         let each = |file: &mut dyn BufRead| table::objects(file, &self.options, &mut notes, &mut row);
         let read = found.place.read(counter, each).unwrap_or_else(|error| Err(error.to_string()));
-        let lines = notes.into_values().map(|note| format!("csv: {}: {note}", found.path).replace('\n', "\\u{a}"));
+        let lines = notes.into_lines().map(|note| format!("csv: {}: {note}", found.path).replace('\n', "\\u{a}"));
         self.notes().extend(lines);
         read.unwrap_or_else(|why| take(Err(Refusal { what: found.path.clone(), why })))
     }

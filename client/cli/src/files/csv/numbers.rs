@@ -1,5 +1,7 @@
 //! Numbers as spreadsheets write them. They are rewritten as text, so no digit is lost to floating point.
 
+use std::borrow::Cow;
+
 /// Longest integer that is stored as a number, in digits. Spreadsheets and JavaScript round longer ones.
 const INTEGER_DIGITS_MAX: usize = 15;
 
@@ -70,6 +72,59 @@ pub(super) fn evidence(cell: &str) -> Option<Decimal> {
 
 pub(super) fn is_number(cell: &str) -> bool {
     number(cell, Decimal::Point).is_some() || evidence(cell).is_some()
+}
+
+/// The text with full-width digits and punctuation replaced by those of ASCII.
+pub(super) fn narrow(text: &str) -> Cow<'_, str> {
+    let ascii = |c: char| ('！'..='～').contains(&c).then(|| char::from((u32::from(c) - 0xFEE0) as u8));
+    if text.chars().any(|c| ascii(c).is_some()) {
+        Cow::Owned(text.chars().map(|c| ascii(c).unwrap_or(c)).collect())
+    } else {
+        Cow::Borrowed(text)
+    }
+}
+
+/// Regroups `12,34,567.8`, as numbers are written in India, in thousands.
+fn in_thousands(text: &str) -> Option<String> {
+    let (whole, fraction) = text.split_at(text.find('.').unwrap_or(text.len()));
+    let [first, middle @ .., last] = &whole.split(',').collect::<Vec<_>>()[..] else { return None };
+    let is_indian = matches!(first.len(), 1 | 2)
+        && !middle.is_empty()
+        && middle.iter().all(|group| group.len() == 2)
+        && last.len() == 3;
+    let digits = whole.replace(',', "");
+    if !is_indian || !is_digits(&digits) {
+        return None;
+    }
+    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
+    Some(groups.join(",") + fraction)
+}
+
+/// Rewrites the rarer spellings of a number in the form that [`number`] reads: `(40.25)`, `40.25-`, `+12`, `１２` and
+/// `1,23,456`. Any other text stays as it is.
+pub(super) fn respelled(cell: &str) -> Cow<'_, str> {
+    let text = narrow(cell);
+    let in_parentheses = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    let negated = in_parentheses.or_else(|| text.strip_suffix(['-', '−'])).map(str::trim);
+    let negated = negated.or_else(|| text.strip_prefix(['-', '–']));
+    let unsigned = negated.or_else(|| text.strip_prefix('+').filter(|rest| is_digits(rest))).unwrap_or(&text);
+    if !unsigned.starts_with(|c: char| c.is_ascii_digit() || c == '.' || c == ',') {
+        return Cow::Borrowed(cell);
+    }
+    let sign = if negated.is_some() { "-" } else { "" };
+    let plain = format!("{sign}{}", in_thousands(unsigned).as_deref().unwrap_or(unsigned));
+    let is_valid = [Decimal::Point, Decimal::Comma].into_iter().any(|decimal| number(&plain, decimal).is_some());
+    if is_valid { Cow::Owned(plain) } else { Cow::Borrowed(cell) }
+}
+
+/// Whether the numbers of a column are unlikely to be lists such as `1,2` or versions such as `1.2`.
+pub(super) fn is_convincing(numbers: &[&str]) -> bool {
+    let fraction_digits = |cell: &str| cell.rsplit_once(['.', ',']).map_or(0, |(_, fraction)| fraction.len());
+    let is_measure = |cell: &&str| {
+        let has_both = cell.contains('.') && cell.contains(',');
+        evidence(cell).is_some() && (has_both || cell.starts_with(['0', '-', '−']) || fraction_digits(cell) > 2)
+    };
+    numbers.iter().any(is_measure) || (numbers.len() > 1 && numbers.iter().all(|cell| fraction_digits(cell) == 2))
 }
 
 #[cfg(test)]

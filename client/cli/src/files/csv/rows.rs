@@ -1,12 +1,13 @@
 //! From bytes to rows of text: detects the encoding and the delimiter.
 
 use crate::files::csv::options::CsvOptions;
+use crate::files::csv::records::{Parsed, Quoting, Records};
 use crate::files::limits::{CSV_SAMPLE_BYTES_MAX, CSV_TOP_ROWS_MAX};
 use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use icu_normalizer::ComposingNormalizerBorrowed;
-use phoenixmldb_xdm::csv::{Dialect, Reader, Record};
+use phoenixmldb_xdm::csv::Dialect;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, Chain, Cursor, Read};
 
 /// Later ones win a tie: a comma is more likely to occur within a value.
@@ -16,15 +17,21 @@ const DELIMITERS: [u8; 4] = [b'|', b',', b';', b'\t'];
 const FOREIGN_RUN_BYTES: usize = 4;
 
 /// A row with at least one value.
+#[derive(Clone)]
 pub(super) struct Row {
     pub(super) line: u64,
+    pub(super) last_line: u64,
     /// Trimmed, and in Unicode NFC.
     pub(super) cells: Vec<String>,
-    pub(super) is_malformed: bool,
+    pub(super) quoting: Quoting,
     pub(super) follows_blank: bool,
 }
 
 impl Row {
+    pub(super) fn is_malformed(&self) -> bool {
+        self.quoting == Quoting::Malformed
+    }
+
     pub(super) fn values(&self) -> impl Iterator<Item = &str> {
         self.cells.iter().map(String::as_str).filter(|cell| !cell.is_empty())
     }
@@ -44,15 +51,15 @@ pub(super) fn evident_encoding(head: &[u8]) -> Option<&'static Encoding> {
     }
 }
 
-fn dialect(delimiter: u8) -> Dialect {
-    Dialect { delimiter, quote: b'"', terminator: None, skips_spaces: true }
+fn dialect(delimiter: u8, quote: Option<u8>) -> Dialect {
+    Dialect { delimiter, quote, terminator: None, skips_spaces: true }
 }
 
 /// How many of the first rows agree on a number of columns under this delimiter; 0 if that is implausible.
-fn agreement(head: &[u8], delimiter: u8) -> usize {
-    let mut reader = Reader::new(head, dialect(delimiter));
-    let records = std::iter::from_fn(|| reader.record().ok().flatten()).filter(|record| !record.fields.is_empty());
-    let width = |record: Record| if record.is_malformed { 1 } else { record.fields.len() };
+fn agreement(head: &[u8], dialect: Dialect) -> usize {
+    let mut reader = Records::new(head, dialect, false);
+    let records = std::iter::from_fn(|| reader.read().ok().flatten()).filter(|record| !record.fields.is_empty());
+    let width = |record: Parsed| if record.quoting == Quoting::Malformed { 1 } else { record.fields.len() };
     let widths: Vec<usize> = records.take(2 * CSV_TOP_ROWS_MAX).map(width).collect();
     let mut counts = BTreeMap::<usize, usize>::new();
     for width in widths.iter().filter(|width| **width > 1) {
@@ -90,11 +97,14 @@ fn check_format(head: &[u8]) -> Result<(), String> {
 }
 
 pub(super) struct Rows<'a> {
-    reader: Reader<Chain<Cursor<Vec<u8>>, &'a mut dyn BufRead>>,
+    reader: Records<Chain<Cursor<Vec<u8>>, &'a mut dyn BufRead>>,
     pub(super) delimiter: u8,
     has_declaration: bool,
     /// The first line that was not UTF-8 and was read as Windows-1252.
     pub(super) legacy_line: Option<u64>,
+    /// The rows that were read ahead. At the end of the file, they are the footer.
+    pub(super) footer: VecDeque<Row>,
+    footer_rows: usize,
 }
 
 impl<'a> Rows<'a> {
@@ -106,13 +116,27 @@ impl<'a> Rows<'a> {
             check_format(&head)?;
         }
         let declared = declared_delimiter(&head);
+        let quote = options.quote.map_or(Some(b'"'), |quote| quote.0);
         let delimiter = options.delimiter.or(declared).unwrap_or_else(|| {
-            let scored = DELIMITERS.into_iter().map(|delimiter| (delimiter, agreement(&head, delimiter)));
+            let scored =
+                DELIMITERS.into_iter().map(|delimiter| (delimiter, agreement(&head, dialect(delimiter, quote))));
             let best = scored.filter(|(_, rows)| *rows > 0).max_by_key(|(_, rows)| *rows);
             best.map_or(b',', |(delimiter, _)| delimiter)
         });
-        let reader = Reader::new(Cursor::new(head).chain(from), dialect(delimiter));
-        Ok(Self { reader, delimiter, has_declaration: declared.is_some(), legacy_line: None })
+        if quote == Some(delimiter) {
+            return Err("--quote is the same character as the delimiter; change it, or set --delimiter".to_owned());
+        }
+        let is_lenient = delimiter == b'\t' && options.quote.is_none();
+        let reader = Records::new(Cursor::new(head).chain(from), dialect(delimiter, quote), is_lenient);
+        let footer_rows = usize::from(options.skip_footer.unwrap_or(0));
+        Ok(Self {
+            reader,
+            delimiter,
+            has_declaration: declared.is_some(),
+            legacy_line: None,
+            footer: VecDeque::new(),
+            footer_rows,
+        })
     }
 
     fn text(&mut self, bytes: &[u8], line: u64) -> Result<String, String> {
@@ -132,12 +156,22 @@ impl<'a> Rows<'a> {
         Ok(ComposingNormalizerBorrowed::new_nfc().normalize(text).replace("\r\n", "\n"))
     }
 
-    /// The next row that has a value. After an error the rest of the file cannot be read.
+    /// The next row that has a value and is not in the footer. After an error the rest of the file cannot be read.
     pub(super) fn read(&mut self) -> Result<Option<Row>, String> {
+        while let Some(row) = self.read_ahead()? {
+            self.footer.push_back(row);
+            if self.footer.len() > self.footer_rows {
+                return Ok(self.footer.pop_front());
+            }
+        }
+        Ok(None)
+    }
+
+    fn read_ahead(&mut self) -> Result<Option<Row>, String> {
         let mut follows_blank = false;
-        while let Some(Record { line, fields, is_malformed }) = self.reader.record().map_err(|e| e.to_string())? {
+        while let Some(Parsed { line, last_line, fields, quoting }) = self.reader.read().map_err(|e| e.to_string())? {
             let cells = fields.iter().map(|field| self.text(&field.bytes, line)).collect::<Result<Vec<_>, _>>()?;
-            let row = Row { line, cells, is_malformed, follows_blank };
+            let row = Row { line, last_line, cells, quoting, follows_blank };
             // Text that is copied from Markdown comes with its code fence.
             let is_fence = matches!(&row.cells[..], [only] if only.starts_with("```"));
             let is_declaration = self.has_declaration && line == 1;

@@ -1,15 +1,18 @@
 //! Reads one CSV file as JSON objects. The first rows determine the layout and the types; the rest is streamed.
 
+use crate::files::csv::cells::{Converted, Remark};
 use crate::files::csv::columns::{Column, Type, infer};
 use crate::files::csv::header;
-use crate::files::csv::numbers::{Decimal, is_number};
+use crate::files::csv::notes::{Notes, Topic};
+use crate::files::csv::numbers::Decimal;
 use crate::files::csv::options::CsvOptions;
+use crate::files::csv::records::Quoting;
 use crate::files::csv::rows::{Row, Rows, evident_encoding};
 use crate::files::limits::{CSV_SAMPLE_BYTES_MAX, CSV_SAMPLE_ROWS_MAX};
 use crate::files::utf8::decoded;
+use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::quoted;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::ops::ControlFlow;
 
@@ -19,34 +22,17 @@ const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "ge
 /// Receives the line of a data row, and its JSON object or the reason why there is none.
 pub(super) type Take<'a> = dyn FnMut(u64, Result<String, String>) -> ControlFlow<()> + 'a;
 
-/// What a note is about. Only the first note on each topic is kept, so that their number is bounded.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Topic {
-    Encoding,
-    Title,
-    Header,
-    Key(usize),
-    Decimal,
-    RepeatedHeader,
-    ShortRow,
-    Value(usize),
-    Total,
-    NoRows,
-}
-
-pub(super) type Notes = BTreeMap<Topic, String>;
-
 struct Table<'a> {
     /// The cells of the header; empty if the file has none.
     names: Vec<String>,
     columns: Vec<Column>,
     delimiter: u8,
+    options: &'a CsvOptions,
     notes: &'a mut Notes,
 }
 
-fn malformed() -> String {
-    "a quoted value is not closed, or has an inner quote that is not doubled".to_owned()
-}
+const MALFORMED: &str = "a quoted value is not closed, or has an inner quote that is not doubled; if quotes are \
+    ordinary characters in this file, add --quote none";
 
 fn sample(rows: &mut Rows<'_>, header_line: u64) -> Result<Vec<Row>, String> {
     let mut sample = Vec::new();
@@ -72,85 +58,103 @@ fn take_header(sample: &mut Vec<Row>, options: &CsvOptions, notes: &mut Notes) -
         }
         Some(_) => {}
         None if sample.is_empty() => return Ok(Vec::new()),
-        None => {
-            let at = header::position(sample);
-            let line = sample[at].line;
-            if at > 0 {
-                let title = quoted(sample[0].values().next().unwrap_or_default());
-                let note = format!("line {line} is the header, and the title above it, {title}, was skipped");
-                notes.insert(Topic::Title, format!("{note}; --header-line overrides this"));
-            }
-            if sample[at].values().any(is_number) {
-                let note = format!("line {line} is the header but has numbers; if it is data, add --header-line 0");
-                notes.insert(Topic::Header, note);
-            }
-            sample.drain(..at);
-        }
+        None => header::skip_title(sample, notes),
     }
     let header = sample.remove(0);
-    if header.is_malformed { Err(format!("line {}: {}", header.line, malformed())) } else { Ok(header.cells) }
+    if header.is_malformed() { Err(format!("line {}: {MALFORMED}", header.line)) } else { Ok(header.cells) }
 }
 
 impl Table<'_> {
-    fn note(&mut self, topic: Topic, text: impl FnOnce() -> String) {
-        self.notes.entry(topic).or_insert_with(text);
-    }
-
     /// Errors that concern the whole file, and are found before anything is stored.
-    fn check(&self, sample: &[Row], options: &CsvOptions) -> Result<(), String> {
-        let is_known = |name: &&String| *name == "*" || self.columns.iter().any(|column| column.key == **name);
-        if let Some(name) = options.text_column.iter().find(|name| !is_known(name)) {
-            return Err(format!("--text-column: the file has no column {}", quoted(name)));
+    fn check(&self, sample: &[Row]) -> Result<(), String> {
+        let is_unknown = |name: &&String| self.columns.iter().all(|column| column.key != **name);
+        let as_text = self.options.text_column.iter().filter(|name| *name != "*").find(is_unknown);
+        let as_number = self.options.number_column.iter().find(is_unknown);
+        for (flag, name) in [("--text-column", as_text), ("--number-column", as_number)] {
+            if let Some(name) = name {
+                return Err(format!("{flag}: the file has no column {}", quoted(name)));
+            }
         }
-        for row in sample.iter().filter(|row| !row.is_malformed) {
-            for (column, cell) in self.columns.iter().zip(&row.cells) {
-                column.convert(cell, self.delimiter).map_err(|why| format!("line {}: {why}", row.line))?;
+        for row in sample.iter().filter(|row| !row.is_malformed()) {
+            for (column, cell) in self.columns.iter().zip(&row.cells).filter(|(column, _)| column.kind == Type::Number)
+            {
+                let converted = column.convert(cell, self.delimiter, self.options);
+                converted.map_err(|why| format!("line {}: {why}", row.line))?;
             }
         }
         Ok(())
     }
 
-    fn object(&mut self, row: &Row) -> Result<String, String> {
-        let line = row.line;
-        if row.is_malformed {
-            return Err(malformed());
+    fn note_repeated_names(&mut self) {
+        for (at, (name, column)) in self.names.iter().zip(&self.columns).enumerate() {
+            if column.is_named && *name != column.key {
+                let note = || format!("column {} repeats a name, and is stored as {}", at + 1, quoted(&column.key));
+                self.notes.count(Topic::RepeatedName, note);
+            }
+        }
+    }
+
+    /// Error: the row does not fit the table.
+    fn check_layout(&mut self, row: &Row) -> Result<(), String> {
+        let Row { line, last_line, .. } = *row;
+        match row.quoting {
+            Quoting::Valid => {}
+            Quoting::Malformed => return Err(MALFORMED.to_owned()),
+            Quoting::SpansRows => self.notes.count(Topic::SpansRows, || {
+                let next = "if quotes are ordinary characters in this file, add --quote none";
+                format!("lines {line} to {last_line} are one row, because a quoted value spans them; {next}")
+            }),
+            Quoting::Literal => self.notes.count(Topic::LiteralQuotes, || {
+                format!(
+                    "line {line} has quotes that were read as ordinary characters; --quote none does so on all lines"
+                )
+            }),
         }
         if row.extent() > self.columns.len() {
             let next = "quote values that contain the delimiter, or set --delimiter or --header-line";
-            return Err(format!(
-                "the row has {} values, but the table has only {}; {next}",
-                row.extent(),
-                self.columns.len()
-            ));
+            let width = self.columns.len();
+            return Err(format!("the row has {} values, but the table has only {width}; {next}", row.extent()));
         }
         if self.columns.iter().skip(row.cells.len()).any(|column| column.is_named) {
-            self.note(Topic::ShortRow, || format!("line {line} is shorter than the header; missing values are null"));
+            self.notes
+                .add(Topic::ShortRow, || format!("line {line} is shorter than the header; missing values are null"));
         }
+        Ok(())
+    }
+
+    fn object(&mut self, row: &Row) -> Result<String, String> {
+        self.check_layout(row)?;
+        let line = row.line;
         let mut members = Vec::new();
         for (at, column) in self.columns.iter().enumerate() {
             let cell = row.cells.get(at).map_or("", String::as_str);
             if cell.is_empty() && !column.is_named {
                 continue;
             }
-            let converted = column.convert(cell, self.delimiter)?;
+            let Converted { json, remark } = column.convert(cell, self.delimiter, self.options)?;
             let key = &column.key;
-            if let Some(name) = self.names.get(at).filter(|name| *name != key) {
-                let fault = if name.is_empty() { "has no name" } else { "repeats a name" };
-                let note = || format!("column {} {fault}, and is stored as {}", at + 1, quoted(key));
-                self.notes.entry(Topic::Key(at)).or_insert_with(note);
+            if !column.is_named && !self.names.is_empty() {
+                let note = || format!("column {} has no name, and is stored as {}", at + 1, quoted(key));
+                self.notes.add(Topic::UnnamedColumn, note);
             }
-            if let Some(doubt) = converted.doubt {
-                self.notes.entry(Topic::Value(at)).or_insert_with(|| {
-                    let value = format!("{} in column {}", quoted(cell), quoted(key));
-                    format!("line {line}: {value} is {doubt}; such values are stored as strings")
-                });
+            let value = || format!("line {line}: {} in column {}", quoted(cell), quoted(key));
+            match remark {
+                Some(Remark::Doubt(doubt)) => self.notes.add(Topic::Doubt(at), || {
+                    let (what, next) = doubt.explanation();
+                    format!("{} is {what}; such values are stored as strings{next}", value())
+                }),
+                Some(Remark::Guess(flag)) => {
+                    self.notes
+                        .add(Topic::Rewritten(at), || format!("{} was read as {json}; {flag} overrides this", value()));
+                }
+                None => {}
             }
-            if column.kind == Type::Number && column.decimal == Some(Decimal::Comma) && cell.contains([',', '.']) {
-                self.notes.entry(Topic::Decimal).or_insert_with(|| {
-                    format!("numbers have a decimal comma: {} on line {line} is {}", quoted(cell), converted.json)
-                });
+            let has_comma = column.kind == Type::Number && column.decimal == Some(Decimal::Comma);
+            if has_comma && cell.contains([',', '.']) && !json.starts_with('"') {
+                let note = || format!("numbers have a decimal comma: {} on line {line} is {json}", quoted(cell));
+                self.notes.add(Topic::Decimal, note);
             }
-            members.push(format!("{}:{}", Value::from(key.as_str()), converted.json));
+            members.push(format!("{}:{json}", Value::from(key.as_str())));
         }
         Ok(format!("{{{}}}", members.join(",")))
     }
@@ -168,32 +172,42 @@ fn stream(
         if names.is_empty() { sample.iter().map(|row| row.cells.len()).max().unwrap_or(0) } else { names.len() };
     // Files that were concatenated repeat their header.
     let is_header = |row: &Row| names.len() > 1 && row.cells == names;
-    let mut repeated_header = sample.iter().find(|row| is_header(row)).map(|row| row.line);
-    sample.retain(|row| !is_header(row));
-    let columns = infer(&names, header::keys(&names, width), &sample, options);
-    let mut table = Table { names: names.clone(), columns, delimiter: rows.delimiter, notes };
-    table.check(&sample, options)?;
-    let mut last = None;
+    let repeats = |line: u64| format!("line {line} repeats the header; such lines were skipped");
+    for row in sample.extract_if(.., |row| is_header(row)) {
+        notes.count(Topic::RepeatedHeader, || repeats(row.line));
+    }
+    let columns = infer(&names, header::keys(&names, width), &sample, rows.delimiter, options);
+    let mut table = Table { names: names.clone(), columns, delimiter: rows.delimiter, options, notes };
+    table.check(&sample)?;
+    table.note_repeated_names();
+    let mut last: Option<Row> = None;
     for row in sample.into_iter().map(Ok).chain(std::iter::from_fn(|| rows.read().transpose())) {
-        let row = row.map_err(|why| format!("{why}; the rest of the file was not read"))?;
+        let read = last.as_ref().map_or(0, |row| row.last_line);
+        let row = row.map_err(|why| format!("{why}; the rest of the file, after line {read}, was not stored"))?;
         if is_header(&row) {
-            repeated_header = repeated_header.or(Some(row.line));
+            table.notes.count(Topic::RepeatedHeader, || repeats(row.line));
             continue;
         }
-        if take(row.line, table.object(&row)).is_break() {
+        let object = table.object(&row).map_err(|why| match row.last_line > row.line {
+            true => format!("lines {} to {} were read as one row: {why}", row.line, row.last_line),
+            false => why,
+        });
+        if take(row.line, object).is_break() {
             return Ok(ControlFlow::Break(()));
         }
         last = Some(row);
     }
-    if let Some(line) = repeated_header {
-        table.note(Topic::RepeatedHeader, || format!("line {line} repeats the header; such lines were skipped"));
+    if let Some(first) = rows.footer.front() {
+        let skipped = plural(rows.footer.len(), "row");
+        notes.add(Topic::Footer, || format!("skipped {skipped} at the end, from line {}", first.line));
     }
     let is_total = |cell: &str| TOTALS.iter().any(|word| cell.trim_end_matches(':').eq_ignore_ascii_case(word));
     match last {
-        None => table.note(Topic::NoRows, || "the file has no data rows".to_owned()),
-        Some(row) if row.values().next().is_some_and(is_total) => {
-            table.note(Topic::Total, || format!("line {} looks like a row of totals, but was read as data", row.line));
-        }
+        None => notes.add(Topic::NoRows, || "the file has no data rows".to_owned()),
+        Some(row) if row.values().next().is_some_and(is_total) => notes.add(Topic::Total, || {
+            let next = format!("--skip-footer {} skips it", rows.footer.len() + 1);
+            format!("line {} looks like a row of totals, but was read as data; {next}", row.line)
+        }),
         Some(_) => {}
     }
     Ok(ControlFlow::Continue(()))
@@ -212,7 +226,7 @@ pub(super) fn objects(
         let ended = stream(&mut rows, options, notes, take);
         if let Some(line) = rows.legacy_line {
             let note = format!("line {line} is not UTF-8, and was read as Windows-1252; --encoding overrides this");
-            notes.insert(Topic::Encoding, note);
+            notes.add(Topic::Encoding, || note);
         }
         ended
     };

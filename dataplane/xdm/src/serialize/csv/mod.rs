@@ -6,13 +6,14 @@
 //!
 //! No single item determines the header, so an encoded row carries the names of its cells. It is a tag followed by
 //! texts written as `length:text`: the cells of a positional row, or alternating names and cells. All are already
-//! escaped for CSV. Encoded rows travel between nodes, so the format must not change.
+//! quoted for a comma-separated file, and guarded at their start. Encoded rows travel between nodes, so the format must
+//! not change; the [`Layout`] of a result is applied only by its [`Table`].
 
 mod cells;
 
+use super::csv_layout::{Layout, encoded_cell};
 use super::{Growth, Parameters};
 use crate::QueryBudget;
-use crate::csv::resembles_formula;
 use crate::error::{Error, Result, fail, quoted};
 use crate::item::Item;
 use crate::limits::{CSV_COLUMNS_MAX, CSV_ROW_BYTES_MAX};
@@ -30,16 +31,6 @@ fn too_many_columns() -> Box<Error> {
     not_a_table(format!("CSV output is limited to {CSV_COLUMNS_MAX} columns; return one item for each row"))
 }
 
-fn escaped(text: &str) -> String {
-    let guard = if resembles_formula(text) { "'" } else { "" };
-    // Spreadsheets may also split at semicolons and tabs.
-    if text.contains([',', '"', '\n', '\r', ';', '\t']) || text.trim() != text {
-        format!("\"{guard}{}\"", text.replace('"', "\"\""))
-    } else {
-        format!("{guard}{text}")
-    }
-}
-
 /// Builds an encoded row.
 struct RowWriter<'a> {
     parameters: &'a Parameters,
@@ -52,7 +43,7 @@ struct RowWriter<'a> {
 
 impl RowWriter<'_> {
     fn push(&mut self, text: &str) -> Result<()> {
-        let text = escaped(&self.parameters.normalized(text));
+        let text = encoded_cell(&self.parameters.normalized(text));
         self.encoded.push_str(&format!("{}:{text}", text.len()));
         if self.encoded.len() > CSV_ROW_BYTES_MAX {
             return Err(not_a_table(format!(
@@ -104,19 +95,21 @@ fn texts(mut rest: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn joined(cells: &[&str]) -> String {
-    // Readers skip an empty line.
-    if matches!(cells, [""]) { "\"\"".to_owned() } else { cells.join(",") }
-}
-
 /// The columns of a result, in the order of their first occurrence.
 #[derive(Debug, Default)]
 pub struct Table {
+    layout: Layout,
     names: Vec<String>,
     positions: HashMap<String, usize>,
 }
 
 impl Table {
+    /// A table without columns.
+    #[must_use]
+    pub fn new(layout: Layout) -> Self {
+        Self { layout, ..Self::default() }
+    }
+
     /// Adds the columns of an encoded row. Error: SENR0001 if there are too many.
     pub fn add_columns(&mut self, row: &str) -> Result<()> {
         for name in texts(row.strip_prefix(NAMED).unwrap_or_default()).step_by(2) {
@@ -136,13 +129,13 @@ impl Table {
     #[must_use]
     pub fn header(&self) -> Option<String> {
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        (!names.is_empty()).then(|| joined(&names))
+        (!names.is_empty()).then(|| self.layout.line(&names))
     }
 
     /// The line of an encoded row. Error: SENR0001 if the row has a column that the header lacks.
     pub fn line(&self, row: &str) -> Result<String> {
         if let Some(positional) = row.strip_prefix(POSITIONAL) {
-            return Ok(joined(&texts(positional).collect::<Vec<_>>()));
+            return Ok(self.layout.line(&texts(positional).collect::<Vec<_>>()));
         }
         let mut cells = vec![""; self.names.len()];
         let mut parts = texts(row.strip_prefix(NAMED).unwrap_or_default());
@@ -155,13 +148,13 @@ impl Table {
             })?;
             cells[*position] = cell;
         }
-        Ok(joined(&cells))
+        Ok(self.layout.line(&cells))
     }
 }
 
 /// A whole sequence as a table. Lines are separated, but not terminated, by a newline or the item separator.
 pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &QueryBudget) -> Result<String> {
-    let mut table = Table::default();
+    let mut table = Table::new(parameters.csv);
     let mut rows = Vec::new();
     for item in sequence {
         budget.charge(1)?;
@@ -187,6 +180,7 @@ pub(super) fn write(sequence: &Sequence, parameters: &Parameters, budget: &Query
 mod tests {
     use super::*;
     use crate::csv::{Dialect, Reader};
+    use crate::formulas::unguard;
     use crate::json::parse_document;
     use crate::{Array, Function, Node, ParseOptions};
     use proptest::prelude::*;
@@ -218,19 +212,38 @@ mod tests {
         assert!(table.line(&encoded(r#"{"late": 3}"#)).unwrap_err().message.contains("late"));
     }
 
+    #[test]
+    fn a_negative_number_does_not_begin_a_formula_with_the_next_cell() {
+        assert_eq!(csv(vec![document(r#"[-5, "1+A1"]"#), document("[-5, 1]")]), "-5,\"1+A1\"\n-5,1");
+    }
+
     proptest! {
         #[test]
-        fn cells_read_back_and_never_begin_a_formula(cells in prop::collection::vec("[-=+@'\",;:\r\n 1é]{0,6}", 1..5)) {
+        fn cells_read_back_and_never_begin_a_formula(
+            cells in prop::collection::vec("[-=+@'\",;:\r\n\t 1é]{0,6}", 1..5),
+            delimiter in prop::sample::select(vec![b',', b';', b'\t', b':']),
+            escapes_formulas: bool,
+        ) {
             let members = cells.iter().map(|cell| Sequence::string(cell.as_str())).collect();
-            let text = csv(vec![Item::Function(Function::from(Array::new(members)))]);
-            let dialect = Dialect { delimiter: b',', quote: b'"', terminator: None, skips_spaces: false };
+            let row = Sequence::from(Function::from(Array::new(members)));
+            let layout = Layout { delimiter: char::from(delimiter), escapes_formulas };
+            let parameters = Parameters { csv: layout, ..Parameters::default() };
+            let text = write(&row, &parameters, &QueryBudget::default()).unwrap();
+            let dialect = Dialect { delimiter, quote: Some(b'"'), terminator: None, skips_spaces: false };
             let record = Reader::new(text.as_bytes(), dialect).record().unwrap().unwrap();
             prop_assert!(!record.is_malformed);
             prop_assert_eq!(record.fields.len(), cells.len());
             for (field, cell) in record.fields.iter().zip(&cells) {
                 let read = std::str::from_utf8(&field.bytes).unwrap();
-                prop_assert!(!read.trim().starts_with(['=', '+', '-', '@']) || read.trim().parse::<f64>().is_ok());
-                prop_assert_eq!(read.strip_prefix('\'').filter(|rest| resembles_formula(rest)).unwrap_or(read), cell.as_str());
+                if !escapes_formulas {
+                    prop_assert_eq!(read, cell.as_str());
+                    continue;
+                }
+                prop_assert_eq!(&unguard(read, layout.delimiter), cell);
+                let others = [',', ';', '\t'].into_iter().filter(|other| *other != layout.delimiter);
+                for piece in others.flat_map(|other| read.split([other, '\n', '\r'])).map(str::trim) {
+                    prop_assert!(!piece.starts_with(['=', '+', '-', '@']) || piece.parse::<f64>().is_ok(), "{:?}", read);
+                }
             }
         }
     }

@@ -115,7 +115,12 @@ impl Options {
         ctx.hold(2 * text.len())?;
         let marked = self.marked(text);
         let [delimiter, quote, terminator] = MARKS;
-        let dialect = Dialect { delimiter, quote, terminator: Some(terminator), skips_spaces: self.trims_whitespace };
+        let dialect = Dialect {
+            delimiter,
+            quote: Some(quote),
+            terminator: Some(terminator),
+            skips_spaces: self.trims_whitespace,
+        };
         let mut reader = Reader::new(marked.as_slice(), dialect);
         let mut rows: Vec<Vec<Str>> = Vec::new();
         while let Some(record) = reader.record().map_err(|error| fail("FOCV0001", format!("CSV: {error}")))? {

@@ -213,6 +213,8 @@ impl Job {
             parameters.set("method", method)?;
         }
         parameters.indent |= self.flags.indent;
+        parameters.csv.delimiter = self.flags.delimiter.unwrap_or(parameters.csv.delimiter);
+        parameters.csv.escapes_formulas &= !self.flags.no_escape_formulas;
         Ok(parameters)
     }
 
@@ -221,7 +223,7 @@ impl Job {
         if parameters.method != Method::Csv {
             return Ok(None);
         }
-        let mut table = csv::Table::default();
+        let mut table = csv::Table::new(parameters.csv);
         for (item, _) in result.into_iter().zip(0..self.flags.max_results.unwrap_or(u64::MAX)) {
             self.budget.charge(1)?;
             table.add_columns(&csv::row(&item, parameters, &self.budget)?)?;
