@@ -62,9 +62,9 @@ pub const CONDITION_MEMORY_BYTES_MAX: u64 = 64 << 20;
 /// Function calls and prolog variables that the search for a projection follows, in calls. It ends recursion, too.
 pub const PROJECTION_CALLS_MAX: usize = 128;
 
-/// Highest plan that inlining a variable may produce, in levels. Inlining adds up heights that [`QUERY_CHAIN_MAX`] limits
-/// only one by one.
-pub const INLINED_HEIGHT_MAX: usize = 4_000;
+/// Highest value of a variable that is inlined, in levels: more than people write. Inlining adds up heights that
+/// [`QUERY_CHAIN_MAX`] limits only one by one.
+pub const INLINED_HEIGHT_MAX: usize = 200;
 
 /// Deepest nesting of sequence types, in levels. Real types have a few. Matching and printing a type recurse on the
 /// stack of the evaluation.

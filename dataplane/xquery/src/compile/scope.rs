@@ -4,12 +4,16 @@
 //! has a frame of its own. A variable of an outer frame is captured into it, through all frames between them.
 
 use super::plan::Slot;
+use hashbrown::HashMap;
 use phoenixmldb_xdm::QName;
 
 /// The frame of a function that is being compiled.
 #[derive(Default)]
 pub(crate) struct Frame {
-    variables: Vec<(QName, Slot)>,
+    /// The variables in scope, in the order of their declarations.
+    variables: Vec<QName>,
+    /// The slots of the variables of each name, the innermost last.
+    slots: HashMap<QName, Vec<Slot>>,
     next: Slot,
     /// Captured variables: slot in the surrounding frame, and slot here.
     pub(crate) captures: Vec<(Slot, Slot)>,
@@ -52,7 +56,9 @@ impl Scopes {
     }
 
     pub(crate) fn bind_to(&mut self, name: QName, slot: Slot) {
-        self.top().variables.push((name, slot));
+        let frame = self.top();
+        frame.slots.entry(name.clone()).or_default().push(slot);
+        frame.variables.push(name);
     }
 
     /// The number of variables in scope, to leave the scope later.
@@ -61,16 +67,17 @@ impl Scopes {
     }
 
     pub(crate) fn release(&mut self, mark: usize) {
-        self.top().variables.truncate(mark);
+        let Frame { variables, slots, .. } = self.top();
+        for name in variables.drain(mark.min(variables.len())..) {
+            slots.get_mut(&name).and_then(Vec::pop);
+        }
     }
 
     /// The slot of a variable in the innermost frame. Captures the variable if it belongs to an outer frame.
     pub(crate) fn find(&mut self, name: &QName) -> Option<Slot> {
         let depth = self.frames.len();
-        let home =
-            (0..depth).rev().find(|&level| self.frames[level].variables.iter().any(|(known, _)| known == name))?;
-        let variables = &self.frames[home].variables;
-        let mut slot = variables.iter().rev().find(|(known, _)| known == name).map(|(_, slot)| *slot)?;
+        let declared = |level: usize| Some((level, *self.frames[level].slots.get(name)?.last()?));
+        let (home, mut slot) = (0..depth).rev().find_map(declared)?;
         for level in home + 1..depth {
             let frame = &mut self.frames[level];
             let known = frame.captured.iter().find(|(known, from, _)| known == name && *from == slot);

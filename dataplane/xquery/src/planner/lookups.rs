@@ -76,7 +76,8 @@ enum Pass {
 impl Planner {
     /// Returns the lookups in a plan that a loop around it could batch, with probes that are valid in its place.
     pub(super) fn batch_lookups(&mut self, plan: &mut Plan) -> Vec<BatchedLookup> {
-        if !has_lookup(plan) {
+        // Searching at every level would take quadratic time in a chain of bindings.
+        if !matches!(plan.op, Op::Let(..)) && !has_lookup(plan) {
             return Vec::new();
         }
         split_at_lookup(plan);

@@ -59,8 +59,12 @@ impl Planner {
             // These have been planned already.
             Op::Scan(_) | Op::Deliver(_) | Op::Choose(_) => {}
             Op::Let(slot, _, value, body) => {
+                // Searching the body at every level would take quadratic time in a chain of bindings.
+                let is_in_body = !self.declarations.traits(value).reads_collections;
                 self.plan_binding(*slot, value);
-                self.scans(body, is_result);
+                if is_in_body || self.declarations.traits(body).reads_collections {
+                    deeper(|| self.choose_operator(body, is_result, Use::Items));
+                }
             }
             Op::If(condition, then, otherwise) => {
                 self.scans(condition, false);

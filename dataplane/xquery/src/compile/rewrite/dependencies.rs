@@ -46,23 +46,30 @@ fn count_reads(plan: &Plan, slot: Slot, is_once: bool, count: &mut usize, once: 
             *once &= once_here;
         }
     };
-    match &plan.op {
-        Op::Local(at) | Op::Take(at) => read(*at, is_once),
-        Op::Closure(_, captures) => captures.iter().for_each(|(from, _)| read(*from, false)),
-        Op::Memo(_, slots, ..) => slots.iter().for_each(|at| read(*at, false)),
+    if let Op::Local(at) | Op::Take(at) = &plan.op {
+        read(*at, is_once);
+    }
+    implicit_reads(&plan.op, &mut |at| read(at, false));
+    children(&plan.op, &mut |child, scope| {
+        count_reads(child, slot, is_once && scope == Scope::Once, count, once);
+    });
+}
+
+/// Visits the slots that an operation reads without a variable reference.
+pub(super) fn implicit_reads(op: &Op, read: &mut dyn FnMut(Slot)) {
+    match op {
+        Op::Closure(_, captures) => captures.iter().for_each(|(from, _)| read(*from)),
+        Op::Memo(_, slots, ..) => slots.iter().for_each(|at| read(*at)),
         Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _) => {
             for clause in clauses {
                 if let Clause::GroupBy { others, .. } = clause {
-                    others.iter().for_each(|at| read(*at, false));
+                    others.iter().for_each(|at| read(*at));
                 }
             }
         }
         // Everything else reads slots only through its operands.
         _ => {}
     }
-    children(&plan.op, &mut |child, scope| {
-        count_reads(child, slot, is_once && scope == Scope::Once, count, once);
-    });
 }
 
 fn collect(plan: &Plan, own_focus: bool, found: &mut Dependencies, bound: &mut BTreeSet<Slot>) {
