@@ -10,6 +10,7 @@ use crate::distribute::pragmas::is_without_indexes;
 use crate::distribute::projection::{Parts, document_parts};
 use crate::eval::{Env, Evaluator};
 use crate::fault::guarded;
+use crate::functions::placeholders;
 use crate::functions::signature::Depends;
 use crate::planner::declarations::{Declaration, Declarations, Reached, Traits};
 use crate::planner::expressions::{each_plan, is_call_of, literal_argument};
@@ -305,6 +306,9 @@ impl OperatorTree {
                 self.in_frame(function.slots, |tree| {
                     function.body.iter().for_each(|body| tree.labelled("inline function", body, depth))
                 });
+            }
+            Op::CallBuiltin(builtin, arguments, _) if std::ptr::eq(builtin.entry, &raw const placeholders::CHECK) => {
+                self.plan(&arguments[0], depth);
             }
             Op::Memo(.., operand) | Op::Convert(operand, _) => self.plan(operand, depth),
             op => {

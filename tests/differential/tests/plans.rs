@@ -119,6 +119,24 @@ fn a_page_fetches_only_its_own_documents() {
 }
 
 #[test]
+fn only_a_number_in_a_predicate_selects_a_page() {
+    let pages = ["(O)[string-length($v) * 100]", "(O)[xs:double(300)][@id]"];
+    assert_costs(&pages, |cost| cost.documents <= 1);
+    let conditions =
+        ["(O/@id/string())[xs:untypedAtomic(4)]", "(O)[data(<n>4</n>)]/note", "count((O)[xs:untypedAtomic(1)])"];
+    assert_costs(&conditions, |_| true);
+}
+
+#[test]
+fn a_constructor_makes_a_new_node_for_each_document() {
+    let queries = [
+        "count(distinct-values(O ! generate-id(<e/>)))",
+        "let $id := generate-id#1 return count(distinct-values(O ! string($id(<e/>))))",
+    ];
+    assert_costs(&queries, |_| true);
+}
+
+#[test]
 fn aggregates_and_groups_fetch_no_documents() {
     let queries = [
         "count(O)",

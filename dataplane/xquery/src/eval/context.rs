@@ -75,6 +75,8 @@ pub struct Evaluator {
     /// Modules that are loaded at run time have no operators, so this belongs to the query itself.
     pub(super) accesses: Accesses,
     pub(super) text_sets: TextSets,
+    /// The number of `try` clauses that are being evaluated.
+    pub(super) open_tries: usize,
     /// Steps that the budget has not been charged for yet.
     pub(crate) uncharged: Cell<usize>,
     /// Compiled regular expressions, by expression and flags.
@@ -131,6 +133,7 @@ impl Evaluator {
             memos,
             accesses: Accesses::default(),
             text_sets: TextSets::default(),
+            open_tries: 0,
             uncharged: Cell::new(0),
             regexes,
             searches: HashMap::new(),

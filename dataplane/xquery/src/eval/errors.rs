@@ -42,7 +42,9 @@ impl Evaluator {
 
     pub(super) fn try_catch(&mut self, body: &Plan, catches: &[Catch], env: &mut Env) -> Result<Sequence> {
         let (held, focus, pending) = (self.dynamic.budget.held_bytes(), env.focus.clone(), self.pending.len());
+        self.open_tries += 1;
         let result = self.eval(body, env).and_then(|value| self.pending.check(pending).map(|()| value));
+        self.open_tries -= 1;
         let error = match result {
             Ok(value) => return Ok(value),
             Err(error) => error,

@@ -6,11 +6,12 @@ use super::group_partitions::{partitions_value, rows_as_arrays};
 use super::sorting::sorted_order;
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
 use crate::compile::plan::Plan;
+use crate::functions::placeholders::placeholder;
 use crate::shards::{Column, PartialResults, RankedTuple, Row, Shape, ShardRequest};
 use hashbrown::{HashMap, HashSet};
 use phoenixmldb_xdm::atomic::parse_double;
-use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, size};
+use phoenixmldb_xdm::error::{Error, ErrorCode, Result, fail};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Limit, Sequence, size};
 
 /// The positions that a page may use, counted from 0.
 type Positions = std::ops::Range<u64>;
@@ -58,6 +59,22 @@ impl Evaluator {
         if is_local { Ok(None) } else { self.request(access, remote, env) }
     }
 
+    /// The error that a `catch` clause should see for one of the shards. They report only a code and a message for the
+    /// client, so the scan is repeated here until it raises the error with its prefix, description and value.
+    fn original_error(&mut self, scan: &Scan, reported: Box<Error>, env: &mut Env) -> Box<Error> {
+        // FODC0002 is a failure to reach the shards, which read no resources themselves.
+        if self.open_tries == 0 || Limit::of(&reported).is_some() || reported.is(ErrorCode("FODC0002")) {
+            return reported;
+        }
+        let held = self.dynamic.budget.held_bytes();
+        let repeated = self.each_batch(scan, 1, env, &mut |this, env| {
+            this.eval(&scan.body, env)?;
+            this.dynamic.budget.shrink_to(held);
+            Ok(true)
+        });
+        repeated.err().unwrap_or(reported)
+    }
+
     /// Whether the host has taken over the result of the query.
     pub(super) fn deliver(&mut self, delivery: &Delivery, env: &mut Env) -> Result<bool> {
         let request = self.pushed_request(&delivery.access, &delivery.remote, env)?;
@@ -70,14 +87,15 @@ impl Evaluator {
     /// The partial results of the shards, in the form that the body of the scan would give them.
     pub(super) fn partial_results(
         &mut self,
-        access: &Access,
+        scan: &Scan,
         remote: &Remote,
         shape: &Shape,
         env: &mut Env,
     ) -> Result<Option<Sequence>> {
-        let request = self.pushed_request(access, remote, env)?;
+        let request = self.pushed_request(&scan.access, remote, env)?;
         let (Some(request), Some(shards)) = (request, self.dynamic.resolver.shards()) else { return Ok(None) };
-        let rows = match shards.partial_results(&request, shape, self.dynamic.budget.spent())? {
+        let results = shards.partial_results(&request, shape, self.dynamic.budget.spent());
+        let rows = match results.map_err(|error| self.original_error(scan, error, env))? {
             Some(PartialResults::Rows(rows)) => rows,
             Some(PartialResults::Partitioned(partitions)) => return Ok(Some(partitions_value(partitions))),
             None => return Ok(None),
@@ -156,9 +174,8 @@ impl Evaluator {
         let request = self.pushed_request(&scan.access, remote, env)?;
         let resolver = self.dynamic.resolver.clone();
         let (Some(request), Some(shards)) = (request, resolver.shards()) else { return Ok(None) };
-        let Some(tuples) = shards.first_tuples(&request, page.order.len(), positions.end.max(1))? else {
-            return Ok(None);
-        };
+        let tuples = shards.first_tuples(&request, page.order.len(), positions.end.max(1));
+        let Some(tuples) = tuples.map_err(|error| self.original_error(scan, error, env))? else { return Ok(None) };
         let mut columns = vec![Vec::with_capacity(tuples.len()); page.order.len()];
         for tuple in &tuples {
             for (column, key) in columns.iter_mut().zip(&tuple.keys) {
@@ -190,7 +207,7 @@ impl Evaluator {
         let skipped = before.iter().filter(|tuple| !fetched.contains(tuple.document.as_str()));
         let skipped = usize::try_from(skipped.map(|tuple| tuple.items).sum::<u64>()).unwrap_or(usize::MAX);
         self.hold(size::places(skipped))?;
-        let placeholders: Sequence = std::iter::repeat_n(Item::integer(0), skipped).collect();
+        let placeholders: Sequence = std::iter::repeat_n(placeholder(), skipped).collect();
         let documents = shards.documents_of(&request, &inside)?.into_iter().map(Item::Node).collect();
         let items = self.over_documents(scan, documents, env)?;
         self.concat(vec![placeholders, items]).map(Some)

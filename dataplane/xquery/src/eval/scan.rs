@@ -19,7 +19,7 @@ impl Evaluator {
             Mode::Items => self.scan_until(scan, usize::MAX, env, &mut |_| false),
             Mode::Partial(shape, remote) => {
                 if let Some(remote) = remote
-                    && let Some(partial) = self.partial_results(&scan.access, remote, shape, env)?
+                    && let Some(partial) = self.partial_results(scan, remote, shape, env)?
                 {
                     return Ok(partial);
                 }

@@ -29,6 +29,7 @@ mod modules;
 pub(crate) mod nodes;
 mod numeric;
 pub mod parsing;
+pub(crate) mod placeholders;
 mod qnames;
 mod random;
 pub(crate) mod ranking;

@@ -83,6 +83,8 @@ pub(crate) struct Declarations {
     pub(super) span_shifts: Vec<u32>,
     /// As in [`crate::Options`].
     pub(crate) shards_search: bool,
+    /// Whether any part of the program can call `fn:generate-id`, perhaps through a function item.
+    pub(super) generates_ids: bool,
     /// Those of the functions, then those of the variables.
     traits: Vec<Traits>,
 }
@@ -95,6 +97,7 @@ impl Declarations {
             context: program.context.clone(),
             span_shifts: program.span_shifts(),
             shards_search: true,
+            generates_ids: false,
             traits: vec![Traits::default(); program.functions.len() + program.globals.len()],
         };
         let functions = (0..this.functions.len()).map(Declaration::Function);
@@ -115,6 +118,7 @@ impl Declarations {
                 pending.extend(&users[place]);
             }
         }
+        this.generates_ids = this.traits(&program.body).generates_ids;
         this
     }
 

@@ -4,9 +4,10 @@
 //!  $D/order[@customer = $c/@id and total > local:limit()]   ─►   $D/order[@customer = $p1 and total > $p2]
 //! ```
 //!
-//! Soundness: a parameter does not depend on the documents, so it has the same value wherever it is computed. Only atomic
-//! values can be sent, so a parameter is cut out where the fragment reads nothing but its typed value or its truth. An
-//! expression that reads other documents and cannot become a parameter is not sent at all.
+//! Soundness: a parameter does not depend on the documents, so it has the same value wherever it is computed. It is
+//! computed once, so it must not depend on the identity of new nodes. Only atomic values can be sent, so a parameter is
+//! cut out where the fragment reads nothing but its typed value or its truth. An expression that reads other documents
+//! and cannot become a parameter is not sent at all.
 
 use super::expressions::{bound_slots, is_call_of, literal_argument, local, reads_focus, size, take, uses_focus};
 use super::print::{FragmentParts, Variable, print};
@@ -202,7 +203,12 @@ impl Extraction<'_> {
         {
             return false;
         }
-        let free = dependencies(plan).free;
+        let found = dependencies(plan);
+        // Each evaluation may make new nodes, which their identifiers tell apart.
+        if !found.pure && self.planner.declarations.generates_ids {
+            return false;
+        }
+        let free = found.free;
         let has_focus = uses_focus(plan);
         if has_focus && !place.has_operator_focus || free.iter().any(|slot| self.inner.contains(slot)) {
             return false;

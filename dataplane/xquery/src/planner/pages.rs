@@ -9,6 +9,7 @@
 //!
 //! Soundness: sorting is stable and the tuples distribute over the collection, so the first items of the result are among
 //! the first items of each shard. The consumer must not look at items outside of the range, nor at their number.
+//! Placeholders fill the positions before the range, and the query fails if the consumer selects one.
 
 use super::delivery::with_sort_keys;
 use super::expressions::{integer, is_call_of, simple_map, take, uses_focus};
@@ -16,9 +17,12 @@ use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::operators::{Last, Mode, Page};
-use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot};
+use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot};
+use crate::functions::placeholders;
+use phoenixmldb_xdm::AtomicType;
 use phoenixmldb_xdm::atomic::compare;
-use phoenixmldb_xdm::types::Occurrence;
+use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
+use std::sync::Arc;
 
 #[derive(Default)]
 struct Bounds {
@@ -29,6 +33,13 @@ struct Bounds {
 impl Bounds {
     fn at(position: &Plan) -> Self {
         Self { first: Some(position.clone()), last: Some(Last::Position(position.clone())) }
+    }
+
+    /// The bounds of a predicate without a comparison. Any value but a number counts as a condition, even an untyped
+    /// one with digits. The bounds then raise an error, and the scan yields all items.
+    fn of_predicate(value: &Plan) -> Self {
+        let number = SequenceType::new(ItemType::Atomic(AtomicType::Numeric), Occurrence::One);
+        Self::at(&Plan::from(Op::TreatAs(Box::new(value.clone()), number)))
     }
 
     /// The bounds that a condition puts on a position. `None`: it does anything else.
@@ -85,7 +96,7 @@ fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
         Op::Filter(sequence, predicates) => {
             let bounds = match predicates.first()? {
                 Predicate::Position(position) => Bounds::at(&integer(*position)),
-                Predicate::General(position) if !uses_focus(position) => Bounds::at(position),
+                Predicate::General(position) if !uses_focus(position) => Bounds::of_predicate(position),
                 Predicate::General(condition) => {
                     let reads_focus =
                         super::expressions::count_where(condition, &|plan| super::expressions::reads_focus(&plan.op));
@@ -123,9 +134,30 @@ impl Planner {
         if !sorted_at.map_or_else(|| self.is_driven(sequence), is_sorted) {
             return false;
         }
-        self.page_of(sequence, bounds, sorted_at, false);
+        let may_skip = bounds.first.is_some();
+        if self.page_of(sequence, bounds, sorted_at, false) && may_skip {
+            self.check_page(plan);
+        }
         // The scan has been planned, and the other operands are next.
         false
+    }
+
+    /// Checks the items that an expression takes from a page, before any further predicate sees them.
+    fn check_page(&self, mut plan: &mut Plan) {
+        let span = plan.span;
+        if matches!(&plan.op, Op::Filter(_, predicates) if predicates.len() > 1) {
+            let Op::Filter(page, predicates) = &mut plan.op else { unreachable!("matched above") };
+            **page = Plan { span, op: Op::Filter(Box::new(take(page)), vec![predicates.remove(0)]) };
+            plan = &mut **page;
+        }
+        let check = Builtin {
+            entry: &placeholders::CHECK,
+            params: vec![SequenceType::ANY],
+            result: SequenceType::ANY,
+            calling: Calling::InOrder,
+        };
+        plan.op = Op::CallBuiltin(Arc::new(check), vec![take(plan)], self.declarations.context.clone());
+        plan.span = span;
     }
 
     /// `for … order by … count $n where $n le 10 return …` is a page of its own tuples.
