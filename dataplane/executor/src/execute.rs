@@ -60,7 +60,7 @@ pub(crate) fn execute(
             Outcome::Selected(names) => {
                 run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
                 if names.is_empty() {
-                    return Ok(Vec::new());
+                    return joined.check_placement(run).map(|()| Vec::new());
                 }
                 return evaluate(run, Some(names), Learner::default(), joined);
             }

@@ -159,6 +159,21 @@ fn both_sides_of_a_join_within_the_shard_are_the_same_nodes() {
     assert_eq!(replica.answer(&request, 4).result.unwrap(), "1;2;3;");
 }
 
+#[test]
+fn a_shard_with_another_spelling_of_a_json_number_declines_to_join_its_own_documents() {
+    let joined = phoenixmldb_xquery::distribute::joined_variable(0);
+    let mut replica = Replica::with_indexes(&["k"], false).with_documents(50, |number| format!(r#"{{"k": {number}}}"#));
+    let join = |key: &str| {
+        let fragment = format!("for $a in $D/map[k = '{key}'] return count(${joined}/map[k = $a/k])");
+        FragmentRequest { joined: vec!["c".to_owned()], ..request(&fragment, Output::Items) }
+    };
+    assert_eq!(replica.answer(&join("1"), 50).result.unwrap(), "1;");
+    replica.write(0, Some(r#"{"k": 99.0}"#));
+    for key in ["1", "99"] {
+        assert_eq!(replica.answer(&join(key), 51).result.unwrap_err(), "FODC0002", "{key}");
+    }
+}
+
 struct PanickingKv;
 
 impl Kv for PanickingKv {

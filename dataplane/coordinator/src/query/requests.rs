@@ -8,6 +8,7 @@ use crate::query::results::ErrorMapper;
 use crate::shards::items::Style;
 use crate::shards::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::facts::VERSION_KEY;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -86,6 +87,8 @@ impl ClusterReader {
             if container.id == target.container.id {
                 target.folder.is_empty().then_some(())?;
                 target.request.self_join_paths.contains(&key_path(&container)?).then_some(())?;
+                // A shard declines if it has an unusual spelling of a JSON number, so none may be left out for a number.
+                (!target.keys.iter().flatten().any(|key| json_number::is_valid(key))).then_some(())?;
                 continue;
             }
             (!self.is_written(&container, "")).then_some(())?;

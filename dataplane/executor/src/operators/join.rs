@@ -9,7 +9,8 @@ use phoenixmldb_coordinator::limits::JOINED_BYTES_MAX;
 use phoenixmldb_coordinator::transport::{Read, TransportError};
 use phoenixmldb_coordinator::{CoordinatorError, JoinedDocuments};
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_xdm::{Item, Node, Sequence, Tree};
+use phoenixmldb_xdm::json_values::JsonValue;
+use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -52,6 +53,38 @@ pub(crate) struct JoinedSides {
     pub(crate) own_trees: HashMap<DocumentName, Arc<Tree>>,
 }
 
+/// The element that holds the shard key of a container's JSON documents.
+///
+/// Documents are placed by the text of their key, but the JSON numbers `1` and `1.0` are equal. A join within each shard
+/// finds all pairs only if every number among the keys has its canonical spelling.
+struct JsonKey {
+    /// `None` if the container is not known here. Any element may then be the key.
+    local_name: Option<String>,
+}
+
+impl JsonKey {
+    /// `None` if the shard key cannot be a JSON number.
+    fn of(run: &ShardRun<'_>) -> Option<Self> {
+        let map = run.reader.replica.coordinator.as_ref().and_then(|coordinator| coordinator.router().map().ok());
+        let mut containers = map.iter().flat_map(|map| &map.containers);
+        let container = containers.find(|container| container.id == run.request().container);
+        let Some(path) = container.and_then(|container| container.shard_key_path.as_ref()) else {
+            return Some(Self { local_name: None });
+        };
+        let is_json = path.attribute().is_none() && matches!(path.elements().first()?.local.as_str(), "map" | "array");
+        is_json.then(|| Self { local_name: path.elements().last().map(|name| name.local.clone()) })
+    }
+
+    fn is_respelled_in(&self, tree: &Tree) -> bool {
+        let is_key = |row: &u32| {
+            let name = || tree.names().get(tree.name_id(*row)).map(|name| name.local.as_str());
+            tree.kind(*row) == NodeKind::Element && self.local_name.as_deref().is_none_or(|key| name() == Some(key))
+        };
+        let is_respelled = |row| tree.json_value(row) == Some(JsonValue::Number) && !tree.is_identified_by_text(row);
+        tree.has_json() && (0..tree.len()).filter(is_key).any(is_respelled)
+    }
+}
+
 /// After this error the coordinator evaluates the join itself, and finds out what is wrong.
 fn not_joined(message: String) -> TransportError {
     TransportError::Query { code: "FODC0002".to_owned(), message, offset: None }
@@ -66,6 +99,12 @@ impl JoinedContainers {
             sides.containers.push(roots);
         }
         Ok(sides)
+    }
+
+    /// For a shard without candidates. Error: it may have partners for the documents of other shards.
+    pub(crate) fn check_placement(&self, run: &ShardRun<'_>) -> Result<()> {
+        let joins_own = self.0.iter().any(|fetch| fetch.container == run.request().container_name);
+        if joins_own && JsonKey::of(run).is_some() { read_own(run, &mut HashMap::new()).map(drop) } else { Ok(()) }
     }
 }
 
@@ -84,10 +123,14 @@ fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) ->
     if run.reader.count()?.1 > JOINED_BYTES_MAX {
         return Err(not_joined(format!("{container} exceeds {JOINED_BYTES_MAX} bytes in one shard")));
     }
+    let json_key = JsonKey::of(run);
     let mut roots: Vec<Node> = Vec::new();
     run.reader.for_each(None, |document| {
         run.task.checkpoint()?;
         let root = root_after(&roots, &document.tree(container, document.open()?)?);
+        if json_key.as_ref().is_some_and(|key| key.is_respelled_in(&root.tree)) {
+            return Err(not_joined(format!("equal shard keys of {container} may be on different shards")));
+        }
         trees.insert(document.name.clone(), root.tree.clone());
         roots.push(root);
         Ok(true)
