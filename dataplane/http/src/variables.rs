@@ -7,7 +7,6 @@ use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
 use phoenixmldb_types::Code;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// The query casts a value of this type to the type that it declares for the variable.
@@ -17,16 +16,26 @@ pub(crate) fn typed(type_name: &str, value: impl Into<String>) -> TypedValue {
     TypedValue { r#type: type_name.to_owned(), value: value.into() }
 }
 
-fn item(value: Value) -> Option<TypedValue> {
-    Some(match value {
-        Value::String(text) => typed("xs:string", text),
-        Value::Bool(truth) => typed("xs:boolean", truth.to_string()),
-        Value::Number(number) => typed(if number.is_f64() { "xs:double" } else { "xs:integer" }, number.to_string()),
-        Value::Object(members) if members.len() == 2 => {
-            typed(members.get("type")?.as_str()?, members.get("value")?.as_str()?)
+/// Reads the text of a value, because `serde_json::Value` rounds numbers.
+fn item(json: &str) -> Option<TypedValue> {
+    match json.bytes().next()? {
+        b'"' => Some(typed("xs:string", serde_json::from_str::<String>(json).ok()?)),
+        b't' | b'f' => Some(typed("xs:boolean", json)),
+        b'{' => {
+            let members: BTreeMap<String, String> = serde_json::from_str(json).ok()?;
+            (members.len() == 2).then_some(typed(members.get("type")?, members.get("value")?))
         }
-        Value::Null | Value::Array(_) | Value::Object(_) => return None,
-    })
+        b'-' | b'0'..=b'9' => Some(typed(if json.contains(['.', 'e', 'E']) { "json" } else { "xs:integer" }, json)),
+        _ => None,
+    }
+}
+
+fn items(json: &str) -> Option<Vec<TypedValue>> {
+    match json.bytes().next()? {
+        b'n' => Some(Vec::new()),
+        b'[' => serde_json::from_str::<Vec<&RawValue>>(json).ok()?.into_iter().map(|raw| item(raw.get())).collect(),
+        _ => Some(vec![item(json)?]),
+    }
 }
 
 /// An upper bound on the values within a JSON object, without parsing it.
@@ -49,14 +58,9 @@ pub(crate) fn from_json(raw: Option<&RawValue>) -> Result<Vec<Variable>, Problem
     if raw.is_some_and(|raw| count_values(raw.get()) > PARSED_VALUES_MAX) {
         return Err(Problem::new(Code::TooLarge, format!("the variables have more than {PARSED_VALUES_MAX} values")));
     }
-    let variables: Map<String, Value> = json::parse_member(raw, "variables")?.unwrap_or_default();
-    let variable = |(name, value): (String, Value)| {
-        let items = match value {
-            Value::Null => Vec::new(),
-            Value::Array(items) => items,
-            single => vec![single],
-        };
-        let values = items.into_iter().map(item).collect::<Option<_>>().ok_or_else(|| {
+    let variables: BTreeMap<String, Box<RawValue>> = json::parse_member(raw, "variables")?.unwrap_or_default();
+    let variable = |(name, value): (String, Box<RawValue>)| {
+        let values = items(value.get()).ok_or_else(|| {
             let expected =
                 "a string, a number, a boolean, an object with the strings type and value, or a list of these";
             Problem::invalid(format!("the variable {} must be {expected}", quoted(&name)))

@@ -252,7 +252,9 @@ impl ItemType {
         match (self, item) {
             (Self::Item, _) => true,
             (Self::Kind(test), Item::Node(node)) => test.accepts(node),
-            (Self::Atomic(wanted), Item::Atomic(atomic)) => atomic.type_of().derives_from(*wanted),
+            (Self::Atomic(wanted), Item::Atomic(atomic)) => {
+                atomic.type_of().derives_from(*wanted) || *wanted == AtomicType::Double && atomic.is_typed_json_number()
+            }
             (Self::AnyFunction, Item::Function(function)) => !function.is_updating(),
             (Self::AnyMap, Item::Function(Function::Map(_))) => true,
             (Self::AnyArray, Item::Function(Function::Array(_))) => true,

@@ -188,3 +188,33 @@ fn highlighted_strings_can_be_written_as_xml() {
 fn a_number_is_accepted_as_a_csv_delimiter() {
     check(r#"{"d":0}"#, "text", &[("csv-to-arrays('a0b', map { 'field-delimiter': /map/d })?*", "a b")]);
 }
+
+const EXACT: &str = "declare function local:json($text) { parse-json($text, map { 'number-format': 'adaptive' }) };";
+
+#[test]
+fn exact_numbers_are_written_with_their_digits() {
+    let kept = "[89445001021983048201,2500000,19.90,1.0,0.000,-0.10,0.1000000000000000055511151231257827,-0]";
+    let cases = [
+        (kept, kept),
+        ("[1e3,1.5e-7,0e0]", "[1000,1.5E-7,0]"),
+        ("[1.2345678901234567890123e+22,12345678901234567891e-20]", "[12345678901234567890123,0.12345678901234567891]"),
+    ];
+    for (json, expected) in cases {
+        check("{}", "json", &[(&format!("{EXACT} local:json('{json}')"), expected)]);
+    }
+}
+
+#[test]
+fn exact_numbers_are_accepted_wherever_doubles_are() {
+    for (query, expected) in [
+        ("$n?1 * 3, $n?2 + 1, $n?1 eq 0.1, <p>{ $n?1 }</p>/string()", "0.3 3 true 0.1"),
+        ("$n instance of array(xs:double), $n?1 instance of xs:decimal, $n?2 instance of xs:integer", "true true true"),
+        ("xs:decimal($n?1) instance of xs:double, xs:integer($n?2) instance of xs:double", "false false"),
+        ("let $d as xs:double := $n?1 return $d * 3", "0.30000000000000004"),
+        ("function($d as xs:double) { $d instance of xs:decimal }($n?2)", "false"),
+        ("$n?1 div $n?3, 1 div $n?3, $n?3 mod 0", "INF INF NaN"),
+        ("('a', 'b')[$n?2], if ($n?3) then 'yes' else 'no', <p>10</p> > $n?2", "b no true"),
+    ] {
+        check("{}", "text", &[(&format!("{EXACT} let $n := local:json('[0.10, 2, 0]') return ({query})"), expected)]);
+    }
+}

@@ -9,9 +9,9 @@
 
 use crate::error::CoordinatorError;
 use crate::limits::FETCHED_BYTES_MAX;
-use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::atomic::{Identity, Moment};
 use phoenixmldb_xdm::budget::bytes_text;
-use phoenixmldb_xdm::{Atomic, AtomicType, Str, size};
+use phoenixmldb_xdm::{Atomic, size};
 use phoenixmldb_xquery::distribute::{Combine, SortKeys};
 use std::collections::HashMap;
 
@@ -67,17 +67,10 @@ pub(super) fn sort_by_document(partials: &mut [Partial]) {
     partials.sort_by(|one, other| (&one.document, one.number).cmp(&(&other.document, other.number)));
 }
 
-/// The keys as types and lexical forms; `None` if those do not identify them.
-fn spelling(partial: &Partial, columns: &[PartialColumn]) -> Option<Vec<Option<(AtomicType, Str)>>> {
+/// The identities of the keys; `None` if a key has several values, which the query has to reject.
+fn identities(partial: &Partial, columns: &[PartialColumn]) -> Option<Vec<Option<Identity>>> {
     let keys = partial.columns.iter().zip(columns).filter(|(_, column)| column.is_key());
-    let spelled = |values: &[Atomic]| match values {
-        [] => Some(None),
-        // It is not the same key as an untyped value with its text. No other value has this abstract type.
-        [Atomic::JsonNumber(text)] => Some(Some((AtomicType::Numeric, text.clone()))),
-        [value] if value.type_of().local_name() != "QName" => Some(Some((value.type_of(), value.to_str()))),
-        _ => None,
-    };
-    keys.map(|(values, _)| spelled(values)).collect()
+    keys.map(|(values, _)| (values.len() <= 1).then(|| values.first().map(Atomic::identity))).collect()
 }
 
 /// One partial group for each spelling of the keys, in the order of their first documents.
@@ -87,7 +80,7 @@ pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], curr
     let mut places = HashMap::new();
     for partial in partials {
         let next = groups.len();
-        let place = spelling(&partial, columns).map_or(next, |keys| *places.entry(keys).or_insert(next));
+        let place = identities(&partial, columns).map_or(next, |keys| *places.entry(keys).or_insert(next));
         let Some(group) = groups.get_mut(place) else {
             groups.push(partial);
             continue;

@@ -30,8 +30,8 @@ use crate::shards::transport::{FragmentPart, FragmentStream, TransportError, Tup
 use crate::spill_space::SpillSpace;
 use futures::StreamExt;
 use phoenixmldb_types::ShardId;
-use phoenixmldb_xdm::atomic::Moment;
-use phoenixmldb_xdm::{AtomicType, Str};
+use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xdm::atomic::{Identity, Moment};
 use phoenixmldb_xquery::distribute::{SortKeys, Sorting};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -199,13 +199,13 @@ impl Merge {
         summary: &mut Summary,
     ) -> Result<Vec<SortKeys>, CoordinatorError> {
         let mut found: Vec<Partial> = Vec::new();
-        // Values that look the same are the same. The query finds out about the others.
-        let mut places: HashMap<Vec<(AtomicType, Str)>, usize> = HashMap::new();
+        // Only identical values are merged. The query finds the other duplicates.
+        let mut places: HashMap<Vec<Identity>, usize> = HashMap::new();
         let mut bytes: u64 = 0;
         let mut number: u64 = 0;
         while let Some(part) = self.next(summary).await? {
             for partial in partials_of(part, &mut number) {
-                let values = partial.columns.iter().flatten().map(|value| (value.type_of(), value.to_str())).collect();
+                let values = partial.columns.iter().flatten().map(Atomic::identity).collect();
                 match places.entry(values) {
                     Entry::Vacant(place) => {
                         place.insert(found.len());
@@ -451,7 +451,6 @@ mod tests {
     use super::*;
     use crate::memory_pool::MemoryPool;
     use crate::time::utc;
-    use phoenixmldb_xdm::Atomic;
     use phoenixmldb_xquery::distribute::Combine;
 
     fn merge(mut parts: Vec<FragmentPart>) -> Merge {
@@ -499,6 +498,15 @@ mod tests {
             numbers.extend(batch.lengths.iter().map(|length| length - (1 << 20)));
         }
         assert_eq!(numbers, [12, 13, 14, 9, 10, 11, 6, 7, 8, 3, 4, 5, 0, 1, 2]);
+    }
+
+    #[tokio::test]
+    async fn a_json_number_and_a_string_with_its_text_are_both_kept_as_distinct_values() {
+        let values = [Atomic::Untyped("1.0".into()), Atomic::JsonNumber("1.0".into()), Atomic::Untyped("1.0".into())];
+        let tuples = values.map(|value| Tuple { keys: vec![vec![value]], ..Tuple::default() }).into();
+        let memory = MemoryPool::new("queries", 20_000).reservation();
+        let merge = merge(vec![FragmentPart { tuples, ..FragmentPart::default() }]);
+        assert_eq!(merge.distinct_values(&memory, &mut Summary::default()).await.unwrap().len(), 2);
     }
 
     const COUNTED: [PartialColumn; 2] = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];

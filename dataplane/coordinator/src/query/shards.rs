@@ -13,11 +13,10 @@ use crate::query::requests::{Target, is_static_error};
 use crate::query::results::Partials;
 use crate::query::selection::Selection;
 use crate::query::statistics::Work;
-use crate::shards::items::value_to_wire;
 use crate::shards::transport::{FragmentRequest, Output};
 use parking_lot::Mutex;
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Limit, Node};
+use phoenixmldb_xdm::{Atomic, Limit, Node};
 use phoenixmldb_xquery::Sources;
 use phoenixmldb_xquery::shards::{DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +41,7 @@ pub(crate) struct ClusterShards {
 
 fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
     let values = |request: &ShardRequest| -> Vec<Vec<_>> {
-        request.variables.iter().map(|(_, values)| values.iter().map(value_to_wire).collect()).collect()
+        request.variables.iter().map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
     };
     one.operator == other.operator && one.collection == other.collection && values(one) == values(other)
 }

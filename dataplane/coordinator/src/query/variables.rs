@@ -3,7 +3,7 @@
 use crate::blocking::run_blocking;
 use crate::query::request::QueryRequest;
 use crate::shards::items::value_from_wire;
-use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::atomic::{Moment, json_number};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Item, QName, Sequence};
 use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
@@ -23,7 +23,8 @@ impl Value<'_> {
         let conversion = match self.type_name {
             "document-node()" => "parse-xml(.)",
             "element()" => "parse-xml(.)/*",
-            "json" => "parse-json(.)",
+            "json" if json_number::is_valid(self.text) => return Ok(json_number::typed(self.text).into()),
+            "json" => "parse-json(., map { 'number-format': 'adaptive' })",
             atomic => return Ok(value_from_wire(atomic, self.text)?.into()),
         };
         let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));

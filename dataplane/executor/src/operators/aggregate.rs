@@ -6,7 +6,6 @@ use crate::error::{Result, failed, query_error};
 use crate::limits::DISTINCT_REMEMBERED_MAX;
 use crate::shard_run::ShardRun;
 use crate::tuples::{document_name, last_member, run_over, run_over_all, tuple};
-use phoenixmldb_coordinator::items::value_to_wire;
 use phoenixmldb_xdm::{Atomic, Sequence};
 use phoenixmldb_xquery::distribute::Runner;
 use std::collections::HashSet;
@@ -53,13 +52,13 @@ pub(crate) fn distinct(scan: Scan<'_>, runner: &mut Runner) -> Result<()> {
     scan.each_document(|document, tree| {
         for result in run_over(runner, &tree)?.iter() {
             let (keys, _) = tuple(&result, run.request().sort_keys)?;
-            // Values with the same type and text are equal. The coordinator finds the other duplicates.
-            let text: Vec<_> = keys.iter().flatten().map(value_to_wire).collect();
-            if seen.contains(&text) {
+            // Only identical values are left out. The coordinator finds the other duplicates.
+            let identities: Vec<_> = keys.iter().flatten().map(Atomic::identity).collect();
+            if seen.contains(&identities) {
                 continue;
             }
             if seen.len() < DISTINCT_REMEMBERED_MAX {
-                seen.insert(text);
+                seen.insert(identities);
             }
             writer.add_keys(document.name.as_str(), keys, 1)?;
         }

@@ -41,6 +41,17 @@ fn by_zero() -> Box<Error> {
 /// Applies an operator. Untyped operands become doubles, JSON numbers their exact values.
 /// Errors: XPTY0004, FOAR0001, FOAR0002, FODT0001, FODT0002.
 pub fn apply(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomic> {
+    apply_by_types(op, a, b, implicit_zone).or_else(|error| {
+        // The numbers of JSON variables also count as doubles, which can be divided by zero.
+        let as_double = |value: &Atomic| value.to_double().filter(|_| value.is_typed_json_number()).map(Atomic::Double);
+        match (as_double(a), as_double(b)) {
+            (None, None) => Err(error),
+            (x, y) => apply_by_types(op, x.as_ref().unwrap_or(a), y.as_ref().unwrap_or(b), implicit_zone),
+        }
+    })
+}
+
+fn apply_by_types(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomic> {
     if let (Atomic::Integer(a, _), Atomic::Integer(b, _)) = (a, b) {
         return integers(op, a, b);
     }

@@ -24,7 +24,12 @@ impl Atomic {
             };
         }
         if self.type_of() == target {
-            return Ok(self.clone());
+            // The result of a cast has only the target type, even if it came from JSON.
+            return Ok(match self {
+                Self::Integer(value, _) => Self::Integer(value.clone(), target),
+                Self::Decimal(value) => Self::Decimal(value.clone().with_json_zeros(None)),
+                _ => self.clone(),
+            });
         }
         match target {
             T::AnyAtomic | T::Notation => {

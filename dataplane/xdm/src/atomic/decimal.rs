@@ -12,6 +12,7 @@ use dashu_int::{IBig, UBig};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// An `xs:decimal`: `mantissa / 10^scale` with the smallest possible scale.
@@ -24,9 +25,26 @@ enum Repr {
         mantissa: i64,
         /// At most [`SCALE_SMALL_MAX`].
         scale: u8,
+        zeros: JsonZeros,
     },
     /// Only for values that do not fit the variant above, so that equal values have equal representations.
-    Big { mantissa: Arc<IBig>, scale: u32 },
+    Big { mantissa: Arc<IBig>, scale: u32, zeros: JsonZeros },
+}
+
+/// For a number that was read from JSON, the zeros that ended its fraction. They are not part of its value.
+#[derive(Clone, Copy, Debug)]
+struct JsonZeros(Option<u8>);
+
+impl PartialEq for JsonZeros {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for JsonZeros {}
+
+impl Hash for JsonZeros {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 /// Most digits behind the point for which the value is stored in place. 128 bits hold this power of ten.
@@ -38,21 +56,41 @@ const ALIGNED_SCALES_MAX: u32 = 19;
 impl From<&Integer> for Decimal {
     fn from(value: &Integer) -> Self {
         match (value.to_i64(), value.shared()) {
-            (Some(mantissa), _) => Self(Repr::Small { mantissa, scale: 0 }),
-            (None, Some(mantissa)) => Self(Repr::Big { mantissa: mantissa.clone(), scale: 0 }),
+            (Some(mantissa), _) => Self::in_place(mantissa, 0),
+            (None, Some(mantissa)) => Self::shared(mantissa.clone(), 0),
             (None, None) => unreachable!("an integer is in place or shared"),
         }
     }
 }
 
 impl Decimal {
+    const fn in_place(mantissa: i64, scale: u8) -> Self {
+        Self(Repr::Small { mantissa, scale, zeros: JsonZeros(None) })
+    }
+
+    const fn shared(mantissa: Arc<IBig>, scale: u32) -> Self {
+        Self(Repr::Big { mantissa, scale, zeros: JsonZeros(None) })
+    }
+
+    /// The number of zeros that ended the fraction in JSON; `None` if the number was not read from JSON.
+    pub(crate) const fn json_zeros(&self) -> Option<u8> {
+        let (Repr::Small { zeros, .. } | Repr::Big { zeros, .. }) = &self.0;
+        zeros.0
+    }
+
+    pub(super) fn with_json_zeros(mut self, count: Option<u8>) -> Self {
+        let (Repr::Small { zeros, .. } | Repr::Big { zeros, .. }) = &mut self.0;
+        zeros.0 = count;
+        self
+    }
+
     /// `mantissa / 10^scale`.
     #[must_use]
     pub fn new(mantissa: i128, scale: u32) -> Self {
         let (mantissa, scale) = reduced(mantissa, scale);
         match (i64::try_from(mantissa), u8::try_from(scale)) {
-            (Ok(mantissa), Ok(small)) if scale <= SCALE_SMALL_MAX => Self(Repr::Small { mantissa, scale: small }),
-            _ => Self(Repr::Big { mantissa: Arc::new(IBig::from(mantissa)), scale }),
+            (Ok(mantissa), Ok(small)) if scale <= SCALE_SMALL_MAX => Self::in_place(mantissa, small),
+            _ => Self::shared(Arc::new(IBig::from(mantissa)), scale),
         }
     }
 
@@ -87,7 +125,7 @@ impl Decimal {
         }
         match i128::try_from(&mantissa) {
             Ok(small) => Some(Self::new(small, u32::try_from(scale).ok()?)),
-            Err(_) => Some(Self(Repr::Big { mantissa: Arc::new(mantissa), scale: u32::try_from(scale).ok()? })),
+            Err(_) => Some(Self::shared(Arc::new(mantissa), u32::try_from(scale).ok()?)),
         }
     }
 
@@ -105,7 +143,7 @@ impl Decimal {
             let digits = whole.bytes().chain(fraction.bytes());
             let value = digits.fold(0, |value: i64, digit| value * 10 + i64::from(digit - b'0'));
             let scale = u8::try_from(fraction.len()).expect("at most 18");
-            return Ok(Self(Repr::Small { mantissa: if is_negative { -value } else { value }, scale }));
+            return Ok(Self::in_place(if is_negative { -value } else { value }, scale));
         }
         if fraction.len() > limits::NUMBER_DIGITS_MAX {
             return Err(NotDecimal::TooPrecise);
@@ -157,7 +195,7 @@ impl Decimal {
     /// Mantissa and scale, if they are stored in place.
     pub(super) fn small(&self) -> Option<(i64, u32)> {
         match self.0 {
-            Repr::Small { mantissa, scale } => Some((mantissa, u32::from(scale))),
+            Repr::Small { mantissa, scale, .. } => Some((mantissa, u32::from(scale))),
             Repr::Big { .. } => None,
         }
     }
@@ -165,8 +203,8 @@ impl Decimal {
     /// Mantissa and scale of any value.
     pub(super) fn big(&self) -> (Cow<'_, IBig>, usize) {
         match &self.0 {
-            Repr::Small { mantissa, scale } => (Cow::Owned(IBig::from(*mantissa)), usize::from(*scale)),
-            Repr::Big { mantissa, scale } => (Cow::Borrowed(mantissa), *scale as usize),
+            Repr::Small { mantissa, scale, .. } => (Cow::Owned(IBig::from(*mantissa)), usize::from(*scale)),
+            Repr::Big { mantissa, scale, .. } => (Cow::Borrowed(mantissa), *scale as usize),
         }
     }
 
@@ -263,8 +301,8 @@ impl Decimal {
     #[must_use]
     pub fn negated(&self) -> Self {
         match &self.0 {
-            Repr::Small { mantissa, scale } => Self::new(-i128::from(*mantissa), u32::from(*scale)),
-            Repr::Big { mantissa, scale } => {
+            Repr::Small { mantissa, scale, .. } => Self::new(-i128::from(*mantissa), u32::from(*scale)),
+            Repr::Big { mantissa, scale, .. } => {
                 let negated = Self::of_big(-&**mantissa, *scale as usize);
                 negated.expect("it is as long as before")
             }
@@ -412,15 +450,15 @@ impl fmt::Display for Decimal {
     /// The canonical form: no exponent, no point without digits behind it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (mantissa, scale) = match &self.0 {
-            Repr::Small { mantissa, scale: 0 } => return write!(f, "{mantissa}"),
-            Repr::Small { mantissa, scale: scale @ 1..=18 } => {
+            Repr::Small { mantissa, scale: 0, .. } => return write!(f, "{mantissa}"),
+            Repr::Small { mantissa, scale: scale @ 1..=18, .. } => {
                 // Divided by a power of ten instead of written and taken apart.
                 let power = 10_u64.pow(u32::from(*scale));
                 let (digits, sign) = (mantissa.unsigned_abs(), if *mantissa < 0 { "-" } else { "" });
                 return write!(f, "{sign}{}.{:0width$}", digits / power, digits % power, width = usize::from(*scale));
             }
-            Repr::Small { mantissa, scale } => (mantissa.to_string(), usize::from(*scale)),
-            Repr::Big { mantissa, scale } => (mantissa.to_string(), *scale as usize),
+            Repr::Small { mantissa, scale, .. } => (mantissa.to_string(), usize::from(*scale)),
+            Repr::Big { mantissa, scale, .. } => (mantissa.to_string(), *scale as usize),
         };
         let (sign, digits) = mantissa.strip_prefix('-').map_or(("", &*mantissa), |digits| ("-", digits));
         if scale == 0 {

@@ -2,12 +2,19 @@
 //!
 //! Such a value is an `xs:untypedAtomic` with the text as written, so it is accepted wherever a string is. Where an
 //! untyped value would become a double, it becomes the number that the same literal has in a query.
+//!
+//! The numbers of JSON that is passed to a query are numeric from the start: see [`typed`].
 
+use super::arithmetic::{Op, apply};
 use super::{Atomic, AtomicType, Decimal, parse_double, parse_number};
 use crate::Str;
+use crate::limits::JSON_EXPONENT_MAX;
 
 /// Decimals of up to this many digits remain distinct when they are rounded to doubles.
 const DOUBLE_DIGITS_MAX: usize = 15;
+
+/// The annotation that marks an `xs:integer` from [`typed`]. No other value has this abstract type.
+pub(super) const TYPED_INTEGER: AtomicType = AtomicType::Numeric;
 
 fn after_digits(text: &str) -> Option<&str> {
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -38,6 +45,42 @@ pub fn is_valid(text: &str) -> bool {
 pub fn value(text: &str) -> Atomic {
     let exact = parse_number(text, AtomicType::Integer).or_else(|| parse_number(text, AtomicType::Decimal));
     exact.unwrap_or_else(|| Atomic::Double(parse_double(text).unwrap_or(f64::NAN)))
+}
+
+/// A number of a JSON variable. It has the type of [`value`], except that it is a decimal if a double would lose digits.
+///
+/// Queries are written against `fn:parse-json`, whose numbers are doubles. These integers and decimals are therefore also
+/// instances of `xs:double`, and a division by zero treats them as such.
+#[must_use]
+pub fn typed(text: &str) -> Atomic {
+    let number = value(text);
+    if text.starts_with('-') && text.bytes().all(|byte| matches!(byte, b'-' | b'0' | b'.')) {
+        return Atomic::Double(-0.0);
+    }
+    if let Atomic::Integer(integer, _) = number {
+        return Atomic::Integer(integer, TYPED_INTEGER);
+    }
+    if let Atomic::Decimal(decimal) = number {
+        let zeros = text.len() - text.trim_end_matches('0').len();
+        return Atomic::Decimal(decimal.with_json_zeros(Some(u8::try_from(zeros).unwrap_or(u8::MAX))));
+    }
+    let exact = number.to_double().and_then(|double| beyond_double(text, double));
+    exact.map_or(number, |decimal| Atomic::Decimal(decimal.with_json_zeros(Some(0))))
+}
+
+/// The exact value of a number with an exponent, if the shortest spelling of its double has another value.
+fn beyond_double(text: &str, double: f64) -> Option<Decimal> {
+    let (mantissa, exponent) = text.split_once(['e', 'E'])?;
+    if mantissa.len() <= DOUBLE_DIGITS_MAX && double.is_normal() {
+        return None;
+    }
+    let exponent = exponent.parse::<i32>().ok().filter(|exponent| exponent.unsigned_abs() <= JSON_EXPONENT_MAX)?;
+    let power = Atomic::Decimal(Decimal::new(1, exponent.unsigned_abs()));
+    let op = if exponent < 0 { Op::Multiply } else { Op::Div };
+    let Atomic::Decimal(exact) = apply(op, &Atomic::Decimal(Decimal::parse(mantissa).ok()?), &power, 0).ok()? else {
+        return None;
+    };
+    (Decimal::parse(&double.to_string()).as_ref() != Ok(&exact)).then_some(exact)
 }
 
 /// The value by which JSON numbers are compared with each other. A double counts as the shortest decimal that rounds to

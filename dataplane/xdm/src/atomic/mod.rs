@@ -5,7 +5,7 @@
 //!  format.rs  values to strings                        key.rs     keys of maps
 //!  moment.rs  dates, times and durations as data       dates.rs   reads them and calculates with them
 //!  cast.rs    casting                                  compare.rs, arithmetic.rs  operators
-//!  json_number.rs  numbers of JSON documents
+//!  json_number.rs  numbers of JSON documents           identity.rs  keys of caches
 //! ```
 
 pub mod arithmetic;
@@ -16,6 +16,7 @@ mod decimal;
 mod division;
 mod floating;
 mod format;
+mod identity;
 mod integer;
 pub mod json_number;
 mod key;
@@ -29,6 +30,7 @@ mod types;
 pub use cast::{Prefixes, parse_double, parse_number};
 pub use decimal::Decimal;
 pub use format::{format_double, format_float};
+pub use identity::Identity;
 pub use integer::{Integer, NotDecimal};
 pub use key::MapKey;
 pub use moment::{Duration, Moment, NANOS};
@@ -52,7 +54,7 @@ pub enum Atomic {
     AnyUri(Str),
     /// `xs:boolean`
     Boolean(bool),
-    /// `xs:integer` and what derives from it.
+    /// `xs:integer` and what derives from it. Read the annotation with [`Self::type_of`].
     Integer(Integer, AtomicType),
     /// `xs:decimal`
     Decimal(Decimal),
@@ -115,6 +117,7 @@ impl Atomic {
     pub fn type_of(&self) -> AtomicType {
         match self {
             Self::Untyped(_) | Self::JsonNumber(_) => AtomicType::Untyped,
+            Self::Integer(_, json_number::TYPED_INTEGER) => AtomicType::Integer,
             Self::String(_, annotation) | Self::Integer(_, annotation) | Self::DateTime(_, annotation) => *annotation,
             Self::AnyUri(_) => AtomicType::AnyUri,
             Self::Boolean(_) => AtomicType::Boolean,
@@ -154,6 +157,13 @@ impl Atomic {
             Self::JsonNumber(text) => Some(text),
             _ => None,
         }
+    }
+
+    /// Whether this is an integer or decimal from [`json_number::typed`], which is also accepted as an `xs:double`.
+    #[must_use]
+    pub fn is_typed_json_number(&self) -> bool {
+        matches!(self, Self::Integer(_, json_number::TYPED_INTEGER))
+            || matches!(self, Self::Decimal(value) if value.json_zeros().is_some())
     }
 
     /// The effective boolean value (XPath 3.1 §2.4.3). Error: FORG0006.

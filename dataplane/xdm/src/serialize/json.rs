@@ -14,6 +14,10 @@ use crate::tree::NodeKind;
 use hashbrown::HashSet;
 use json_event_parser::{JsonEvent, SliceJsonParser};
 
+/// Doubles of these magnitudes have an exponent in their string value. JSON output omits it, as JavaScript does, because
+/// many readers reject an exponent where they expect an integer.
+const PLAIN_MAGNITUDES: std::ops::Range<f64> = 1e6..1e21;
+
 /// Parts of a nested value that still have to be written. A stack of them replaces recursion.
 enum Todo {
     /// A value, and the number of arrays and maps around it.
@@ -131,17 +135,7 @@ impl Writer<'_> {
             }
             Item::Atomic(Atomic::Boolean(value)) => self.out.push_str(if *value { "true" } else { "false" }),
             Item::Atomic(Atomic::JsonNumber(digits)) => self.out.push_str(digits),
-            Item::Atomic(value) if value.type_of().is_numeric() => {
-                let is_finite = match value {
-                    Atomic::Double(value) => value.is_finite(),
-                    Atomic::Float(value) => value.is_finite(),
-                    _ => true,
-                };
-                if !is_finite {
-                    return Err(fail("SERE0020", format!("{} cannot be serialized as JSON", value.to_str())));
-                }
-                self.budget.write_text(value, &mut self.out)?;
-            }
+            Item::Atomic(value) if value.type_of().is_numeric() => self.number(value)?,
             Item::Atomic(value) => self.string(&value.to_str())?,
             Item::Node(node)
                 if self.parameters.is_auto && matches!(node.kind(), NodeKind::Attribute | NodeKind::Text) =>
@@ -154,6 +148,30 @@ impl Writer<'_> {
                 let inner = Parameters { method, omit_declaration: true, ..Parameters::default() };
                 self.string(&super::sequence_within(&Sequence::from(node.clone()), &inner, self.budget)?)?;
             }
+        }
+        Ok(())
+    }
+
+    fn number(&mut self, value: &Atomic) -> Result<()> {
+        let is_floating = matches!(value, Atomic::Double(_) | Atomic::Float(_));
+        if is_floating && !value.to_double().is_some_and(f64::is_finite) {
+            return Err(fail("SERE0020", format!("{} cannot be serialized as JSON", value.to_str())));
+        }
+        let start = self.out.len();
+        match value {
+            Atomic::Double(value) if PLAIN_MAGNITUDES.contains(&value.abs()) => self.out.push_str(&value.to_string()),
+            Atomic::Float(value) if PLAIN_MAGNITUDES.contains(&f64::from(value.abs())) => {
+                self.out.push_str(&value.to_string());
+            }
+            _ => self.budget.write_text(value, &mut self.out)?,
+        }
+        if let Atomic::Decimal(value) = value
+            && let Some(zeros @ 1..) = value.json_zeros()
+        {
+            if !self.out[start..].contains('.') {
+                self.out.push('.');
+            }
+            self.out.extend(std::iter::repeat_n('0', usize::from(zeros)));
         }
         Ok(())
     }

@@ -15,9 +15,10 @@ use crate::limits::{
 };
 use crate::shards::ShardRequest;
 use hashbrown::{HashMap, HashSet};
+use phoenixmldb_xdm::atomic::Identity;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Limit, Node, QName, Sequence, Str, size};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Limit, Node, QName, Sequence, size};
 use std::sync::Arc;
 
 /// The state of all accesses of a query.
@@ -77,7 +78,7 @@ struct HeldDocuments {
     filter: Filter,
     values: Vec<Sequence>,
     /// The probes that were fetched, for each key. `None`: the keys did not restrict the selection.
-    probes: Option<Vec<HashSet<(AtomicType, Str)>>>,
+    probes: Option<Vec<HashSet<Identity>>>,
     documents: Sequence,
     tables: Vec<KeyTable>,
 }
@@ -87,13 +88,9 @@ pub(super) enum Documents {
     Requested(ShardRequest),
 }
 
-fn identity(value: &Atomic) -> (AtomicType, Str) {
-    (value.type_of(), value.to_str())
-}
-
 fn is_same_value(one: &Sequence, other: &Sequence) -> bool {
     let is_same_item = |pair: (Item, Item)| match pair {
-        (Item::Atomic(one), Item::Atomic(other)) => identity(&one) == identity(&other),
+        (Item::Atomic(one), Item::Atomic(other)) => one.identity() == other.identity(),
         (Item::Node(one), Item::Node(other)) => one == other,
         _ => false,
     };
@@ -259,7 +256,8 @@ impl Evaluator {
             self.charge(1)?;
             documents.push(Item::Node(document));
         }
-        let fetched = |probes: &Vec<Vec<Atomic>>| probes.iter().map(|key| key.iter().map(identity).collect()).collect();
+        let fetched =
+            |probes: &Vec<Vec<Atomic>>| probes.iter().map(|key| key.iter().map(Atomic::identity).collect()).collect();
         let documents = Sequence::from(documents);
         let held = HeldDocuments {
             collection: selection.request.collection.clone(),
@@ -298,8 +296,8 @@ impl Evaluator {
         env: &mut Env,
     ) -> Result<Option<Arc<HeldDocuments>>> {
         let Some(held) = self.state(access).held.clone() else { return Ok(None) };
-        let was_fetched = |(fetched, probes): (&HashSet<(AtomicType, Str)>, &Vec<Atomic>)| {
-            probes.iter().all(|probe| fetched.contains(&identity(probe)))
+        let was_fetched = |(fetched, probes): (&HashSet<Identity>, &Vec<Atomic>)| {
+            probes.iter().all(|probe| fetched.contains(&probe.identity()))
         };
         let has_probes = match (&held.probes, probes) {
             (Some(fetched), Some(probes)) => fetched.iter().zip(probes).all(was_fetched),
@@ -428,7 +426,7 @@ impl Evaluator {
                 let held = self.dynamic.budget.held_bytes();
                 env.slots[prefetch.slot] = Sequence::One(item);
                 for (key, values) in self.probes(access, env)?.into_iter().flatten().enumerate() {
-                    probes[key].extend(values.into_iter().filter(|value| seen.insert((key, identity(value)))));
+                    probes[key].extend(values.into_iter().filter(|value| seen.insert((key, value.identity()))));
                 }
                 self.dynamic.budget.shrink_to(held);
                 if seen.len() > PARAMETER_VALUES_MAX {

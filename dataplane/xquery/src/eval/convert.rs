@@ -17,7 +17,10 @@ impl Evaluator {
     pub(super) fn bound(&mut self, value: Sequence, declared: Option<&SequenceType>) -> Result<Sequence> {
         match declared {
             None => Ok(value),
-            Some(wanted) if wanted.matches(&value) => Ok(value),
+            Some(wanted) if wanted.matches(&value) => match needs_promotion(&value, wanted) {
+                true => convert(value, wanted),
+                false => Ok(value),
+            },
             Some(wanted) => Err(mismatch(&value, wanted)),
         }
     }
@@ -62,9 +65,15 @@ pub(super) fn cast_list(value: &Sequence, item: AtomicType, optional: bool) -> R
     Ok(Sequence::from(items))
 }
 
+/// Whether a value that matches a type does so only because the numbers of JSON variables are accepted as doubles.
+fn needs_promotion(value: &Sequence, wanted: &SequenceType) -> bool {
+    matches!(wanted.item, ItemType::Atomic(AtomicType::Double))
+        && value.iter().any(|item| item.as_atomic().is_some_and(Atomic::is_typed_json_number))
+}
+
 /// Converts an argument or a result to the declared type. Errors: XPTY0004, FORG0001, FOTY0013.
 pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence> {
-    if wanted.matches(&value) {
+    if wanted.matches(&value) && !needs_promotion(&value, wanted) {
         return function::coerce_all(value, wanted);
     }
     if let (ItemType::Atomic(target), Sequence::One(item @ Item::Node(node))) = (&wanted.item, &value)

@@ -2,10 +2,19 @@
 //! (XQuery 3.1 §4.16, §4.17).
 
 use super::context::{Env, GlobalState};
-use super::{Evaluator, Focus, convert};
+use super::{Evaluator, Focus};
 use crate::compile::plan::Program;
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{Atomic, Item, Sequence};
+use phoenixmldb_xdm::types::{ItemType, SequenceType};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
+
+/// Whether a value from the host takes the declared type of its variable. An untyped one does, such as one from a command
+/// line. An exact number is promoted, because a client that sends JSON cannot choose the type of a number.
+fn adapts(item: &Item, declared: &SequenceType) -> bool {
+    let is_floating = matches!(declared.item, ItemType::Atomic(AtomicType::Double | AtomicType::Float));
+    matches!(item, Item::Atomic(Atomic::Untyped(_)))
+        || is_floating && matches!(item, Item::Atomic(Atomic::Integer(..) | Atomic::Decimal(_)))
+}
 
 impl Evaluator {
     /// Sets the initial focus: from the host, or from the declaration in the prolog. Error: XPTY0004.
@@ -48,10 +57,8 @@ impl Evaluator {
         let given = if global.external { self.dynamic.variables.get(&global.name).cloned() } else { None };
         let value = match (given, &global.value) {
             (Some(value), _) => {
-                // An untyped value, such as one from a command line, takes the declared type.
-                let untyped = |item: Item| matches!(item, Item::Atomic(Atomic::Untyped(_)));
                 let value = match &global.declared_type {
-                    Some(wanted) if value.iter().all(untyped) => convert::convert(value, wanted)?,
+                    Some(wanted) if value.iter().all(|item| adapts(&item, wanted)) => self.converted(value, wanted)?,
                     _ => value,
                 };
                 if let Some(wanted) = &global.declared_type

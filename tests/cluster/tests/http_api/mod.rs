@@ -5,6 +5,7 @@ mod binary;
 mod browsers;
 mod documents;
 mod endpoints;
+mod numbers;
 mod queries;
 mod roles;
 mod transactions;
@@ -87,6 +88,7 @@ async fn documents_queries_and_endpoints_work_over_http() {
     documents::check(&api).await;
     queries::check(&api).await;
     endpoints::check(&api).await;
+    Box::pin(numbers::check(&api)).await;
 }
 
 #[tokio::test]

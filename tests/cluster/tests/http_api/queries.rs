@@ -26,7 +26,7 @@ async fn variables_keep_their_types(api: &Api) {
     let expected = [
         "xs:string a<b",
         "xs:integer 1",
-        "xs:double 1.5",
+        "xs:decimal 1.5",
         "xs:boolean true",
         "xs:date 2026-02-03",
         "map {\"k\":[1]}",

@@ -9,6 +9,7 @@ use super::documents::raw_text_at;
 use super::maps::option;
 use super::signature::{Depends, FunctionEntry, fun};
 use crate::eval::CallContext;
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
 use phoenixmldb_xdm::{Array, Atomic, AtomicType, Function, Item, Map, Sequence, size};
 use reader::{Event, Reader, Text};
@@ -29,6 +30,8 @@ struct Options {
     escape: bool,
     duplicates: String,
     fallback: Option<Function>,
+    /// Whether numbers keep their digits, instead of becoming doubles as the standard prescribes.
+    has_exact_numbers: bool,
 }
 
 fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
@@ -47,7 +50,7 @@ fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
 
 fn options(args: &Args, duplicates: &[&str]) -> Result<Options> {
     let default = if duplicates.contains(&"retain") { "retain" } else { "use-first" };
-    let mut found = Options { escape: false, duplicates: default.to_owned(), fallback: None };
+    let mut found = Options { escape: false, duplicates: default.to_owned(), fallback: None, has_exact_numbers: false };
     if args.count() < 2 {
         return Ok(found);
     }
@@ -62,6 +65,8 @@ fn options(args: &Args, duplicates: &[&str]) -> Result<Options> {
     if let Some(value) = option(&map, "duplicates", duplicates, "FOJS0005")? {
         found.duplicates = value;
     }
+    let number_format = option(&map, "number-format", &["double", "adaptive"], "FOJS0005")?;
+    found.has_exact_numbers = number_format.as_deref() == Some("adaptive");
     if let Some(value) = map.get(&Atomic::string("fallback")) {
         let Some(Item::Function(function)) = value.single() else {
             return Err(fail("XPTY0004", "option fallback must be a single function"));
@@ -144,6 +149,11 @@ fn to_items(ctx: &mut CallContext<'_>, text: &str, options: &Options) -> Result<
                 let value = string(ctx, text, options)?;
                 ctx.hold(value.len())?;
                 Sequence::string(value)
+            }
+            Event::Number(text) if options.has_exact_numbers => {
+                let number = json_number::typed(text);
+                ctx.evaluator.hold_number(&number)?;
+                Sequence::from(number)
             }
             Event::Number(text) => Sequence::from(Atomic::Double(text.parse().unwrap_or(f64::NAN))),
             Event::Boolean(value) => Sequence::from(Atomic::Boolean(value)),

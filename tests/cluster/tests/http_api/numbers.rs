@@ -1,0 +1,35 @@
+//! JSON numbers keep their digits on their way into a query, and into the documents that it stores.
+
+use super::{Api, JSON, expect};
+
+const ID: &str = "89445001021983048201";
+
+pub(super) async fn check(api: &Api) {
+    let documents = api.container("cards").await;
+    let run = async |route: &str, query: &str, number: &str| {
+        let body = format!(r#"{{"query": "declare variable $n {query}", "variables": {{"n": {number}}}}}"#);
+        let request = api.request(&format!("POST /v1/{route}")).header("Accept", "text/plain");
+        expect(200, request.body(JSON, body).send().await).body
+    };
+    for (query, number, expected) in [
+        ("external; $n + 1", ID, "89445001021983048202"),
+        ("external; sum($n)", "[ 0.1 , 0.2 ]", "0.3"),
+        ("as xs:decimal external; $n", "19.99", "19.99"),
+        ("as xs:double external; $n", "19.99", "19.99"),
+        ("as xs:double external; $n", ID, "8.944500102198305E19"),
+        ("as array(xs:double) external; $n?1", r#"{"type": "json", "value": "[2500000]"}"#, "2500000"),
+    ] {
+        assert_eq!(run("query", query, number).await.trim_end(), expected, "{query}");
+    }
+
+    let source = "declare variable $body external; dbxml:put('cards/' || $body?id || '.json', $body)";
+    expect(201, api.put("/v1/endpoints/card", source).await);
+    let card = |id: &str| format!(r#"{{"id":{id},"at":1772360000123,"price":19.90}}"#);
+    let neighbor = "89445001021983048202";
+    for id in [ID, neighbor] {
+        expect(204, api.request("POST /app/card").body(JSON, card(id)).send().await);
+    }
+    run("update", "external; collection('cards')[map/id = $n] ! dbxml:delete(.)", ID).await;
+    expect(404, api.send(&format!("GET {documents}/{ID}.json")).await);
+    assert_eq!(api.send(&format!("GET {documents}/{neighbor}.json")).await.body, card(neighbor));
+}
