@@ -3,6 +3,7 @@
 //! `PHOENIXMLDB_QUERIES` sets the number of queries, and `PHOENIXMLDB_SEED` repeats a run.
 
 use futures::StreamExt;
+use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::query::QueryResult;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, TransactionOptions};
@@ -37,6 +38,20 @@ struct Run {
 }
 
 impl Run {
+    async fn load(&mut self) {
+        let writes = self.generator.documents();
+        writes.iter().for_each(|write| self.model.apply(write));
+        let document = |write: &Write| NewDocument {
+            name: write.name.clone(),
+            content: write.text.clone().unwrap().into(),
+            metadata: None,
+        };
+        for batch in writes.chunk_by(|one, other| one.container == other.container).flat_map(|all| all.chunks(500)) {
+            let results = self.client.put_documents(batch[0].container, batch.iter().map(document).collect()).await;
+            assert!(results.unwrap().iter().all(Result::is_ok));
+        }
+    }
+
     async fn write(&mut self, write: &Write) {
         self.model.apply(write);
         match &write.text {
@@ -117,9 +132,7 @@ async fn generated_queries_give_the_same_result_as_plain_evaluation() {
 
     let generator = Generator::new(random::seed());
     let mut run = Run { client, generator, model: Model::default(), tally: Tally::default() };
-    for write in run.generator.documents() {
-        run.write(&write).await;
-    }
+    run.load().await;
     while run.tally.wants_more(queries) {
         run.queries().await;
         run.update().await;

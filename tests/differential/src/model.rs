@@ -1,11 +1,12 @@
 //! The reference: all documents in memory, and evaluation by the engine without planner or optimizer.
 
 use crate::case::{Answer, Case};
-use crate::schema::Write;
+use crate::schema::{EVENTS, Write};
 use crate::sharded::{Cost, Sharded};
 use crate::trees::{Address, Trees};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::json::{is_json, parse_json};
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::serialize::{Parameters, sequence};
 use phoenixmldb_xdm::update::PendingUpdates;
@@ -61,8 +62,10 @@ impl Model {
 
     fn trees(&mut self) -> Arc<Trees> {
         let parse = |(address, text): (&Address, &String)| {
-            let tree = parse_xml(text.as_bytes(), &ParseOptions::default()).expect("documents are well-formed");
-            (address.clone(), Node::root_of(&tree))
+            let bytes = text.as_bytes();
+            let tree =
+                if is_json(bytes) { parse_json(bytes, None) } else { parse_xml(bytes, &ParseOptions::default()) };
+            (address.clone(), Node::root_of(&tree.expect("documents are well-formed")))
         };
         self.trees.get_or_insert_with(|| Arc::new(Trees(self.texts.iter().map(parse).collect()))).clone()
     }
@@ -70,7 +73,8 @@ impl Model {
     /// Panics if the query does not compile, which is a fault of the generator.
     fn run(&mut self, case: &Case) -> Result<(Sequence, PendingUpdates)> {
         let trees = self.trees();
-        let options = Options { optimize: false, ..Options::default() };
+        // The large container needs the engine's hash join, which is still independent of the planner.
+        let options = Options { optimize: case.text.contains(EVENTS), ..Options::default() };
         let query = Query::compile(&case.text, &options, &*trees).unwrap_or_else(|error| panic!("{case}\n{error}"));
         query.update(&context_of(case, trees)?)
     }

@@ -3,7 +3,9 @@
 use crate::case::Case;
 use crate::conditions::Draft;
 use crate::random::Random;
-use crate::schema::{CUSTOMERS, Domain, Entity, LINKS, Link, MODULE_NAMESPACE, ORDERS, PRODUCTS, Write};
+use crate::schema::{
+    CUSTOMERS, Domain, EVENTS, Entity, LINKS, Link, MODULE_NAMESPACE, ORDERS, PRODUCTS, READINGS, Write, events,
+};
 
 const CASE_BLIND: &str = "'http://www.w3.org/2005/xpath-functions/collation/html-ascii-case-insensitive'";
 
@@ -20,9 +22,9 @@ impl Generator {
 
     /// The initial content of all containers.
     pub fn documents(&mut self) -> Vec<Write> {
-        let all = [&ORDERS, &CUSTOMERS, &PRODUCTS].into_iter();
+        let all = [&ORDERS, &CUSTOMERS, &PRODUCTS, &READINGS].into_iter();
         let numbered = all.flat_map(|entity| (0..entity.documents).map(move |number| (entity, number)));
-        numbered.map(|(entity, number)| entity.put(&mut self.random, number)).collect()
+        numbered.map(|(entity, number)| entity.put(&mut self.random, number)).chain(events()).collect()
     }
 
     pub fn write(&mut self) -> Write {
@@ -34,7 +36,7 @@ impl Generator {
 
     pub fn query(&mut self) -> Case {
         let mut draft = Draft::new(&mut self.random);
-        let body = draft.wrapped();
+        let body = if draft.random.one_in(50) { draft.large_join() } else { draft.wrapped() };
         draft.finish(&body)
     }
 
@@ -46,7 +48,7 @@ impl Generator {
 }
 
 fn entity(random: &mut Random) -> &'static Entity {
-    random.pick(&[&ORDERS, &ORDERS, &ORDERS, &ORDERS, &CUSTOMERS, &PRODUCTS])
+    random.pick(&[&ORDERS, &ORDERS, &ORDERS, &ORDERS, &CUSTOMERS, &PRODUCTS, &READINGS, &READINGS])
 }
 
 impl Draft<'_> {
@@ -67,6 +69,32 @@ impl Draft<'_> {
     fn count(&mut self, below: usize) -> String {
         let count = self.random.below(below).to_string();
         self.constant("integer", count)
+    }
+
+    /// A predicate without a focus. Only a number is a position; any other value counts by its truth.
+    fn position(&mut self) -> String {
+        let digit = self.random.below(6).to_string();
+        match self.random.below(8) {
+            0 | 1 => self.constant("untypedAtomic", digit),
+            2 => format!("data(<n>{digit}</n>)"),
+            3 => self.constant("string", digit),
+            4 => self.constant("double", digit),
+            _ => self.constant("integer", digit),
+        }
+    }
+
+    /// A join that is too large for the coordinator, so that the shards get the other side or join their own documents.
+    fn large_join(&mut self) -> String {
+        let other = self.pick(&[EVENTS, EVENTS, "readings"]);
+        let operator = self.pick(&["=", "eq"]);
+        let pairs = format!(
+            "for $a in collection('{EVENTS}')/map, $b in collection('{other}')/map where $a/sensor {operator} $b/sensor"
+        );
+        match self.random.below(3) {
+            0 => format!("count({pairs} return $b)"),
+            1 => format!("sum({pairs} return $a/number)"),
+            _ => format!("{pairs} return $a/number || ' ' || $b/sensor"),
+        }
     }
 
     /// A query in the surroundings that applications give it.
@@ -95,7 +123,7 @@ impl Draft<'_> {
 
     fn body(&mut self) -> String {
         let entity = entity(self.random);
-        match self.random.below(16) {
+        match self.random.below(17) {
             0 | 1 => format!("{} ! {}", self.some(entity), self.output(".", entity)),
             2 => self.list(entity),
             3..=5 => {
@@ -108,8 +136,23 @@ impl Draft<'_> {
             }
             8 | 9 => self.groups(entity),
             10 => self.shared(entity),
+            11 => self.observed(entity),
             _ => self.join(),
         }
+    }
+
+    /// Queries that could tell where, or how often, an expression has been evaluated.
+    fn observed(&mut self, entity: &Entity) -> String {
+        let nodes = self.some(entity);
+        if self.random.one_in(2) {
+            return format!("count(distinct-values({nodes} ! generate-id(<e/>)))");
+        }
+        let failing = format!("({nodes} ! error(QName('urn:x', 'x:closed'), 'closed', count(.)))");
+        let used = match self.random.one_in(2) {
+            true => format!("sum({failing})"),
+            false => format!("subsequence({failing}, 2, 1)"),
+        };
+        format!("try {{ {used} }} catch x:closed {{ string($err:code), $err:description, $err:value }}")
     }
 
     /// Items for one document: atomic values and elements.
@@ -166,9 +209,9 @@ impl Draft<'_> {
 
     fn page(&mut self, items: &str) -> String {
         let (from, size, variable) = (self.count(6), self.count(12), self.name("$v"));
-        match self.random.below(10) {
+        match self.random.below(12) {
             0 => format!("head({items})"),
-            1 => format!("({items})[{from}]"),
+            1 | 8 | 9 => format!("({items})[{}]", self.position()),
             2 => format!("({items})[position() {} {size}]", self.pick(&["<", "le", "="])),
             3 => format!("({items})[position() = {from} to {size}]"),
             4 => format!("({items})[position() > {from} and position() <= {from} + {size}]"),

@@ -12,7 +12,7 @@ pub struct Container {
     pub indexes: &'static [&'static str],
 }
 
-pub const CONTAINERS: [Container; 3] = [
+pub const CONTAINERS: [Container; 5] = [
     Container {
         name: "orders",
         shard_key_path: "",
@@ -20,7 +20,14 @@ pub const CONTAINERS: [Container; 3] = [
     },
     Container { name: "customers", shard_key_path: "", indexes: &[] },
     Container { name: "products", shard_key_path: "/product/@category", indexes: &["/product/@sku"] },
+    Container { name: "readings", shard_key_path: "/map/sensor", indexes: &["amount"] },
+    Container { name: EVENTS, shard_key_path: "/map/sensor", indexes: &[] },
 ];
+
+/// The only container whose joins run on the shards: the coordinator joins up to a thousand documents itself. It is too
+/// large for the nested loops of the model, so queries only join it by its shard key, and it is never written again.
+pub(crate) const EVENTS: &str = "events";
+const EVENT_DOCUMENTS: usize = 1_040;
 
 pub const MODULE_NAMESPACE: &str = "urn:test:shop";
 
@@ -32,6 +39,8 @@ declare function shop:same($value) { $value };
 declare function shop:orders() { collection('orders')/Q{}order };
 declare function shop:customers() as element()* { $shop:customers };
 declare function shop:products() { collection('products')/* };
+declare function shop:readings() { collection('readings')/Q{}map };
+declare function shop:reading($id) { shop:readings()[Q{}id = $id] };
 declare function shop:order($id as xs:string*) as element()* { shop:orders()[@id = $id] };
 declare function shop:customer($id as xs:string*) { $shop:customers[@id = $id] };
 declare function shop:product($sku) { for $p in shop:products() where $p/@sku = $sku return $p };
@@ -57,6 +66,8 @@ pub(crate) enum Domain {
     Integers,
     /// Numbers in unusual notations, and texts that are none.
     Scores,
+    /// Several spellings of the same numbers, which JSON documents contain both as numbers and as strings.
+    Amounts,
     Dates,
     Instants,
 }
@@ -71,6 +82,8 @@ impl Domain {
             Self::Decimals => format!("{}{}", random.below(24), random.pick(&["", ".5", ".0"])),
             Self::Integers => random.below(6).to_string(),
             Self::Scores => random.pick(&["1", " 2 ", "1e1", "10", "-3.5", "NaN", "INF", "n/a", ""]).to_owned(),
+            Self::Amounts if random.one_in(8) => format!("8944500102198304820{}", random.below(3)),
+            Self::Amounts => format!("{}{}", random.below(8), random.pick(&["", "", ".0", "e0"])),
             Self::Dates => format!("2026-03-0{}{}", 1 + random.below(9), random.pick(&["", "", "Z", "+14:00"])),
             Self::Instants => {
                 format!(
@@ -89,7 +102,7 @@ impl Domain {
             Self::Keys(..) | Self::Words => "string",
             Self::Decimals => "decimal",
             Self::Integers => "integer",
-            Self::Scores => "double",
+            Self::Scores | Self::Amounts => "double",
             Self::Dates => "date",
             Self::Instants => "dateTime",
         }
@@ -142,6 +155,9 @@ const SKU: Field = single(&["@sku"], SKUS);
 const CATEGORY: Field = single(&["@category"], CATEGORIES);
 const COLOR: Field = single(&["color"], Domain::Words);
 const STOCK: Field = single(&["stock"], Domain::Decimals);
+const SENSOR: Field = single(&["sensor"], Domain::Amounts);
+const AMOUNT: Field = single(&["amount", "amount", "amount/text()"], Domain::Amounts);
+const PEERS: Field = repeated(&["peers/_", ".//_"], Domain::Amounts);
 
 pub(crate) const ORDERS: Entity = Entity {
     container: "orders",
@@ -182,6 +198,14 @@ pub(crate) const PRODUCTS: Entity = Entity {
     documents: 12,
 };
 
+pub(crate) const READINGS: Entity = Entity {
+    container: "readings",
+    singular: "reading",
+    roots: &["/map", "/map", "/*"],
+    fields: &[single(&["id"], Domain::Keys("r", 24)), SENSOR, AMOUNT, PEERS],
+    documents: 24,
+};
+
 /// Two fields with common values.
 #[derive(Clone, Copy)]
 pub(crate) struct Link {
@@ -197,7 +221,7 @@ impl Link {
     }
 }
 
-pub(crate) const LINKS: [Link; 7] = [
+pub(crate) const LINKS: [Link; 11] = [
     Link { from: &ORDERS, from_field: BUYER, to: &CUSTOMERS, to_field: CUSTOMER_ID },
     Link { from: &ORDERS, from_field: ORDERED, to: &PRODUCTS, to_field: SKU },
     Link { from: &ORDERS, from_field: REPLACED, to: &ORDERS, to_field: ORDER_ID },
@@ -205,6 +229,10 @@ pub(crate) const LINKS: [Link; 7] = [
     Link { from: &CUSTOMERS, from_field: FAVORITES, to: &PRODUCTS, to_field: SKU },
     Link { from: &CUSTOMERS, from_field: AGE, to: &PRODUCTS, to_field: STOCK },
     Link { from: &PRODUCTS, from_field: CATEGORY, to: &PRODUCTS, to_field: CATEGORY },
+    Link { from: &READINGS, from_field: SENSOR, to: &READINGS, to_field: AMOUNT },
+    Link { from: &READINGS, from_field: SENSOR, to: &READINGS, to_field: PEERS },
+    Link { from: &READINGS, from_field: SENSOR, to: &READINGS, to_field: SENSOR },
+    Link { from: &READINGS, from_field: AMOUNT, to: &PRODUCTS, to_field: STOCK },
 ];
 
 /// Fills in the `#` of a template up to `count` times. A single value is usually present.
@@ -252,13 +280,40 @@ fn product(random: &mut Random, number: usize) -> String {
     format!("<product sku='p{number}' category='k{}'>{color}{stock}</product>", number % 4)
 }
 
+fn json_amount(random: &mut Random) -> String {
+    match random.below(8) {
+        0 => "null".to_owned(),
+        1 | 2 => format!("\"{}\"", Domain::Amounts.value(random)),
+        _ => Domain::Amounts.value(random),
+    }
+}
+
+fn reading(random: &mut Random, number: usize) -> String {
+    // The string and the number have the same text, but only the number equals the third spelling.
+    let sensor = ["\"#.0\"", "#.0", "\"#\""][number % 3].replace('#', &(number / 3).to_string());
+    let amount = json_amount(random);
+    let peers: Vec<String> = (0..random.below(3)).map(|_| json_amount(random)).collect();
+    format!(r#"{{"id": "r{number}", "sensor": {sensor}, "amount": {amount}, "peers": [{}]}}"#, peers.join(", "))
+}
+
+/// Pairs of documents whose shard keys are equal. A few pairs spell them differently.
+pub(crate) fn events() -> impl Iterator<Item = Write> {
+    (0..EVENT_DOCUMENTS).map(|number| {
+        let fraction = if number % 50 == 1 { ".0" } else { "" };
+        let text = format!(r#"{{"sensor": {}{fraction}, "number": {number}}}"#, number / 2);
+        Write { container: EVENTS, name: format!("{number}.json"), text: Some(text) }
+    })
+}
+
 impl Entity {
     pub(crate) fn put(&self, random: &mut Random, number: usize) -> Write {
         let text = match self.container {
             "orders" => order(random, number),
             "customers" => customer(random, number),
+            "readings" => reading(random, number),
             _ => product(random, number),
         };
-        Write { container: self.container, name: format!("{number}.xml"), text: Some(text) }
+        let extension = if text.starts_with('{') { "json" } else { "xml" };
+        Write { container: self.container, name: format!("{number}.{extension}"), text: Some(text) }
     }
 }

@@ -17,7 +17,7 @@ impl Trees {
     pub(crate) fn documents(&self, uri: Option<&str>) -> Result<impl Iterator<Item = (&str, &Node)>> {
         let known = CONTAINERS.iter().find(|container| Some(container.name) == uri);
         let name = known.ok_or_else(|| fail("FODC0002", "no such container"))?.name;
-        let documents = self.0.iter().filter(move |((container, _), _)| *container == name);
+        let documents = self.0.range((name, String::new())..).take_while(move |((container, _), _)| *container == name);
         Ok(documents.map(|((_, name), root)| (name.as_str(), root)))
     }
 }
