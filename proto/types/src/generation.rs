@@ -6,7 +6,7 @@
 //! a receiver accepts whatever it can decode.
 
 /// The generation of this release. A feature that ships in a later release takes the next number.
-pub const GENERATION: u32 = 11;
+pub const GENERATION: u32 = 12;
 
 /// The first generation that the cluster map publishes, and that a data directory is marked for.
 pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
