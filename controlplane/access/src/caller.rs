@@ -50,6 +50,13 @@ impl Call {
         }
     }
 
+    /// The names that have been noted. `None` if there are none, or some may have been dropped.
+    #[must_use]
+    pub fn all_noted(&self) -> Option<Vec<String>> {
+        let about = self.about.as_ref()?.lock().ok()?;
+        (1..NAMES_MAX).contains(&about.len()).then(|| about.clone())
+    }
+
     /// Remembers a document for the audit log.
     pub fn note_document(&self, container: &str, name: &str) {
         if self.about.is_some() {

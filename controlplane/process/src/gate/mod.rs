@@ -17,8 +17,10 @@
 //! | `keys` | keys for programs |
 //! | `remembered` | logins that were found right a moment ago |
 //! | `delays` | waits after wrong passwords |
-//! | `streams` | ends the watches of callers who have lost a right; tells how the result of a query has ended |
+//! | `admitted` | whether a call may continue after users, roles or keys have changed |
+//! | `streams` | ends the watches and transfers of callers who have lost a right; tells how the result of a query has ended |
 
+mod admitted;
 mod delays;
 pub(crate) mod keys;
 pub(crate) mod passwords;
@@ -32,12 +34,13 @@ use crate::config::{CallerRules, ProcessConfig};
 use crate::ports::encryption::GET_TOKEN;
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
+use admitted::Admitted;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use phoenixmldb_access::audit::Entry;
-use phoenixmldb_access::{Call, Caller, Denied, Need, Permission, Permissions};
+use phoenixmldb_access::{Call, Denied, Need, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;
 use phoenixmldb_proto::problem::http_help;
@@ -49,7 +52,7 @@ use rules::Audited;
 use sign_in::{SignIn, claimed_name};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::watch;
 
 /// Longest name of a call in the audit log, in characters: the longest that exists has 70, and strangers choose the rest.
@@ -182,17 +185,51 @@ impl Gate {
     }
 
     /// Ready when a caller has other rights than now, or is not let in any more.
-    fn lost(&self, caller: Arc<Caller>) -> impl Future<Output = ()> + Send + use<> {
+    fn lost(&self, admitted: Arc<Admitted>) -> impl Future<Output = ()> + Send + use<> {
         let (sign_in, mut map) = (self.sign_in.clone(), self.map.clone());
         async move {
+            let caller = &admitted.call.caller;
             let is_other = |map: &Option<Arc<ClusterMap>>| {
                 map.as_ref().is_some_and(|map| {
                     !map.access.is_open()
-                        && sign_in.present(&map.access, caller.user.as_deref()).as_ref() != Some(&caller)
+                        && (admitted.has_lost_credential(&map.access)
+                            || sign_in.present(&map.access, caller.user.as_deref()).as_ref() != Some(caller))
                 })
             };
             // The sender lives as long as the node.
             drop(map.wait_for(is_other).await);
+        }
+    }
+
+    /// Returns a function that says why a call must end, once it must.
+    fn revocation(&self, admitted: Arc<Admitted>) -> impl Fn() -> Option<PublicError> + Send + Unpin + use<> {
+        let (sign_in, map) = (self.sign_in.clone(), self.map.clone());
+        move || {
+            let access = map.borrow().as_ref()?.access.clone();
+            if Arc::ptr_eq(&access, &admitted.access) || access.is_open() {
+                return None;
+            }
+            admitted.refusal(&access, sign_in.present(&access, admitted.call.caller.user.as_deref()).as_deref())
+        }
+    }
+
+    /// Runs a call, and ends it if its caller loses the right to it while its request or its answer is transferred.
+    async fn run_admitted(&self, admitted: &Arc<Admitted>, request: Request, next: Next) -> Response {
+        // Each call on a multiplexed stream passes the gate on its own.
+        if !is_grpc(&request) || request.uri().path() == phoenixmldb_proto::multiplex::PATH {
+            return next.run(request).await;
+        }
+        let is_transfer = streams::is_transfer(request.uri().path());
+        let revocation = self.revocation(admitted.clone());
+        let revoked = Arc::new(OnceLock::new());
+        let recorded = revoked.clone();
+        let refusal = move || revocation().map(|error| recorded.get_or_init(|| error).clone());
+        let answer = next.run(request.map(|body| streams::checked_request(body, refusal))).await;
+        match revoked.get() {
+            // The service knows only that its request broke off.
+            Some(error) => refuse(error.clone(), true),
+            None if is_transfer => answer.map(|body| streams::checked_answer(body, self.revocation(admitted.clone()))),
+            None => answer,
         }
     }
 
@@ -287,6 +324,7 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     let connection = request.extensions().get::<Connection>().cloned();
     let (uri, from) = (request.uri().clone(), connection.as_ref().map(|connection| connection.remote));
     let audited = rules::audited(&gate.rules, uri.path(), needed);
+    let access = gate.access();
     let admitted = match audited == Audited::First && gate.log.is_broken() {
         true => Err(PublicError::new(Code::ReadOnly, "the audit log of this node cannot be written")
             .help("free up disk space on this node, or connect to another node")),
@@ -308,11 +346,12 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     };
     // A query finds out what it is about, and whether it may, while its result is on its way.
     let is_query = streams::is_query(uri.path());
-    let (caller, about) = (call.caller.clone(), (is_query || audited != Audited::No).then(About::default));
+    let about = (streams::is_transfer(uri.path()) || audited != Audited::No).then(About::default);
     call.about.clone_from(&about);
-    entry.user = caller.user.clone().unwrap_or_default();
-    request.extensions_mut().insert(call);
-    let answer = elsewhere_if_removed(&gate, next.run(request).await);
+    entry.user = call.caller.user.clone().unwrap_or_default();
+    request.extensions_mut().insert(call.clone());
+    let admitted = Arc::new(Admitted { call, login, access });
+    let answer = elsewhere_if_removed(&gate, gate.run_admitted(&admitted, request, next).await);
     let is_logged = move |refusal| {
         audited != Audited::No || matches!(refusal, Some(Code::PermissionDenied | Code::Unauthenticated))
     };
@@ -331,7 +370,7 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
         Audited::Yes | Audited::No => {}
     }
     match streams::is_endless(uri.path()) {
-        true => streams::until(gate.lost(caller), answer),
+        true => streams::until(gate.lost(admitted), answer),
         false => answer,
     }
 }

@@ -1,5 +1,5 @@
 //! Answers that come in pieces. Those that go on for ever end when their caller loses a right: a removed user watches the cluster no
-//! longer. Those of queries tell the audit log how they have ended.
+//! longer. Transfers of documents and results end when their caller may no longer make them. Those of queries tell the audit log how they have ended.
 
 use axum::body::{Body, Bytes};
 use axum::http::HeaderMap;
@@ -9,7 +9,7 @@ use hyper::body::{Frame, SizeHint};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::Code;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 struct Watched {
     body: Body,
@@ -46,6 +46,59 @@ pub(super) fn is_endless(path: &str) -> bool {
 /// The same answer, which breaks off when `lost` is ready.
 pub(super) fn until(lost: impl Future<Output = ()> + Send + 'static, answer: Response) -> Response {
     answer.map(|body| Body::new(Watched { body, lost: Box::pin(lost) }))
+}
+
+/// Whether the request or the answer of a call is a document or a result that can take minutes to transfer.
+pub(super) fn is_transfer(path: &str) -> bool {
+    path.ends_with("DocumentStream") || is_query(path)
+}
+
+/// A body that asks before each frame whether the call may continue.
+struct Checked<F> {
+    body: Body,
+    /// Returns what replaces the rest of the body. `None` after that.
+    interrupt: Option<F>,
+}
+
+type FrameResult = Result<Frame<Bytes>, axum::Error>;
+
+impl<F: FnMut() -> Option<FrameResult> + Unpin> hyper::body::Body for Checked<F> {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<FrameResult>> {
+        let this = &mut *self;
+        let Some(interrupt) = &mut this.interrupt else { return Poll::Ready(None) };
+        let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
+        if matches!(&frame, Some(Ok(frame)) if frame.is_data())
+            && let Some(last) = interrupt()
+        {
+            this.interrupt = None;
+            this.body = Body::empty();
+            return Poll::Ready(Some(last));
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+}
+
+/// The same request body, which fails as soon as `refusal` returns an error.
+pub(super) fn checked_request(body: Body, refusal: impl Fn() -> Option<PublicError> + Send + Unpin + 'static) -> Body {
+    let interrupt = move || refusal().map(|error| Err(axum::Error::new(tonic::Status::from(error))));
+    Body::new(Checked { body, interrupt: Some(interrupt) })
+}
+
+/// The same gRPC answer, which ends with the error of `refusal` as soon as there is one.
+pub(super) fn checked_answer(body: Body, refusal: impl Fn() -> Option<PublicError> + Send + Unpin + 'static) -> Body {
+    let interrupt = move || {
+        let status = tonic::Status::from(refusal()?);
+        let mut trailers = HeaderMap::new();
+        Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers)).map_err(axum::Error::new))
+    };
+    Body::new(Checked { body, interrupt: Some(interrupt) })
 }
 
 /// Whether a call answers with the result of a query.

@@ -1,0 +1,84 @@
+//! Decides whether a call that is still transferring data may continue after users, roles or keys have changed.
+
+use super::keys;
+use axum::http::HeaderValue;
+use phoenixmldb_access::{Call, Caller, Permissions};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_types::{Access, Code, ContainerName};
+use std::sync::Arc;
+
+/// A call, and the state of access control in which it was admitted.
+pub(super) struct Admitted {
+    pub(super) call: Call,
+    pub(super) login: Option<HeaderValue>,
+    pub(super) access: Arc<Access>,
+}
+
+impl Admitted {
+    /// Whether the API key has been removed, or the password changed.
+    pub(super) fn has_lost_credential(&self, now: &Access) -> bool {
+        let login = self.login.as_ref().and_then(|login| login.to_str().ok());
+        let Some((method, value)) = login.and_then(|login| login.trim().split_once(' ')) else { return false };
+        if method.eq_ignore_ascii_case("bearer") {
+            return keys::split(value.trim()).is_some_and(|(id, _)| !now.keys.contains_key(id));
+        }
+        let Some(user) = &self.call.caller.user else { return false };
+        self.access.users.get(user).map(|user| &user.password) != now.users.get(user).map(|user| &user.password)
+    }
+
+    /// Why the call must end, if it must. `caller` has the present rights, and is `None` if the caller is no longer let in.
+    pub(super) fn refusal(&self, now: &Access, caller: Option<&Caller>) -> Option<PublicError> {
+        let Some(caller) = caller.filter(|_| !self.has_lost_credential(now)) else {
+            let error =
+                PublicError::new(Code::Unauthenticated, "the caller's credentials were revoked during the call");
+            return Some(error.help("phoenixmldb-cluster login"));
+        };
+        (*caller != *self.call.caller && self.has_lost_permission(caller)).then(|| {
+            PublicError::new(Code::PermissionDenied, "the caller lost a permission during the call")
+                .help("retry the call, or ask an administrator for the permission")
+        })
+    }
+
+    fn has_lost_permission(&self, now: &Caller) -> bool {
+        let before = &self.call.caller.rights;
+        let Some(names) = self.call.all_noted().filter(|_| self.call.needed != Permissions::NONE) else {
+            // Without the names of its containers, the call may depend on any grant.
+            return !before
+                .grants()
+                .all(|old| now.rights.has(old.permissions()) || now.rights.grants().any(|new| new == old));
+        };
+        let mut containers = names.iter().filter(|name| ContainerName::parse(name).is_ok());
+        containers
+            .any(|name| before.on(name).contains(self.call.needed) && !now.rights.on(name).contains(self.call.needed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_access::{Grant, Permission, Rights};
+
+    fn caller(grants: &[&str]) -> Caller {
+        let rights = Rights::of(grants.iter().map(|grant| Grant::parse(grant).unwrap()));
+        Caller { user: Some("anna".to_owned()), rights }
+    }
+
+    #[test]
+    fn a_transfer_ends_only_when_it_loses_what_it_depends_on() {
+        let needed = Permissions::of(&[Permission::Put]);
+        let call =
+            Call { caller: Arc::new(caller(&["put:orders", "get:prices"])), needed, about: Some(Arc::default()) };
+        let mut admitted = Admitted { call, login: None, access: Arc::default() };
+        let code = |admitted: &Admitted, grants: &[&str]| {
+            admitted.refusal(&Access::default(), Some(&caller(grants))).map(|error| error.code)
+        };
+        assert_eq!(code(&admitted, &["put:orders", "get"]), None);
+        assert_eq!(code(&admitted, &["put:orders"]), Some(Code::PermissionDenied), "its container is not known yet");
+        admitted.call.note_document("orders", "a.xml");
+        assert_eq!(code(&admitted, &["put:order*"]), None);
+        assert_eq!(code(&admitted, &["get:orders", "get:prices"]), Some(Code::PermissionDenied));
+        assert_eq!(admitted.refusal(&Access::default(), None).unwrap().code, Code::Unauthenticated);
+        admitted.login = Some(HeaderValue::from_static("Bearer pxk_removed_secret"));
+        assert_eq!(code(&admitted, &["put:orders"]), Some(Code::Unauthenticated));
+    }
+}
