@@ -75,8 +75,16 @@ impl Command for Module {
         match self {
             Self::Put { file } => {
                 let Library { namespace, document, has_imports } = library(&file)?;
-                client.create_container(MODULES_CONTAINER, ContainerOptions::default(), true).await?;
-                let stored = client.put_document(MODULES_CONTAINER, name(&namespace)?.as_str(), document).await?;
+                let name = name(&namespace)?;
+                let put = || client.put_document(MODULES_CONTAINER, name.as_str(), document.clone());
+                let stored = match put().await {
+                    // Only the first module needs the permission to create the container.
+                    Err(error) if error.code() == Some(Code::ContainerNotFound) => {
+                        client.create_container(MODULES_CONTAINER, ContainerOptions::default(), true).await?;
+                        put().await?
+                    }
+                    stored => stored?,
+                };
                 if out.json() {
                     out.value("Module", &json!({ "namespace": namespace, "replaced": !stored.created }))?;
                 } else if stored.created {
