@@ -20,6 +20,7 @@ use crate::transactions::table::TransactionTable;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
+use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
 use phoenixmldb_xquery::distribute::FragmentPlan;
@@ -53,6 +54,7 @@ pub struct Coordinator {
     has_stale_fallback: bool,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
+    idempotency_key: Option<IdempotencyKey>,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
     call: Call,
 }
@@ -77,6 +79,7 @@ impl Coordinator {
             pauses_for_engine: false,
             has_stale_fallback: false,
             is_verbatim: false,
+            idempotency_key: None,
             call: Call::unrestricted(),
         }
     }
@@ -105,7 +108,8 @@ impl Coordinator {
         Self { spill_space: Some(Arc::new(SpillSpace::new(directory, crate::limits::SPILLED_BYTES_MAX))), ..self }
     }
 
-    pub(crate) fn spill_space(&self) -> Option<&Arc<SpillSpace>> {
+    #[must_use]
+    pub fn spill_space(&self) -> Option<&Arc<SpillSpace>> {
         self.spill_space.as_ref()
     }
 
@@ -187,6 +191,16 @@ impl Coordinator {
             return self.clone();
         }
         Self { is_verbatim, ..self.needing(Permissions::of(&[Permission::Put, Permission::Container])) }
+    }
+
+    /// For a request whose write id stands for an idempotency key.
+    #[must_use]
+    pub fn with_idempotency_key(self, idempotency_key: Option<IdempotencyKey>) -> Self {
+        Self { idempotency_key, ..self }
+    }
+
+    pub(crate) fn idempotency_key(&self) -> Option<IdempotencyKey> {
+        self.idempotency_key
     }
 
     pub(crate) fn is_verbatim(&self) -> bool {

@@ -201,6 +201,8 @@ pub enum CoordinatorError {
         winner: Option<TxnHandle>,
         /// The version that was first; 0 while that is not decided.
         version: u64,
+        /// The write's idempotency key can be retried after [`CONFLICT_REPLAYED_MS`](crate::limits::CONFLICT_REPLAYED_MS).
+        expires: bool,
     },
     /// The transaction was rolled back, by its client or after a conflict.
     #[error("transaction {txn} was rolled back: {reason}")]
@@ -373,7 +375,12 @@ impl CoordinatorError {
                  reference with its text"
             }
             Self::Malformed { error, .. } => {
-                return format!("correct the document at line {}, column {}", error.line, error.column);
+                // Text and pictures can begin like XML or JSON.
+                return format!(
+                    "correct the document at line {}, column {}; to store other content than XML or JSON, use put \
+                     --binary, or ?binary=true in HTTP",
+                    error.line, error.column
+                );
             }
             Self::TooLarge {
                 what: "the document" | "the encoded document",
@@ -428,7 +435,13 @@ impl CoordinatorError {
             Self::TransactionConflict { .. } | Self::TransactionAborted { .. } | Self::TransactionTimeout { .. } => {
                 "retry the transaction"
             }
-            Self::WriteConflict { .. } => "retry the write: nothing was written",
+            Self::WriteConflict { expires: true, .. } => {
+                let seconds = crate::limits::CONFLICT_REPLAYED_MS / 1_000;
+                return format!(
+                    "nothing was written; retry with a new Idempotency-Key, or with this one after {seconds} s"
+                );
+            }
+            Self::WriteConflict { .. } => "nothing was written; retry the write, with a new write id if it had one",
             Self::TransactionUnknown { txn, .. } | Self::TransactionNotOpen { txn, .. } => {
                 return format!("phoenixmldb-cluster txn show {txn}");
             }

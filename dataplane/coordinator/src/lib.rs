@@ -77,6 +77,7 @@ pub use shards::transport::{
     ControlPlane, Isolation, OpenTransaction, Read, ReadConsistency, ShardTransport, TransportError,
 };
 pub use shards::{items, transport};
+pub use spill_space::{SpillFile, SpillSpace};
 pub use transactions::active::BeginRequest;
 pub use transactions::idempotent::{Begun, CommitAnswer};
 pub use transactions::outcome::TransactionOutcome;

@@ -150,6 +150,10 @@ pub const OUTCOME_POLL_MS: u64 = 100;
 /// which the locks of a dead transaction can be removed.
 pub const CONFLICT_MS_MAX: u64 = 10_000;
 
+/// How long requests with an idempotency key get the conflict of an earlier one, in milliseconds. A duplicate that the
+/// network has delayed arrives sooner, and must not be applied after its sender was told that nothing was written.
+pub const CONFLICT_REPLAYED_MS: u64 = 10_000;
+
 /// Part of a single write's time in which it is attempted again, in percent. The rest is for storing the answer that
 /// the write was given up, which takes an entry of the shard's log, and for sending that answer.
 pub const CONFLICT_TIME_PERCENT: u32 = 75;

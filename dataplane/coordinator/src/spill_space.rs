@@ -1,4 +1,4 @@
-//! Disk space for the temporary files of queries.
+//! Disk space for the temporary files of queries and HTTP responses.
 //!
 //! The files have no name, so the operating system reclaims them when a query ends or the process dies.
 
@@ -12,14 +12,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Where the queries of a node spill, and how much they have spilled.
-pub(crate) struct SpillSpace {
+pub struct SpillSpace {
     directory: PathBuf,
     bytes_max: u64,
     used: Arc<MemoryPool>,
 }
 
 /// A temporary file. Its methods block.
-pub(crate) struct SpillFile {
+pub struct SpillFile {
     space: Arc<SpillSpace>,
     file: File,
     length: MemoryReservation,
@@ -40,7 +40,7 @@ impl SpillSpace {
         Self { directory, bytes_max, used: MemoryPool::new("sorts", bytes_max) }
     }
 
-    pub(crate) fn create_file(self: &Arc<Self>) -> Result<SpillFile, CoordinatorError> {
+    pub fn create_file(self: &Arc<Self>) -> Result<SpillFile, CoordinatorError> {
         let file = tempfile::tempfile_in(&self.directory).map_err(|error| io_error(&error))?;
         Ok(SpillFile { space: self.clone(), file, length: self.used.reservation() })
     }
@@ -48,7 +48,7 @@ impl SpillSpace {
 
 impl SpillFile {
     /// Appends bytes, and returns their offset. Errors: the node's limit is reached, or the disk is nearly full.
-    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<u64, CoordinatorError> {
+    pub fn append(&mut self, bytes: &[u8]) -> Result<u64, CoordinatorError> {
         let offset = self.length.bytes();
         let end = offset + bytes.len() as u64;
         if self.length.resize(end).is_err() {
@@ -76,7 +76,7 @@ impl SpillFile {
         self.file.write_all_at(bytes, offset).map_err(|error| io_error(&error))
     }
 
-    pub(crate) fn read(&self, offset: u64, bytes: &mut [u8]) -> Result<(), CoordinatorError> {
+    pub fn read(&self, offset: u64, bytes: &mut [u8]) -> Result<(), CoordinatorError> {
         self.file.read_exact_at(bytes, offset).map_err(|error| io_error(&error))
     }
 }

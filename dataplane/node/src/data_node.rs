@@ -16,7 +16,7 @@ use crate::rpc::{
 };
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers};
-use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
+use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
@@ -176,6 +176,12 @@ impl DataNode {
     #[must_use]
     pub fn metrics(&self) -> &Arc<NodeMetrics> {
         &self.metrics
+    }
+
+    /// Where this node keeps temporary files.
+    #[must_use]
+    pub fn spill_space(&self) -> Arc<SpillSpace> {
+        self.coordinator.spill_space().expect("a data node has a spill directory").clone()
     }
 
     /// Waits until every shard placed here has a replica that knows its leader. Tells `waiting` again and again what is

@@ -66,7 +66,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
             .with("silent", silent.join(",")),
         CoordinatorError::ShardUnavailable { shard, .. } => public.with("shard", shard),
         CoordinatorError::TransactionConflict { container, document, winner, version }
-        | CoordinatorError::WriteConflict { container, document, winner, version } => {
+        | CoordinatorError::WriteConflict { container, document, winner, version, .. } => {
             let public = public.with("container", container).with("document", document).with("version", version);
             match winner {
                 Some(winner) => public.with("winner", winner),

@@ -53,5 +53,6 @@ pub mod transport;
 pub mod verify;
 
 pub use data_node::{DataNode, DataNodeConfig};
-pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
+pub use memory::request_bodies_bytes_max;
+pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError, SpillFile, SpillSpace};
 pub use phoenixmldb_raft::raise_priority;

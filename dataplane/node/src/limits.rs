@@ -80,6 +80,9 @@ pub const PUT_COPIES_MAX: u64 = 8;
 /// Memory of all puts in progress on a large node, in bytes: eight of the largest documents.
 pub const PUTS_BYTES_MAX: u64 = 8 * PUT_COPIES_MAX * phoenixmldb_types::limits::DOCUMENT_BYTES_MAX as u64;
 
+/// Memory of all HTTP request bodies on a large node, in bytes: five of the longest lines of a bulk load, with their copies.
+pub const REQUEST_BODIES_BYTES_MAX: u64 = 2 << 30;
+
 /// Fewest puts that must fit into the memory for puts together, in puts. A larger document is stored in pieces, like a
 /// stream.
 pub const WHOLE_PUTS_MIN: u64 = 4;
@@ -177,8 +180,9 @@ pub const FORGET_INTERVAL_MS: u64 = 60_000;
 /// enough for ten thousand transactions a second.
 pub const FORGET_STEPS_MAX: usize = 60;
 
-/// Pages of sessions searched in one round, in pages of `SESSIONS_FORGOTTEN_MAX`: a million sessions in an hour.
-pub const SESSION_PAGES_MAX: usize = 64;
+/// Pages of sessions searched in one round, in pages of `SESSIONS_FORGOTTEN_MAX`: every idempotency key is a session, so this
+/// keeps up with about two thousand keys a second on each shard.
+pub const SESSION_PAGES_MAX: usize = 512;
 
 /// Locks and records of one shard that a list of transactions shows, in entries.
 pub const UNFINISHED_SHOWN_MAX: usize = 10_000;

@@ -2,7 +2,7 @@
 
 use crate::limits::{
     BASE_MEMORY_BYTES, BLOCK_CACHE_BYTES_MAX, DECODED_BYTES_DEFAULT, MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX,
-    PUTS_BYTES_MAX,
+    PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX,
 };
 use phoenixmldb_coordinator::limits::{BUFFERED_BYTES_MAX, QUERIES_BYTES_MAX};
 use phoenixmldb_raft::host::{memory_bytes, memory_share};
@@ -29,6 +29,12 @@ pub(crate) fn decoded_bytes_max() -> u64 {
 #[must_use]
 pub(crate) fn puts_bytes_max() -> u64 {
     spare_bytes().map_or(PUTS_BYTES_MAX, |bytes| PUTS_BYTES_MAX.min(bytes / 2))
+}
+
+/// Bytes that the bodies of all HTTP requests may hold together: at most half of the spare memory.
+#[must_use]
+pub fn request_bodies_bytes_max() -> u64 {
+    spare_bytes().map_or(REQUEST_BODIES_BYTES_MAX, |bytes| REQUEST_BODIES_BYTES_MAX.min(bytes / 2))
 }
 
 /// The largest put, batch or transaction that fits into memory when it is written as a whole, in bytes.

@@ -73,8 +73,12 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             if let Some(holder) = participant::attempt_at(overlay, shard, &document, session)? {
                 return Ok(Outcome::Refused(Refusal::Locked { container: *container, name: name.clone(), holder }));
             }
-            session::store_answer(overlay, shard, session, *at, outcome)?;
-            Ok(outcome.clone())
+            let mut outcome = outcome.clone();
+            if let Outcome::Refused(Refusal::GivenUp { at: Some(given_up), .. }) = &mut outcome {
+                *given_up = *at;
+            }
+            session::store_answer(overlay, shard, session, *at, &outcome)?;
+            Ok(outcome)
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::change::{Change, SessionStamp};
 use crate::command::ShardCommand;
+use crate::outcome::{Outcome, Refusal};
 use crate::txn::{Intent, TxnCommand};
 use phoenixmldb_types::{DocumentName, Feature};
 
@@ -37,6 +38,9 @@ impl ShardCommand {
             Self::Write { ops, session, .. } => {
                 newest(ops.iter().flat_map(|op| of_change(&op.name, &op.change)).chain([of_stamp(session.as_ref())]))
             }
+            Self::GiveUp { outcome: Outcome::Refused(Refusal::GivenUp { at: Some(_), .. }), .. } => {
+                Some(Feature::DatedConflicts)
+            }
             Self::GiveUp { name, session, .. } => of_stamp(Some(session)).or_else(|| of_name(name)),
             Self::Recall(_) => Some(Feature::IdempotentCommits),
             Self::Upload(_) => Some(Feature::BlockStorage),
@@ -49,6 +53,7 @@ impl ShardCommand {
                     let folders = (!reads.folders.is_empty()).then_some(Feature::Folders);
                     newest(of_intents(intents).chain(names_read).chain([of_stamp(stamp.as_ref()), folders]))
                 }
+                TxnCommand::DecideOnce { commit, .. } if commit.has_result() => Some(Feature::StoredResults),
                 TxnCommand::DecideOnce { .. } => Some(Feature::IdempotentCommits),
                 TxnCommand::CommitLast { .. } | TxnCommand::Finish { .. } => Some(Feature::AnchorLastCommits),
                 TxnCommand::Decide { .. }

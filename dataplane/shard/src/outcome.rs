@@ -27,18 +27,27 @@ pub struct Committed {
     pub documents: u64,
     /// Shards on which documents changed.
     pub shards: Vec<ShardId>,
+    /// What the request returned, for its retries. Shards do not interpret it. Empty if nothing was stored.
+    pub result: Vec<u8>,
 }
 
 impl Committed {
     pub(crate) fn write(&self, writer: Writer) -> Writer {
-        write_shards(writer.u64(self.commit_ts.0).u64(self.documents), &self.shards)
+        let writer = write_shards(writer.u64(self.commit_ts.0).u64(self.documents), &self.shards);
+        if self.has_result() { writer.bytes(&self.result) } else { writer }
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+    /// The enclosing command or outcome records this in its number.
+    pub(crate) fn has_result(&self) -> bool {
+        !self.result.is_empty()
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>, has_result: bool) -> Result<Self, KvError> {
         Ok(Self {
             commit_ts: Timestamp(reader.u64()?),
             documents: reader.u64()?,
             shards: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
+            result: if has_result { reader.bytes()?.to_vec() } else { Vec::new() },
         })
     }
 }
@@ -87,6 +96,8 @@ pub enum Refusal {
         winner: Timestamp,
         /// The version that was written first; zero when that was not yet decided.
         version: Timestamp,
+        /// When the shard stored this answer, if the coordinator asked for that by sending any value.
+        at: Option<Timestamp>,
     },
 }
 
@@ -162,9 +173,16 @@ impl Outcome {
             Self::Refused(Refusal::Ended) => writer.u8(19).finish(),
             Self::Refused(Refusal::Expired) => writer.u8(20).finish(),
             Self::Refused(Refusal::Moved(name)) => named(21, name).finish(),
-            Self::Refused(Refusal::GivenUp { winner, version }) => writer.u8(22).u64(winner.0).u64(version.0).finish(),
+            Self::Refused(Refusal::GivenUp { winner, version, at: None }) => {
+                writer.u8(22).u64(winner.0).u64(version.0).finish()
+            }
+            Self::Refused(Refusal::GivenUp { winner, version, at: Some(at) }) => {
+                writer.u8(24).u64(winner.0).u64(version.0).u64(at.0).finish()
+            }
             Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
-            Self::Committed(committed) => committed.write(writer.u8(3)).finish(),
+            Self::Committed(committed) => {
+                committed.write(writer.u8(if committed.has_result() { 4 } else { 3 })).finish()
+            }
             Self::Prepared => writer.u8(30).finish(),
             Self::Transaction(TxnStatus::Absent) => writer.u8(31).finish(),
             Self::Transaction(TxnStatus::Pending { min_commit_ts, deadline }) => {
@@ -191,7 +209,7 @@ impl Outcome {
                 Self::Written { commit_ts, changes }
             }
             2 => Self::Done,
-            3 => Self::Committed(Committed::read(&mut reader)?),
+            kind @ (3 | 4) => Self::Committed(Committed::read(&mut reader, kind == 4)?),
             10 => Self::Refused(Refusal::Exists(read_name(&mut reader)?)),
             11 => Self::Refused(Refusal::NotFound(read_name(&mut reader)?)),
             12 => Self::Refused(Refusal::Version(read_name(&mut reader)?, Timestamp(reader.u64()?))),
@@ -211,9 +229,10 @@ impl Outcome {
             19 => Self::Refused(Refusal::Ended),
             20 => Self::Refused(Refusal::Expired),
             21 => Self::Refused(Refusal::Moved(read_name(&mut reader)?)),
-            22 => {
+            kind @ (22 | 24) => {
                 let (winner, version) = (Timestamp(reader.u64()?), Timestamp(reader.u64()?));
-                Self::Refused(Refusal::GivenUp { winner, version })
+                let at = if kind == 24 { Some(Timestamp(reader.u64()?)) } else { None };
+                Self::Refused(Refusal::GivenUp { winner, version, at })
             }
             23 => Self::Refused(Refusal::Reused),
             30 => Self::Prepared,

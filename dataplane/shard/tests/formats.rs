@@ -209,7 +209,14 @@ fn outcomes_keep_their_bytes() {
         (Refusal::Ended, "13".to_owned()),
         (Refusal::Expired, "14".to_owned()),
         (Refusal::Moved(name()), format!("15 {NAME}")),
-        (Refusal::GivenUp { winner: at, version: Timestamp(3) }, "16 0000000000000002 0000000000000003".to_owned()),
+        (
+            Refusal::GivenUp { winner: at, version: Timestamp(3), at: None },
+            "16 0000000000000002 0000000000000003".to_owned(),
+        ),
+        (
+            Refusal::GivenUp { winner: at, version: Timestamp(3), at: Some(Timestamp(4)) },
+            "18 0000000000000002 0000000000000003 0000000000000004".to_owned(),
+        ),
     ];
     let written = Written { existed: true, created_ts: Timestamp(1) };
     let others = [
@@ -242,11 +249,19 @@ fn fingerprints_and_idempotent_commits_keep_their_bytes() {
         &format!("01 08 {DOCUMENT} 0000000000000002 {STAMP_BYTES} 02 01 02 {fingerprint}"),
     );
     check(&ShardCommand::Recall(stamp), &format!("01 0C {STAMP_BYTES} {fingerprint}"));
-    let commit = phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![ShardId(4)] };
+    let commit =
+        phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![ShardId(4)], result: Vec::new() };
     let commit_bytes = "0000000000000002 0000000000000003 01 00000004";
     assert_eq!(hex(&Outcome::Committed(commit.clone()).to_bytes()), format!("01 03 {commit_bytes}").replace(' ', ""));
     check(
-        &ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp }),
+        &ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit: commit.clone(), stamp }),
         &format!("01 05 08 {TXN_BYTES} {commit_bytes} {STAMP_BYTES} {fingerprint}"),
     );
+    let commit = phoenixmldb_shard::Committed { result: vec![7], ..commit };
+    let outcome = Outcome::Committed(commit.clone());
+    assert_eq!(hex(&outcome.to_bytes()), format!("01 04 {commit_bytes} 01 07").replace(' ', ""));
+    assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
+    let decision = ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp });
+    check(&decision, &format!("01 05 0C {TXN_BYTES} {commit_bytes} 01 07 {STAMP_BYTES} {fingerprint}"));
+    assert_eq!(decision.feature(), Some(phoenixmldb_types::Feature::StoredResults));
 }

@@ -180,7 +180,7 @@ fn step() -> impl Strategy<Value = TxnCommand> {
             .prop_map(|(txn, commit_ts, last)| TxnCommand::Resolve { txn, commit_ts, last }),
         2 => (transaction(), timestamp()).prop_map(|(txn, commit_ts)| TxnCommand::Decide { txn, commit_ts }),
         2 => (transaction(), timestamp(), stamp()).prop_map(|(txn, commit_ts, stamp)| {
-            let commit = phoenixmldb_shard::Committed { commit_ts, documents: 1, shards: vec![SHARD] };
+            let commit = phoenixmldb_shard::Committed { commit_ts, documents: 1, shards: vec![SHARD], result: Vec::new() };
             stamp.map_or(TxnCommand::Decide { txn, commit_ts }, |stamp| TxnCommand::DecideOnce { txn, commit, stamp })
         }),
         1 => (transaction(), timestamp()).prop_map(|(txn, now)| TxnCommand::Abort { txn, now }),

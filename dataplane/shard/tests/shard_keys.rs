@@ -199,7 +199,7 @@ fn a_repeated_write_gets_the_answer_of_its_committed_attempt() {
 }
 
 fn given_up() -> Outcome {
-    Outcome::Refused(Refusal::GivenUp { winner: Timestamp(3), version: Timestamp::ZERO })
+    Outcome::Refused(Refusal::GivenUp { winner: Timestamp(3), version: Timestamp::ZERO, at: None })
 }
 
 #[test]

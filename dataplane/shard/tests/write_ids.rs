@@ -46,7 +46,7 @@ fn prepare(start: u64, stamp: Option<SessionStamp>) -> ShardCommand {
 }
 
 fn commit_at(at: u64) -> Committed {
-    Committed { commit_ts: Timestamp(at), documents: 3, shards: vec![ShardId(2)] }
+    Committed { commit_ts: Timestamp(at), documents: 3, shards: vec![ShardId(2)], result: b"result".to_vec() }
 }
 
 fn decide(start: u64, at: u64) -> ShardCommand {

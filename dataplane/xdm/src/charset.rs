@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 /// An encoding, as XML understands its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Charset {
+pub enum Charset {
     /// US-ASCII: bytes up to 7F are the characters with their numbers, others are errors.
     Ascii,
     /// An ISO set: bytes up to 9F are the characters with their numbers, higher ones are those of this code page.
@@ -20,7 +20,8 @@ pub(crate) enum Charset {
 
 impl Charset {
     /// The encoding with this name; `None` when the name is not known.
-    pub(crate) fn named(label: &str) -> Option<Self> {
+    #[must_use]
+    pub fn named(label: &str) -> Option<Self> {
         let encoding = Encoding::for_label_no_replacement(label.as_bytes())?;
         if ![WINDOWS_874, WINDOWS_1252, WINDOWS_1254].contains(&encoding) {
             return Some(Self::Other(encoding));
@@ -35,7 +36,7 @@ impl Charset {
     }
 
     /// Decodes bytes. Error: the number of valid bytes at the beginning.
-    pub(crate) fn decode(self, bytes: &[u8]) -> Result<Cow<'_, str>, usize> {
+    pub fn decode(self, bytes: &[u8]) -> Result<Cow<'_, str>, usize> {
         let encoding = match self {
             Self::Other(encoding) if encoding == encoding_rs::UTF_8 => {
                 return std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|error| error.valid_up_to());

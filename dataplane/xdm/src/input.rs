@@ -27,11 +27,13 @@ pub(crate) struct Detected {
     pub(crate) skip: usize,
     /// What an error about an invalid byte ends with.
     hint: String,
+    /// The bytes begin with something other than XML or JSON, so another encoding would not help.
+    is_no_document: bool,
 }
 
 impl Detected {
     fn new(charset: Charset, skip: usize, hint: impl Into<String>) -> Self {
-        Self { charset, skip, hint: hint.into() }
+        Self { charset, skip, hint: hint.into(), is_no_document: false }
     }
 
     /// Says that the byte at an offset of the document is invalid.
@@ -43,12 +45,18 @@ impl Detected {
         format!("byte {byte:02X} at offset {offset} is not valid {name}{}", self.hint)
     }
 
+    /// Completes the error about an invalid byte.
+    pub(crate) fn classify(&self, error: ParseError) -> ParseError {
+        ParseError { is_no_document: self.is_no_document, ..error }
+    }
+
     /// Decodes a whole text. Error: the first invalid byte, with its place.
     fn decode<'b>(&self, bytes: &'b [u8]) -> Result<Cow<'b, str>, ParseError> {
         let rest = &bytes[self.skip..];
         self.charset.decode(rest).map_err(|right| {
             let before = self.charset.decode(&rest[..right]).unwrap_or_default();
-            error_behind(&before, self.invalid(rest.get(right).copied().unwrap_or_default(), self.skip + right))
+            let message = self.invalid(rest.get(right).copied().unwrap_or_default(), self.skip + right);
+            self.classify(error_behind(&before, message))
         })
     }
 }
@@ -90,6 +98,9 @@ pub(crate) fn detect(bytes: &[u8]) -> Result<Detected, ParseError> {
 /// The encoding of a document that begins with ASCII bytes: the one that it declares, or UTF-8.
 fn detect_declared(bytes: &[u8]) -> Result<Detected, ParseError> {
     let Some(label) = declared(bytes) else {
+        if bytes.trim_ascii_start().first().is_some_and(|first| !b"<{[".contains(first)) {
+            return Ok(Detected { is_no_document: true, ..Detected::new(Charset::Other(UTF_8), 0, "") });
+        }
         let hint = if is_json(bytes) {
             ": save the document in UTF-8"
         } else {
@@ -218,6 +229,7 @@ mod tests {
         assert!(undeclared.contains("windows-1252") && undeclared.ends_with("(line 2, column 5)"), "{undeclared}");
         let ascii = wrong(b"<?xml version='1.0' encoding='US-ASCII'?><a>\xe9</a>");
         assert!(ascii.contains("byte E9 at offset 44 is not valid US-ASCII; the document declares"), "{ascii}");
+        assert!(decode(b"GIF89a\x80").unwrap_err().is_no_document && !decode(b"<\x80").unwrap_err().is_no_document);
         assert!(!wrong(b"{\"a\": \"\xe9\"}").contains("<?xml"));
         let wide: Vec<u8> = "<a/>".encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert!(wrong(&wide).contains("without a byte order mark"));

@@ -17,7 +17,7 @@ pub mod axes;
 pub mod budget;
 pub mod builder;
 mod character_entities;
-mod charset;
+pub mod charset;
 pub mod copy;
 pub mod csv;
 mod cursor;

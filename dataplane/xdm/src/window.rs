@@ -151,7 +151,7 @@ impl<'a> Window<'a> {
         match self.undecoded.first() {
             Some(byte) if self.is_last || self.undecoded.len() >= CHAR_BYTES_MAX => {
                 let message = encoding.invalid(*byte, self.read_bytes - self.undecoded.len());
-                Err(self.error_at(self.text.len(), message))
+                Err(encoding.classify(self.error_at(self.text.len(), message)))
             }
             Some(_) | None => Ok(()),
         }

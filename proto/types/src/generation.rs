@@ -44,6 +44,10 @@ pub enum Feature {
     VersionMetadata,
     /// The second full-text tokenizer, and the search syntax that came with it, in query fragments and index builds.
     WordsVersion2,
+    /// Commits that store the result of their request under its write id.
+    StoredResults,
+    /// Abandoned writes whose outcome records when they were abandoned.
+    DatedConflicts,
 }
 
 impl Feature {
@@ -60,6 +64,7 @@ impl Feature {
             Self::ContainerRenames => 11,
             Self::BinaryDocuments => 11,
             Self::WordsVersion2 => 11,
+            Self::StoredResults | Self::DatedConflicts => 12,
         }
     }
 
@@ -82,6 +87,8 @@ impl Feature {
             Self::ContainerRenames => "renaming a container",
             Self::BinaryDocuments => "a binary document",
             Self::WordsVersion2 => "a full-text search on the shards",
+            Self::StoredResults => "a result that is stored with its commit",
+            Self::DatedConflicts => "retrying an idempotency key after a conflict",
         }
     }
 }

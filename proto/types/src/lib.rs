@@ -27,6 +27,7 @@ pub mod escapes;
 pub mod exposition;
 pub mod folders;
 pub mod generation;
+pub mod idempotency;
 pub mod ids;
 pub mod index;
 pub mod index_path;

@@ -390,7 +390,7 @@ impl TransactionService for DocumentNode {
         let item = ResultItem { text: "12".into(), kind: "xs:integer".into(), ..ResultItem::default() };
         let summary = Some(QuerySummary { documents_changed: u64::from(updates), ..QuerySummary::default() });
         let items = if updates { Vec::new() } else { vec![item] };
-        Ok(Response::new(tokio_stream::once(Ok(TransactionExecuteResponse { items, summary }))))
+        Ok(Response::new(tokio_stream::once(Ok(TransactionExecuteResponse { items, summary, read: None }))))
     }
 
     async fn commit_transaction(&self, commit: Request<CommitTransactionRequest>) -> Answer<CommitTransactionResponse> {

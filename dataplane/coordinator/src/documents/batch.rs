@@ -130,6 +130,9 @@ impl Coordinator {
             }
         }
         self.check_names(&seen).await?;
+        if let Some(first) = groups.values().flatten().next() {
+            self.claim_key(DocumentRef { container, name: &first.name }, stamp, deadline).await?;
+        }
         let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
         for (place, result) in try_join_all(put).await?.into_iter().flatten() {
             results[place] = Some(result);
@@ -170,8 +173,10 @@ impl Coordinator {
             documents.push((name, encoded));
         }
         let precondition = if self.is_verbatim() { Precondition::Absent } else { Precondition::Any };
-        let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
+        let name_hash = DocumentRef { container, name: &first.stored.name }.name_hash();
+        let stamp = self.current_stamp(stamp, first_placement.map_or(name_hash, |to| to.hash), deadline).await?;
+        let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let first = write(&first.stored.name);
         let outcome = match first_placement {
             Some(to) => Box::pin(self.put_keyed_batch(first, to, documents, deadline)).await?,

@@ -54,7 +54,7 @@ impl Coordinator {
                 },
                 Err(CoordinatorError::TransactionConflict { winner, version, .. }) => {
                     let winner = winner.map_or(Timestamp::ZERO, |winner| winner.0);
-                    Refusal::GivenUp { winner, version: Timestamp(version) }
+                    Refusal::GivenUp { winner, version: Timestamp(version), at: None }
                 }
                 Err(error) => return Err(self.attempt_error(&backoff, write, place.hash, error)),
             };

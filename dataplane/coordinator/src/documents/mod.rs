@@ -10,6 +10,7 @@
 //! | `put` | stores a document that has been encoded |
 //! | `keyed` | writes of documents that a shard key places |
 //! | `write` | writes of one document on one shard, with pauses after conflicts |
+//! | `idempotency_keys` | detects reused keys, and retries a key after a conflict |
 //! | `read` | reads one document |
 //! | `blocks` | fetches the blocks that a document only refers to |
 //! | `read_point` | the timestamp at which all shards of one request are read |
@@ -24,6 +25,7 @@ pub(crate) mod blocks;
 pub(crate) mod containers;
 mod directory_repair;
 pub(crate) mod encode;
+mod idempotency_keys;
 pub(crate) mod index_order;
 pub(crate) mod index_values;
 pub(crate) mod keyed;
@@ -110,7 +112,9 @@ impl Coordinator {
         };
         let delete = |container: MapContainer| async move {
             let name = &self.meant_name(&container, name, deadline).await?;
-            let write = SingleWrite { document: DocumentRef { container: &container, name }, precondition, stamp };
+            let document = DocumentRef { container: &container, name };
+            let stamp = self.current_stamp(stamp, document.name_hash(), deadline).await?;
+            let write = SingleWrite { document, precondition, stamp };
             let (version, written) = match container.is_keyed() {
                 true => self.delete_keyed(write, deadline).await?,
                 false => self.write_document(write, Change::Delete, deadline).await?,

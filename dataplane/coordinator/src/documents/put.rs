@@ -23,7 +23,10 @@ impl Coordinator {
             (None, true) => Precondition::Any,
             (None, false) => Precondition::Absent,
         };
-        let write = SingleWrite { document, precondition, stamp: request.stamp };
+        self.claim_key(document, request.stamp, deadline).await?;
+        let hash = encoded.placement.map_or_else(|| document.name_hash(), |placement| placement.hash);
+        let stamp = self.current_stamp(request.stamp, hash, deadline).await?;
+        let write = SingleWrite { document, precondition, stamp };
         if let Some(to) = encoded.placement {
             return self.put_keyed(write, encoded, to, deadline).await;
         }

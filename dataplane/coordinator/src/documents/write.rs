@@ -75,9 +75,15 @@ impl SingleWrite<'_> {
             Outcome::Refused(Refusal::ContainerDropped(container)) => CoordinatorError::ContainerDropped { container },
             Outcome::Refused(Refusal::Forgotten) => CoordinatorError::OutcomeForgotten,
             Outcome::Refused(Refusal::Reused) | Outcome::Committed(_) => CoordinatorError::WriteIdReused,
-            Outcome::Refused(Refusal::GivenUp { winner, version }) => {
+            Outcome::Refused(Refusal::GivenUp { winner, version, at }) => {
                 let winner = Some(TxnHandle(winner)).filter(|_| winner != Timestamp::ZERO);
-                CoordinatorError::WriteConflict { container, document, winner, version: version.0 }
+                CoordinatorError::WriteConflict {
+                    container,
+                    document,
+                    winner,
+                    version: version.0,
+                    expires: at.is_some(),
+                }
             }
             Outcome::Refused(
                 Refusal::Locked { .. }
@@ -102,10 +108,10 @@ impl SingleWrite<'_> {
 pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
     match outcome {
         Outcome::Refused(Refusal::Locked { holder, .. }) => {
-            Some(Refusal::GivenUp { winner: holder.start_ts, version: Timestamp::ZERO })
+            Some(Refusal::GivenUp { winner: holder.start_ts, version: Timestamp::ZERO, at: None })
         }
         Outcome::Refused(Refusal::Moved(_)) => {
-            Some(Refusal::GivenUp { winner: Timestamp::ZERO, version: Timestamp::ZERO })
+            Some(Refusal::GivenUp { winner: Timestamp::ZERO, version: Timestamp::ZERO, at: None })
         }
         Outcome::Refused(
             Refusal::Exists(_)
@@ -269,11 +275,14 @@ impl Coordinator {
         &self,
         write: SingleWrite<'_>,
         place: AnswerPlace,
-        outcome: Outcome,
+        mut outcome: Outcome,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         // Without a stamp no copies are sent, and the last attempt has ended.
         let Some(session) = write.stamp else { return Ok(outcome) };
+        if let Outcome::Refused(Refusal::GivenUp { at, .. }) = &mut outcome {
+            *at = self.retryable_key().map(|_| Timestamp::ZERO);
+        }
         let shard = self.router().locate_hash(place.hash)?.id;
         let open = |error| self.may_still_happen(place.hash, error);
         let (container, name, at) = (place.container, write.document.name.clone(), Timestamp::ZERO);

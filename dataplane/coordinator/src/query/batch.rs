@@ -3,6 +3,7 @@
 
 use crate::limits::{RESULT_ITEMS_PER_PIECE, RESULT_PIECE_BYTES};
 use crate::shards::items::{OutputForm, ResultItem};
+use crate::shards::transport::Served;
 
 /// Items that follow each other, and have the same kind and document.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -21,6 +22,8 @@ pub struct ItemBatch {
     pub runs: Vec<ItemRun>,
     /// How the result is written as a whole, if the query declares that. Only the first batch of a result has it.
     pub form: Option<Box<OutputForm>>,
+    /// The state that the items were read from, for readers that cannot wait for the summary.
+    pub served: Option<Box<Served>>,
 }
 
 impl ItemBatch {

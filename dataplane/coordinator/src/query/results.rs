@@ -87,6 +87,7 @@ impl ResultSender {
             self.send_lines().await?.is_err()
         } else {
             batch.form = self.form.take_if(|_| count > 0);
+            batch.served = Some(Box::new(self.summary.served.clone()));
             count > 0 && self.sender.send(Ok(ResultPart::Items(batch))).await.is_err()
         };
         self.sent.add(count, bytes);
@@ -99,6 +100,7 @@ impl ResultSender {
             && let Some(mut lines) = rows.lines()?
         {
             lines.form = self.form.take();
+            lines.served = Some(Box::new(self.summary.served.clone()));
             if let Some(header) = rows.take_header() {
                 lines.form.get_or_insert_default().header = Some(header);
             }

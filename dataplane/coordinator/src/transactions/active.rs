@@ -45,6 +45,8 @@ pub(crate) struct ActiveTransaction {
     pub(crate) owner: Option<String>,
     /// The write id under which the commit is recorded. Set before the client learns of the transaction.
     pub(crate) stamp: OnceLock<SessionStamp>,
+    /// What the commit stores under the write id.
+    pub(crate) result: Mutex<Vec<u8>>,
     pub(crate) begun: Instant,
     pub(crate) containers: Containers,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
@@ -97,6 +99,7 @@ impl ActiveTransaction {
             request,
             owner,
             stamp: OnceLock::new(),
+            result: Mutex::default(),
             begun: Instant::now(),
             containers,
             state: Arc::new(tokio::sync::Mutex::new(state)),

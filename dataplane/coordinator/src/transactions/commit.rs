@@ -66,7 +66,8 @@ impl Coordinator {
         self.check_changes(&*buffer.writes)?;
         // With a write id even an empty commit is recorded, or a later attempt could find something to change.
         if buffer.writes.is_empty() && transaction.stamp.get().is_none() {
-            let committed = Committed { commit_ts: transaction.read_ts(), documents: 0, shards: Vec::new() };
+            let committed =
+                Committed { commit_ts: transaction.read_ts(), documents: 0, shards: Vec::new(), result: Vec::new() };
             guard.end(Ok(committed.clone()));
             return Ok(committed);
         }
@@ -77,7 +78,7 @@ impl Coordinator {
         let (sender, receiver) = oneshot::channel();
         let (documents, shards) = (driver.writes.len() as u64, driver.changes.keys().copied().collect());
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
-            let result = result.map(|commit_ts| Committed { commit_ts, documents, shards });
+            let result = result.map(|commit_ts| Committed { commit_ts, documents, shards, result: Vec::new() });
             guard.end(result.clone());
             transaction.committing.store(false, Ordering::Relaxed);
             drop(guard);
@@ -148,6 +149,7 @@ impl Coordinator {
             deadline,
             stamp: None,
             commit_stamp,
+            result: std::mem::take(&mut *transaction.result.lock()),
             findings: Arc::default(),
         })
     }
@@ -276,6 +278,7 @@ impl Coordinator {
             deadline: deadline.min(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS)),
             stamp: stamp.map(|stamp| (anchor, stamp)),
             commit_stamp: None,
+            result: Vec::new(),
             findings: findings.clone(),
         };
         let (sender, receiver) = oneshot::channel();

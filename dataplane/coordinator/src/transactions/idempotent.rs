@@ -16,7 +16,7 @@ use crate::shards::transport::OpenTransaction;
 use crate::transactions::active::BeginRequest;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::shard_map::session_hash;
-use phoenixmldb_types::{Feature, TxnHandle, boxed};
+use phoenixmldb_types::{Feature, ShardId, TxnHandle, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -62,6 +62,14 @@ impl Coordinator {
         Ok(Begun::Open(open))
     }
 
+    /// Makes the commit of a transaction with a write id store `result`, provided that every replica can decode it.
+    pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
+        let is_supported = self.router().map().is_ok_and(|map| map.supports(Feature::StoredResults));
+        if is_supported && let Ok(transaction) = self.active_transaction(handle) {
+            *transaction.result.lock() = result;
+        }
+    }
+
     /// As [`Coordinator::commit`]. If the commit fails and another attempt with the same write id has committed, returns
     /// that commit.
     #[boxed]
@@ -97,14 +105,24 @@ impl Coordinator {
         }
     }
 
-    async fn recall(&self, stamp: SessionStamp, deadline: Instant) -> Result<Option<Committed>, CoordinatorError> {
-        let shard = self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id;
+    /// The answer that a shard has stored under a stamp, or [`Outcome::Done`].
+    pub(crate) async fn stored_answer(
+        &self,
+        shard: ShardId,
+        stamp: SessionStamp,
+        deadline: Instant,
+    ) -> Result<Outcome, CoordinatorError> {
         let command = &ShardCommand::Recall(stamp);
         let transport = self.transport();
         let answer = self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
             transport.write(&node, shard, command, left).await
         });
-        match answer.await? {
+        answer.await
+    }
+
+    async fn recall(&self, stamp: SessionStamp, deadline: Instant) -> Result<Option<Committed>, CoordinatorError> {
+        let shard = self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id;
+        match self.stored_answer(shard, stamp, deadline).await? {
             Outcome::Done => Ok(None),
             Outcome::Committed(commit) => Ok(Some(commit)),
             Outcome::Refused(Refusal::Forgotten) => Err(CoordinatorError::OutcomeForgotten),

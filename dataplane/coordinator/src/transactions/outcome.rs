@@ -126,7 +126,9 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<Committed, CoordinatorError> {
         match self.outcome_on_shards(handle, true, Instant::now() + limit).await? {
-            TransactionOutcome::Committed { commit_ts, shards } => Ok(Committed { commit_ts, documents: 0, shards }),
+            TransactionOutcome::Committed { commit_ts, shards } => {
+                Ok(Committed { commit_ts, documents: 0, shards, result: Vec::new() })
+            }
             TransactionOutcome::Aborted { .. } => Err(CoordinatorError::TransactionAborted {
                 txn: handle,
                 reason: "the commit did not reach its shards in time".to_owned(),

@@ -164,7 +164,7 @@ mod tests {
         let finishes = || tokio::time::timeout(Duration::from_secs(1), table.finished());
         assert!(finishes().await.is_err());
         let second_phase = table.delay_shutdown();
-        let committed = Committed { commit_ts: Timestamp(7), documents: 0, shards: Vec::new() };
+        let committed = Committed { commit_ts: Timestamp(7), documents: 0, shards: Vec::new(), result: Vec::new() };
         open.lock_open().await.unwrap().end(Ok(committed));
         assert!(finishes().await.is_err(), "the commit still has locks to release");
         drop(second_phase);
@@ -211,7 +211,12 @@ mod tests {
         for start_ts in 0..=last {
             let transaction = begin(&table, start_ts, Duration::from_secs(60));
             let mut guard = transaction.lock().await;
-            guard.end(Ok(Committed { commit_ts: Timestamp(start_ts), documents: 0, shards: Vec::new() }));
+            guard.end(Ok(Committed {
+                commit_ts: Timestamp(start_ts),
+                documents: 0,
+                shards: Vec::new(),
+                result: Vec::new(),
+            }));
             drop(guard);
             tokio::task::yield_now().await;
         }

@@ -43,6 +43,8 @@ pub(crate) struct CommitDriver {
     pub(crate) stamp: Option<(ShardId, SessionStamp)>,
     /// For a transaction with a write id: the stamp under which the anchor records the decision.
     pub(crate) commit_stamp: Option<SessionStamp>,
+    /// What the anchor stores with that decision.
+    pub(crate) result: Vec<u8>,
     pub(crate) findings: Arc<Findings>,
 }
 
@@ -440,7 +442,7 @@ impl CommitDriver {
         let txn = self.txn;
         let Some(stamp) = self.commit_stamp else { return TxnCommand::Decide { txn, commit_ts } };
         let shards = self.changes.keys().copied().collect();
-        let commit = Committed { commit_ts, documents: self.writes.len() as u64, shards };
+        let commit = Committed { commit_ts, documents: self.writes.len() as u64, shards, result: self.result.clone() };
         TxnCommand::DecideOnce { txn, commit, stamp }
     }
 

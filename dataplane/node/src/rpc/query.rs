@@ -203,6 +203,7 @@ pub(super) fn result_to_wire(part: ResultPart, is_packed: bool, now_ms: u64) -> 
             return ExecuteResponse { summary: Some(summary_to_wire(summary, now_ms)), ..ExecuteResponse::default() };
         }
     };
+    let read = batch.served.take().map(|served| read_info(&served, now_ms));
     let mut form = batch.form.take().map(|form| OutputForm {
         item_separator: form.item_separator,
         encoding: form.encoding,
@@ -216,13 +217,13 @@ pub(super) fn result_to_wire(part: ResultPart, is_packed: bool, now_ms: u64) -> 
             document: run.document.clone(),
             form: form.take(),
         });
-        return ExecuteResponse { items: items.collect(), ..ExecuteResponse::default() };
+        return ExecuteResponse { items: items.collect(), read, ..ExecuteResponse::default() };
     }
     let runs =
         batch.runs.into_iter().map(|run| ItemRun { items: run.items as u64, kind: run.kind, document: run.document });
     let lengths = batch.lengths.into_iter().map(|length| length as u64).collect();
     let packed = PackedItems { text: batch.text.into(), lengths, runs: runs.collect(), form };
-    ExecuteResponse { packed: Some(packed), ..ExecuteResponse::default() }
+    ExecuteResponse { packed: Some(packed), read, ..ExecuteResponse::default() }
 }
 
 fn running_to_wire(query: QueryInfo, now_ms: u64) -> RunningQuery {

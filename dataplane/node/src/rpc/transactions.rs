@@ -31,6 +31,7 @@ use phoenixmldb_proto::v1::{
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::idempotency::CommitResult;
 use phoenixmldb_types::{Access, NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,6 +64,15 @@ fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionRespon
         shards: commit.shards.len() as u32,
         replayed,
     }
+}
+
+/// A response, with the result that an earlier commit has stored.
+fn with_result<T>(message: T, earlier: Option<Committed>) -> Response<T> {
+    let mut response = Response::new(message);
+    if let Some(commit) = earlier {
+        response.extensions_mut().insert(CommitResult(commit.result));
+    }
+    response
 }
 
 impl TransactionRpc {
@@ -153,15 +163,16 @@ impl TransactionRpc {
             Some(stamp) => coordinator.begin_once(begin, stamp, &request.request_digest, limit).await,
             None => coordinator.begin(begin, limit).await.map(Begun::Open),
         };
-        Ok(Response::new(match begun.map_err(status)? {
-            Begun::Open(open) => BeginTransactionResponse {
+        Ok(match begun.map_err(status)? {
+            Begun::Open(open) => Response::new(BeginTransactionResponse {
                 transaction: Some(self.open_info(&open, &coordinator)),
                 earlier_commit: None,
-            },
+            }),
             Begun::AlreadyCommitted(commit) => {
-                BeginTransactionResponse { transaction: None, earlier_commit: Some(commit_to_wire(&commit, true)) }
+                let earlier_commit = Some(commit_to_wire(&commit, true));
+                with_result(BeginTransactionResponse { transaction: None, earlier_commit }, Some(commit))
             }
-        }))
+        })
     }
 
     pub(super) async fn get(
@@ -269,8 +280,8 @@ impl TransactionRpc {
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
             Ok(part) => {
-                let ExecuteResponse { items, summary, .. } = result_to_wire(part, false, clock.wall_ms());
-                Ok(TransactionExecuteResponse { items, summary })
+                let ExecuteResponse { items, summary, read, .. } = result_to_wire(part, false, clock.wall_ms());
+                Ok(TransactionExecuteResponse { items, summary, read })
             }
             Err(error) => Err(limits.status(error)),
         });
@@ -279,12 +290,15 @@ impl TransactionRpc {
 
     pub(super) async fn commit(
         &self,
-        request: Request<CommitTransactionRequest>,
+        mut request: Request<CommitTransactionRequest>,
     ) -> Result<Response<CommitTransactionResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let txn = self.own_transaction(&request.into_inner().transaction_id)?;
+        let txn = self.own_transaction(&request.get_ref().transaction_id)?;
+        if let Some(CommitResult(result)) = request.extensions_mut().remove() {
+            coordinator.store_with_commit(txn, result);
+        }
         let CommitAnswer { commit, is_replayed } = coordinator.commit_or_replay(txn, limit).await.map_err(status)?;
-        Ok(Response::new(commit_to_wire(&commit, is_replayed)))
+        Ok(with_result(commit_to_wire(&commit, is_replayed), is_replayed.then_some(commit)))
     }
 
     pub(super) async fn rollback(
@@ -295,8 +309,8 @@ impl TransactionRpc {
         let txn = self.own_transaction(&request.get_ref().transaction_id)?;
         let rolled_back = coordinator.rollback(txn).await.map_err(status)?;
         let earlier = coordinator.earlier_commit(txn, limit(&request)).await.map_err(status)?;
-        let earlier_commit = earlier.map(|commit| commit_to_wire(&commit, true));
-        Ok(Response::new(RollbackTransactionResponse { rolled_back, earlier_commit }))
+        let earlier_commit = earlier.as_ref().map(|commit| commit_to_wire(commit, true));
+        Ok(with_result(RollbackTransactionResponse { rolled_back, earlier_commit }, earlier))
     }
 
     /// Any node can answer: if it does not coordinate the transaction, it asks the shards.

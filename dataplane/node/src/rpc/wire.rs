@@ -23,7 +23,8 @@ pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> Status {
 /// The coordinator for one request, which does only what its caller may do.
 pub(super) fn for_caller<T>(coordinator: &Coordinator, request: &Request<T>) -> Result<Coordinator, Status> {
     let call = request.extensions().get::<Call>();
-    call.map(|call| coordinator.for_call(call)).ok_or_else(|| {
+    let key = request.extensions().get().copied();
+    call.map(|call| coordinator.for_call(call).with_idempotency_key(key)).ok_or_else(|| {
         PublicError::new(Code::Internal, "the request was not authenticated")
             .help("please report this bug and include the node's log")
             .into()

@@ -247,7 +247,8 @@ impl TxnCommand {
                 starts.iter().fold(writer.u8(10).varint(starts.len() as u64), |writer, start| writer.u64(start.0))
             }
             Self::DecideOnce { txn, commit, stamp } => {
-                SessionStamp::write_last(Some(*stamp), commit.write(write_txn(writer.u8(8), *txn)))
+                let kind = if commit.has_result() { 12 } else { 8 };
+                SessionStamp::write_last(Some(*stamp), commit.write(write_txn(writer.u8(kind), *txn)))
             }
         }
     }
@@ -279,9 +280,9 @@ impl TxnCommand {
                 Self::Resolve { txn, commit_ts: (at != 0).then_some(Timestamp(at)), last: reader.u8()? != 0 }
             }
             7 => Self::Forget { below: Timestamp(reader.u64()?) },
-            8 => Self::DecideOnce {
+            kind @ (8 | 12) => Self::DecideOnce {
                 txn: read_txn(reader)?,
-                commit: Committed::read(reader)?,
+                commit: Committed::read(reader, kind == 12)?,
                 stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
             },
             9 => Self::CommitLast {

@@ -9,8 +9,10 @@ use phoenixmldb_coordinator::{BeginRequest, Isolation, TransactionOutcome};
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, SessionStamp};
 use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::{Code, SessionId};
 use std::time::Duration;
+use tokio::time::Instant;
 
 #[test]
 fn a_refusal_counts_as_a_read_in_a_serializable_transaction() {
@@ -71,7 +73,7 @@ fn a_late_message_cannot_apply_a_refused_put() {
         let refused = write(1, "<late/>", 2).await.unwrap_err();
         assert_eq!(
             (refused.code(), refused.help().as_str()),
-            (Code::TxnConflict, "retry the write: nothing was written")
+            (Code::TxnConflict, "nothing was written; retry the write, with a new write id if it had one")
         );
         assert!(refused.to_string().contains(&holder.handle().to_string()), "{refused}");
         roll_back(&world, holder).await;
@@ -212,5 +214,31 @@ fn a_keyed_put_is_not_called_refused_when_quorums_are_lost() {
         let (refused, ()) = tokio::join!(write(2), others_die);
         let refused = refused.unwrap_err().to_string();
         assert!(refused.contains("may still be applied"), "{refused}");
+    });
+}
+
+#[test]
+fn an_idempotency_key_can_be_retried_once_its_conflict_has_expired() {
+    with_cluster(|world| async move {
+        let write = |session, arrived: Instant| {
+            let key = IdempotencyKey { arrived: arrived.into_std(), is_bulk_load: false };
+            let coordinator = coordinator(&world, 1).with_idempotency_key(Some(key));
+            let stamp = Some(SessionStamp::new(SessionId(session), 1, 0));
+            async move {
+                coordinator.put_document(PutRequest { stamp, ..put(CONTAINER, "a.xml", "<a/>", true) }, SHORT).await
+            }
+        };
+        eventually(|| async { write(7, Instant::now()).await.ok() }).await;
+        let holder = prepare(&world, "a.xml", &[shard_of(&coordinator(&world, 1), "a.xml")]).await;
+        let first_sent = Instant::now();
+        assert_eq!(write(8, first_sent).await.unwrap_err().code(), Code::TxnConflict);
+        roll_back(&world, holder).await;
+        assert_eq!(write(8, Instant::now()).await.unwrap_err().code(), Code::TxnConflict, "it may be a duplicate");
+
+        let replayed_ms = phoenixmldb_coordinator::limits::CONFLICT_REPLAYED_MS;
+        tokio::time::sleep(Duration::from_millis(replayed_ms + 1_000)).await;
+        assert_eq!(write(8, first_sent).await.unwrap_err().code(), Code::TxnConflict, "it was under way all the time");
+        let version = write(8, Instant::now()).await.unwrap().stored.version;
+        assert_eq!(write(8, Instant::now()).await.unwrap().stored.version, version);
     });
 }
