@@ -76,7 +76,7 @@ pub struct DataRole<'a> {
     pub metrics: MoreMetrics,
     pub add_client_services: &'a dyn Fn(&mut RoutesBuilder),
     pub add_peer_services: &'a dyn Fn(&mut RoutesBuilder),
-    pub http_api: Option<fn(GrpcServices) -> HttpHandler>,
+    pub http_api: Option<&'a dyn Fn(GrpcServices) -> HttpHandler>,
 }
 
 impl DataRole<'_> {

@@ -1,26 +1,30 @@
 //! Runs the statements of one request in a transaction of their own, and retries it after conflicts.
 
-use crate::body::too_large;
 use crate::conditions::{EntityTags, current_version};
 use crate::context::Context;
-use crate::limits::{CONFLICT_WAIT_MS_MAX, CONFLICT_WAIT_MS_MIN, UPDATE_RESULT_BYTES_MAX};
-use crate::results;
+use crate::limits::{CONFLICT_WAIT_MS_MAX, CONFLICT_WAIT_MS_MIN, STORED_RESULT_BYTES_MAX, UPDATE_RESULT_BYTES_MAX};
+use crate::memory::too_large;
+use crate::results::{self, ResultWriter};
 use crate::services::Services;
 use crate::write_id;
+use axum::http::HeaderValue;
+use axum::response::Response;
 use futures::StreamExt;
 use phoenixmldb_proto::call_outcome::leaves_open;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     BeginTransactionRequest, CommitTransactionRequest, CommitTransactionResponse, ExecuteResponse, Isolation, Metadata,
-    RollbackTransactionRequest, TransactionDeleteRequest, TransactionExecuteRequest, TransactionPutRequest,
-    TransactionSetMetadataRequest,
+    QuerySummary, RollbackTransactionRequest, TransactionDeleteRequest, TransactionExecuteRequest,
+    TransactionPutRequest, TransactionSetMetadataRequest,
 };
 use phoenixmldb_types::Code;
+use phoenixmldb_types::idempotency::CommitResult;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use prost::Message;
 use rand::RngExt;
 use std::time::Duration;
 use tokio::time::Instant;
+use tonic::Extensions;
 
 /// A call without its transaction id.
 pub(crate) enum Statement {
@@ -86,15 +90,64 @@ impl Statement {
 
 /// What the last statement returned.
 pub(crate) enum Output {
-    /// Also if an earlier request with the same write id has committed, because outputs are not stored.
     None,
+    /// An earlier request with the same write id has committed, and the result of its query was not stored.
+    Omitted,
     Messages(Vec<ExecuteResponse>),
     Metadata(Metadata),
+}
+
+impl Output {
+    /// The result of a query as it is stored for retries; `None` if it is too long.
+    fn to_stored(&self) -> Option<CommitResult> {
+        let Self::Messages(messages) = self else { return None };
+        let items = || messages.iter().flat_map(|message| &message.items);
+        if items().map(Message::encoded_len).sum::<usize>() > STORED_RESULT_BYTES_MAX {
+            return None;
+        }
+        let summary = messages.last()?.summary.clone();
+        let mut whole = ExecuteResponse { items: items().cloned().collect(), summary, ..ExecuteResponse::default() };
+        if whole.encoded_len() > STORED_RESULT_BYTES_MAX {
+            // The statistics grow with the number of shards.
+            whole.summary.as_mut()?.shards.clear();
+        }
+        Some(CommitResult(whole.encode_to_vec()))
+    }
 }
 
 pub(crate) struct Committed {
     pub(crate) commit: CommitTransactionResponse,
     pub(crate) output: Output,
+}
+
+impl Committed {
+    pub(crate) fn has_items(&self) -> bool {
+        matches!(&self.output, Output::Messages(messages) if messages.iter().any(|message| !message.items.is_empty()))
+    }
+
+    /// Adds the headers that mark the response to a retry.
+    pub(crate) fn describe(&self, response: &mut Response) {
+        let marks = [
+            ("phoenixml-replayed", self.commit.replayed),
+            ("phoenixml-result-omitted", matches!(self.output, Output::Omitted)),
+        ];
+        for (name, _) in marks.into_iter().filter(|(_, applies)| *applies) {
+            response.headers_mut().insert(name, HeaderValue::from_static("true"));
+        }
+    }
+
+    /// Responds with the result of an update, or with a summary alone if that was omitted.
+    pub(crate) async fn respond(mut self, writer: ResultWriter) -> Result<Response, Problem> {
+        let messages = if let Output::Messages(messages) = &mut self.output {
+            std::mem::take(messages)
+        } else {
+            let summary = QuerySummary { documents_changed: self.commit.documents, ..QuerySummary::default() };
+            vec![ExecuteResponse { summary: Some(summary), ..ExecuteResponse::default() }]
+        };
+        let mut response = writer.respond_whole(messages).await?;
+        self.describe(&mut response);
+        Ok(response)
+    }
 }
 
 /// Rolls a transaction back if the client disconnects before it has ended.
@@ -154,6 +207,22 @@ impl AutoCommit {
         }
     }
 
+    /// Whether the response has the items of a query.
+    fn has_result(&self) -> bool {
+        !self.is_batch && matches!(self.statements[..], [Statement::Execute(_)])
+    }
+
+    /// The commit of an earlier request, with the result that the `extensions` of the call carry.
+    fn replay(&self, commit: CommitTransactionResponse, extensions: &Extensions) -> Committed {
+        let stored = extensions.get().and_then(|CommitResult(bytes)| ExecuteResponse::decode(&bytes[..]).ok());
+        let output = match stored.filter(|message| message.summary.is_some()) {
+            Some(message) => Output::Messages(vec![message]),
+            None if self.has_result() => Output::Omitted,
+            None => Output::None,
+        };
+        Committed { commit, output }
+    }
+
     async fn attempt(
         &self,
         services: &Services,
@@ -161,9 +230,10 @@ impl AutoCommit {
         deadline: Instant,
     ) -> Result<Committed, Problem> {
         let in_time = || services.with_timeout(deadline.saturating_duration_since(Instant::now()));
-        let begun = in_time().transactions().begin_transaction(begin).await?.into_inner();
+        let stores_result = begin.write_id.is_some() && self.has_result();
+        let (_, begun, extensions) = in_time().transactions().begin_transaction(begin).await?.into_parts();
         if let Some(commit) = begun.earlier_commit {
-            return Ok(Committed { commit, output: Output::None });
+            return Ok(self.replay(commit, &extensions));
         }
         let transaction_id = begun.transaction.unwrap_or_default().transaction_id;
         let mut guard = RollbackGuard { services: services.clone(), transaction_id: Some(transaction_id.clone()) };
@@ -176,20 +246,26 @@ impl AutoCommit {
                     let rollback = services.transactions().rollback_transaction(request).await;
                     guard.transaction_id = None;
                     // A concurrent attempt with the same write id may have committed, and caused this failure.
-                    return match rollback.ok().and_then(|response| response.into_inner().earlier_commit) {
-                        Some(commit) => Ok(Committed { commit, output: Output::None }),
+                    let earlier = rollback.ok().and_then(|response| {
+                        Some(self.replay(response.get_ref().earlier_commit?, response.extensions()))
+                    });
+                    return match earlier {
+                        Some(committed) => Ok(committed),
                         None if self.is_batch => Err(problem.with("operation", index)),
                         None => Err(problem),
                     };
                 }
             };
         }
-        let request = CommitTransactionRequest { transaction_id: transaction_id.clone() };
+        let mut request = tonic::Request::new(CommitTransactionRequest { transaction_id: transaction_id.clone() });
+        if stores_result && let Some(result) = output.to_stored() {
+            request.extensions_mut().insert(result);
+        }
         match in_time().transactions().commit_transaction(request).await.map_err(Problem::from) {
             Ok(commit) => {
                 guard.transaction_id = None;
-                let commit = commit.into_inner();
-                Ok(Committed { output: if commit.replayed { Output::None } else { output }, commit })
+                let (_, commit, extensions) = commit.into_parts();
+                Ok(if commit.replayed { self.replay(commit, &extensions) } else { Committed { commit, output } })
             }
             Err(problem) if leaves_open(problem.error.code) => {
                 let message = format!("the commit may have succeeded: {}", problem.error.message);

@@ -1,38 +1,22 @@
 //! Reads the body of a request: decompressed, and within the limits on size, memory and time.
 
+use crate::digests::Digests;
 use crate::limits::{
-    BODY_BYTES_PER_S_MIN, BODY_SILENCE_MS_MAX, BUFFERED_BYTES_MAX, DISCARD_MS_MAX, INFLATE_STEP_BYTES,
-    REQUEST_BYTES_MAX, SMALL_BODY_BYTES_MAX,
+    BODY_BYTES_PER_S_MIN, BODY_MEMORY_FACTOR, BODY_SILENCE_MS_MAX, DISCARD_MS_MAX, INFLATE_STEP_BYTES,
+    PARSED_VALUE_BYTES, REQUEST_BYTES_MAX, SMALL_BODY_BYTES_MAX,
 };
-use crate::media::{ContentType, unsupported};
-use crate::parameters::quoted;
-use crate::services::Services;
+use crate::media::{ContentType, FORM};
+use crate::memory::{Reservation, too_large};
+use crate::{headers, json};
 use axum::body::{Body, BodyDataStream, HttpBody};
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::Bytes;
 use flate2::write::MultiGzDecoder;
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_types::Code;
 use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
-
-/// The memory for large buffered bodies, shared by all requests of a node. One permit is one byte.
-#[derive(Clone)]
-pub(crate) struct MemoryBudget(Arc<Semaphore>);
-
-impl MemoryBudget {
-    pub(crate) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(BUFFERED_BYTES_MAX)))
-    }
-}
-
-pub(crate) fn too_large(what: &str, bytes_max: usize) -> Problem {
-    Problem::new(Code::TooLarge, format!("{what} exceeds the limit of {} MiB", bytes_max >> 20))
-}
 
 struct Inflater {
     decoder: MultiGzDecoder<Vec<u8>>,
@@ -45,46 +29,54 @@ pub(crate) struct RequestBody {
     inflater: Option<Box<Inflater>>,
     /// `Content-Length`, which is the compressed size of a compressed body.
     declared_bytes: Option<u64>,
+    received_bytes: u64,
     /// The client sends the body only after the first read, which makes hyper send `100 Continue`.
     awaits_continue: bool,
     silence_max: Duration,
     /// How much longer the server waits for the client in total. Received bytes add to it.
     patience: Duration,
-    budget: MemoryBudget,
-    reservation: Option<OwnedSemaphorePermit>,
+    reservation: Reservation,
+    /// `None` once they have been verified.
+    digests: Option<Box<Digests>>,
 }
 
 impl RequestBody {
-    pub(crate) fn new(body: Body, headers: &HeaderMap, budget: MemoryBudget) -> Result<Self, Problem> {
+    pub(crate) fn new(body: Body, headers: &HeaderMap, reservation: Reservation) -> Result<Self, Problem> {
         let silence_max = Duration::from_millis(BODY_SILENCE_MS_MAX);
         let mut this = Self {
             declared_bytes: body.size_hint().exact(),
             source: (!body.is_end_stream()).then(|| body.into_data_stream()),
+            received_bytes: 0,
             inflater: None,
             awaits_continue: headers.contains_key(header::EXPECT),
             silence_max,
             patience: silence_max,
-            budget,
-            reservation: None,
+            reservation,
+            digests: None,
         };
-        let encoding = headers.get(header::CONTENT_ENCODING).map(|value| String::from_utf8_lossy(value.as_bytes()));
-        match encoding.map(|encoding| encoding.trim().to_ascii_lowercase()).as_deref() {
-            None | Some("" | "identity") => {}
-            Some("gzip" | "x-gzip") => {
-                this.inflater =
-                    Some(Box::new(Inflater { decoder: MultiGzDecoder::new(Vec::new()), input: Bytes::new() }));
-            }
-            Some(other) => {
-                let message = format!("the Content-Encoding {} is not supported", quoted(other));
-                return Err(unsupported(message).help("send the body uncompressed, or compress it with gzip"));
-            }
+        if headers::is_gzipped(headers)? {
+            this.inflater = Some(Box::new(Inflater { decoder: MultiGzDecoder::new(Vec::new()), input: Bytes::new() }));
         }
+        this.digests = Digests::of(headers)?;
         Ok(this)
     }
 
     /// A client with a short timeout does not want to wait longer for the news that its body has stalled.
     pub(crate) fn limit_silence(&mut self, timeout: Option<Duration>) {
         self.silence_max = timeout.map_or(self.silence_max, |timeout| timeout.min(self.silence_max));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.source.is_none()
+    }
+
+    pub(crate) fn declared_bytes(&self) -> Option<u64> {
+        self.declared_bytes
+    }
+
+    /// Whether the end of the body can still reveal that earlier parts were damaged.
+    pub(crate) fn has_digest(&self) -> bool {
+        self.digests.is_some()
     }
 
     /// Whether the caller's permissions should be checked before any of the body is read.
@@ -104,12 +96,23 @@ impl RequestBody {
         }
     }
 
+    /// The next chunk as it was sent. The end is reported only if the digests match.
     async fn receive(&mut self) -> Result<Option<Bytes>, Problem> {
+        let chunk = self.receive_in_time().await?;
+        match &chunk {
+            Some(chunk) => self.digests.iter_mut().for_each(|digests| digests.update(chunk)),
+            None => self.digests.take().map_or(Ok(()), |digests| digests.verify())?,
+        }
+        Ok(chunk)
+    }
+
+    async fn receive_in_time(&mut self) -> Result<Option<Bytes>, Problem> {
         let Some(source) = &mut self.source else { return Ok(None) };
         self.awaits_continue = false;
         let began = Instant::now();
         let received = tokio::time::timeout(self.silence_max.min(self.patience), source.next()).await;
         if let Ok(Some(Ok(chunk))) = received {
+            self.received_bytes += chunk.len() as u64;
             let earned = Duration::from_micros(chunk.len() as u64 * 1_000_000 / BODY_BYTES_PER_S_MIN);
             self.patience = self.patience.saturating_sub(began.elapsed()).saturating_add(earned);
             return Ok(Some(chunk));
@@ -117,6 +120,10 @@ impl RequestBody {
         self.source = None;
         let message = match received {
             Ok(Some(Err(error))) => return Err(Problem::invalid(format!("the request body is incomplete: {error}"))),
+            // hyper reports an HTTP/2 stream that is reset with NO_ERROR as an ordinary end.
+            Ok(_) if self.declared_bytes.is_some_and(|bytes| self.received_bytes < bytes) => {
+                return Err(Problem::invalid("the request body is shorter than its Content-Length"));
+            }
             Ok(_) => return Ok(None),
             Err(_) if self.patience < self.silence_max && began.elapsed() < self.silence_max.mul_f32(0.9) => {
                 format!("the request body arrived at less than {BODY_BYTES_PER_S_MIN} bytes per second")
@@ -146,54 +153,53 @@ impl RequestBody {
         Ok(Some(chunk.into()))
     }
 
-    /// Accounts for `bytes` of buffered body in total, until this value is dropped. Only an authenticated caller can
-    /// reserve memory.
-    pub(crate) async fn reserve(&mut self, bytes: usize, services: &Services) -> Result<(), Problem> {
-        let reserved = self.reservation.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        if bytes <= reserved.max(SMALL_BODY_BYTES_MAX) {
+    /// Checks the size of something that must be in memory as a whole against its limit, and against the node's memory.
+    pub(crate) fn check_buffered_size(&self, what: &str, bytes: u64, bytes_max: usize) -> Result<(), Problem> {
+        let fitting = self.reservation.body_bytes_max();
+        if bytes <= bytes_max.min(fitting) as u64 {
             return Ok(());
         }
-        if reserved == 0 {
-            services.authenticate().await?;
-        }
-        let missing = u32::try_from(bytes - reserved).unwrap_or(u32::MAX);
-        let permit = self.budget.0.clone().try_acquire_many_owned(missing).map_err(|_| {
-            let message = format!("this node is already buffering {} MiB of request bodies", BUFFERED_BYTES_MAX >> 20);
-            Problem::new(Code::Overloaded, message).help("retry shortly, or send fewer large requests at once")
-        })?;
-        match &mut self.reservation {
-            Some(reservation) => reservation.merge(permit),
-            None => self.reservation = Some(permit),
-        }
-        Ok(())
+        Err(match fitting < bytes_max {
+            true => too_large(what, fitting).help("send less at once, or give the node more memory"),
+            false => too_large(what, bytes_max),
+        })
     }
 
-    pub(crate) async fn read_all(&mut self, bytes_max: usize, services: &Services) -> Result<Vec<u8>, Problem> {
-        const WHAT: &str = "the request body";
-        self.check_declared_size(WHAT, bytes_max)?;
-        if self.is_large() {
-            services.authenticate().await?;
-        }
-        let mut bytes = Vec::new();
-        while let Some(chunk) = self.next().await? {
-            if bytes.len() + chunk.len() > bytes_max {
-                return Err(too_large(WHAT, bytes_max));
-            }
-            self.reserve(bytes.len() + chunk.len(), services).await?;
-            bytes.extend_from_slice(&chunk);
-        }
-        Ok(bytes)
+    /// Accounts for `bytes` of buffered body in total and for their copies, until this value is dropped. The caller has
+    /// checked the size of each part that it buffers, so their sum is not rejected for its size.
+    pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Problem> {
+        self.reservation.resize(bytes.min(self.reservation.body_bytes_max()) * BODY_MEMORY_FACTOR)
     }
 
     /// Reads a body of ordinary size as text.
-    pub(crate) async fn read_text(&mut self, kind: &ContentType, services: &Services) -> Result<String, Problem> {
-        decode_text(self.read_all(REQUEST_BYTES_MAX, services).await?, kind)
+    pub(crate) async fn read_text(&mut self, kind: &ContentType) -> Result<String, Problem> {
+        self.read_text_up_to(REQUEST_BYTES_MAX, kind).await
+    }
+
+    /// Reads the body as text, and reserves the memory for parsing it.
+    pub(crate) async fn read_text_up_to(&mut self, bytes_max: usize, kind: &ContentType) -> Result<String, Problem> {
+        const WHAT: &str = "the request body";
+        self.check_buffered_size(WHAT, self.declared_bytes.unwrap_or(0), bytes_max)?;
+        let mut bytes = Vec::new();
+        while let Some(chunk) = self.next().await? {
+            self.check_buffered_size(WHAT, (bytes.len() + chunk.len()) as u64, bytes_max)?;
+            self.reserve(bytes.len() + chunk.len())?;
+            bytes.extend_from_slice(&chunk);
+        }
+        let text = decode_text(&bytes, kind)?;
+        let values = match text.trim_start().starts_with('{') {
+            true => json::count_values(&text),
+            false if kind.essence == FORM => text.split('&').count(),
+            false => 0,
+        };
+        self.reservation.resize(text.len() * BODY_MEMORY_FACTOR + values * PARSED_VALUE_BYTES)?;
+        Ok(text)
     }
 }
 
 /// Decodes a body by its byte order mark, otherwise by its `charset`, otherwise as UTF-8.
-pub(crate) fn decode_text(bytes: Vec<u8>, kind: &ContentType) -> Result<String, Problem> {
-    phoenixmldb_xdm::input::decode_text(&bytes, kind.charset.as_deref()).map_err(|error| {
+pub(crate) fn decode_text(bytes: &[u8], kind: &ContentType) -> Result<String, Problem> {
+    phoenixmldb_xdm::input::decode_text(bytes, kind.charset.as_deref()).map_err(|error| {
         Problem::invalid(format!("cannot decode the request body: {}", error.message))
             .help("send UTF-8, or name the encoding in the charset parameter of Content-Type")
     })
@@ -214,6 +220,8 @@ impl Drop for RequestBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::memory::MemoryBudget;
+    use phoenixmldb_types::Code;
 
     /// Reads a body that sends `chunk_bytes` after each pause, a hundred times.
     async fn read_paced(pause: Duration, chunk_bytes: usize) -> Result<(), Problem> {
@@ -221,9 +229,25 @@ mod tests {
             tokio::time::sleep(pause).await;
             Ok::<_, axum::Error>(vec![b' '; chunk_bytes])
         });
-        let mut body = RequestBody::new(Body::from_stream(chunks), &HeaderMap::new(), MemoryBudget::new())?;
+        let mut body =
+            RequestBody::new(Body::from_stream(chunks), &HeaderMap::new(), MemoryBudget::new(0).reservation())?;
         while body.next().await?.is_some() {}
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn every_buffered_body_counts_with_its_copies_and_values() {
+        let budget = MemoryBudget::new(1 << 20);
+        let kind = ContentType { essence: String::new(), charset: None };
+        let body = |text: String| RequestBody::new(text.into(), &HeaderMap::new(), budget.reservation()).unwrap();
+        let code = async |text: String| body(text).read_text(&kind).await.err().map(|problem| problem.error.code);
+        assert_eq!(code(" ".repeat(300_000)).await, Some(Code::TooLarge));
+        assert_eq!(code(format!("{{\"a\": [{}1]}}", "1,".repeat(5_000))).await, Some(Code::TooLarge));
+        let mut held = body(" ".repeat(200_000));
+        held.read_text(&kind).await.unwrap();
+        assert_eq!(code(" ".repeat(200_000)).await, Some(Code::Overloaded));
+        drop(held);
+        assert_eq!(code(" ".repeat(200_000)).await, None);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,10 +1,12 @@
 //! Entity tags and conditional requests. The tag of a document is its version.
 
 use crate::context::Context;
+use crate::headers;
 use crate::parameters::wrong_value;
 use crate::services::Services;
+use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{Consistency, DocumentExistsRequest, TransactionGetRequest};
 use phoenixmldb_types::Code;
@@ -14,6 +16,11 @@ pub(crate) fn set_etag(response: &mut Response, version: u64, suffix: &str) {
     if let Some(tag) = HeaderValue::try_from(format!("\"{version}{suffix}\"")).ok().filter(|_| version != 0) {
         response.headers_mut().insert(header::ETAG, tag);
     }
+}
+
+/// The value of a header that is a list, and may therefore have several lines.
+fn joined(context: &Context, name: &str) -> Option<String> {
+    context.headers.contains_key(name).then(|| headers::list(&context.headers, name).join(", "))
 }
 
 /// The value of `If-Match` or `If-None-Match`.
@@ -31,8 +38,15 @@ impl EntityTags {
         if text.trim() == "*" { Self::Any } else { Self::Versions(text.split(',').filter_map(version).collect()) }
     }
 
-    pub(crate) fn of(context: &Context, name: &str) -> Result<Option<Self>, Problem> {
-        Ok(context.header(name)?.map(Self::parse))
+    pub(crate) fn of(context: &Context, name: &str) -> Option<Self> {
+        let mut tags = Self::parse(&joined(context, name)?);
+        // No document has the tag "0". Released client libraries, which all send a write id, use it for "must not exist".
+        if let Self::Versions(versions) = &mut tags
+            && !context.headers.contains_key("Phoenixml-Write-Id")
+        {
+            versions.retain(|version| *version != 0);
+        }
+        Some(tags)
     }
 
     fn contains(&self, version: u64) -> bool {
@@ -76,14 +90,19 @@ pub(crate) async fn current_version(
 
 /// The `if_version` of a write with `If-Match`.
 pub(crate) async fn required_version(context: &Context, container: &str, name: &str) -> Result<Option<u64>, Problem> {
-    let Some(tags) = EntityTags::of(context, "If-Match")? else { return Ok(None) };
+    let Some(tags) = EntityTags::of(context, "If-Match") else { return Ok(None) };
+    if only_creates(context)? && tags != EntityTags::Versions(vec![0]) {
+        let problem = Problem::new(Code::VersionConflict, "If-Match and If-None-Match: * cannot both hold");
+        return Err(problem.help("send only one of them"));
+    }
     if let EntityTags::Versions(versions) = &tags
         && let [version] = versions[..]
     {
         return Ok(Some(version));
     }
     // A repetition would read the version that the first attempt wrote, and so be a different write.
-    if ["Idempotency-Key", "Phoenixml-Write-Id"].iter().any(|name| context.headers.contains_key(*name)) {
+    let has_write_id = ["Idempotency-Key", "Phoenixml-Write-Id"].iter().any(|name| context.headers.contains_key(*name));
+    if has_write_id && tags != EntityTags::Versions(Vec::new()) {
         return Err(Problem::invalid("with a write id, If-Match must have exactly one entity tag of this server"));
     }
     let current = current_version(&context.services, context.transaction()?, container.into(), name.into()).await?;
@@ -92,8 +111,8 @@ pub(crate) async fn required_version(context: &Context, container: &str, name: &
 
 /// Whether a write has `If-None-Match: *`.
 pub(crate) fn only_creates(context: &Context) -> Result<bool, Problem> {
-    match context.header("If-None-Match")? {
-        Some(tags) if tags.trim() != "*" => Err(wrong_value("If-None-Match", tags, "*")),
+    match joined(context, "If-None-Match") {
+        Some(tags) if tags != "*" => Err(wrong_value("If-None-Match", &tags, "*")),
         tags => Ok(tags.is_some()),
     }
 }
@@ -108,18 +127,38 @@ pub(crate) fn exists_as_precondition(problem: Problem) -> Problem {
     }
 }
 
-/// Evaluates the conditions of a read. Returns the 304 response if the client has this version.
-pub(crate) fn check_read(context: &Context, version: u64, suffix: &str) -> Result<Option<Response>, Problem> {
-    if let Some(tags) = EntityTags::of(context, "If-Match")? {
+/// Marks a response whose content the client already has.
+#[derive(Clone, Copy)]
+struct Unmodified;
+
+/// Evaluates the conditions of a read, and sets `ETag`. `suffix` names the representation.
+pub(crate) fn check_read(
+    context: &Context,
+    response: &mut Response,
+    version: u64,
+    suffix: &str,
+) -> Result<(), Problem> {
+    if let Some(tags) = EntityTags::of(context, "If-Match") {
         tags.require(Some(version))?;
     }
-    let is_unchanged =
-        EntityTags::of(context, "If-None-Match")?.is_some_and(|tags| version != 0 && tags.contains(version));
-    Ok(is_unchanged.then(|| {
-        let mut response = StatusCode::NOT_MODIFIED.into_response();
-        set_etag(&mut response, version, suffix);
-        response
-    }))
+    if EntityTags::of(context, "If-None-Match").is_some_and(|tags| version != 0 && tags.contains(version)) {
+        response.extensions_mut().insert(Unmodified);
+    }
+    set_etag(response, version, suffix);
+    Ok(())
+}
+
+/// Turns a response into 304 if [`check_read`] has found it unmodified. This comes last, because a 304 must have the
+/// `ETag` and `Vary` of the full response, which depend on its compression (RFC 9110, section 15.4.5).
+pub(crate) fn omit_unmodified(mut response: Response) -> Response {
+    if response.extensions().get::<Unmodified>().is_none() {
+        return response;
+    }
+    for name in [header::CONTENT_TYPE, header::CONTENT_LENGTH, header::CONTENT_ENCODING, header::CONTENT_RANGE] {
+        response.headers_mut().remove(name);
+    }
+    *response.status_mut() = StatusCode::NOT_MODIFIED;
+    response.map(|_| Body::empty())
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ impl Context {
         body: &mut RequestBody,
     ) -> Result<T, Problem> {
         let kind = ContentType::of(&self.headers);
-        let text = body.read_text(&kind, &self.services).await?;
+        let text = body.read_text(&kind).await?;
         if text.is_empty() {
             return Ok(T::default());
         }

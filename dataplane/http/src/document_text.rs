@@ -13,6 +13,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::limits::STREAMED_DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{Code, MediaType};
+use phoenixmldb_xdm::charset::Charset;
 use phoenixmldb_xdm::input::is_json;
 
 /// Makes the XML declaration of UTF-8 text declare UTF-8. Text that was held as a string keeps the declaration of the
@@ -53,16 +54,61 @@ pub(crate) fn content_of_members(
     }
 }
 
+/// Converts a body to UTF-8. A name means the same as in an XML declaration.
+enum Transcoder {
+    /// US-ASCII and the ISO sets, which `encoding_rs` would read as Windows code pages. Each byte is a character.
+    Bytewise(Charset),
+    Streaming(Decoder),
+}
+
+impl Transcoder {
+    /// `None` for UTF-8, which the parser validates itself, reporting the line of an invalid byte. A byte order mark at
+    /// the beginning of `head` overrides the charset (RFC 7303, section 3.2).
+    fn new(charset: Charset, head: &[u8]) -> Option<Self> {
+        match charset {
+            Charset::Other(encoding) => (encoding != UTF_8).then(|| Self::Streaming(encoding.new_decoder())),
+            Charset::Ascii | Charset::Iso(_) => Some(match Encoding::for_bom(head) {
+                Some((encoding, _)) => Self::Streaming(encoding.new_decoder()),
+                None => Self::Bytewise(charset),
+            }),
+        }
+    }
+
+    /// `None` if the input is not valid.
+    fn decode(&mut self, input: &[u8], is_last: bool) -> Option<String> {
+        match self {
+            Self::Bytewise(charset) => charset.decode(input).ok().map(String::from),
+            Self::Streaming(decoder) => {
+                let mut text = String::with_capacity(decoder.max_utf8_buffer_length_without_replacement(input.len())?);
+                let (result, _) = decoder.decode_to_string_without_replacement(input, &mut text, is_last);
+                (result == DecoderResult::InputEmpty).then_some(text)
+            }
+        }
+    }
+}
+
 pub(crate) struct DocumentText {
     pub(crate) body: RequestBody,
     kind: ContentType,
     /// Present for a binary document.
     pub(crate) media_type: Option<MediaType>,
-    /// What has been read of the body to tell whether it is binary.
+    /// What has been read of the body to tell whether it is binary, or has a byte order mark.
     peeked: Option<Bytes>,
     /// `None` if the bytes pass through unchanged, and after the end.
-    decoder: Option<Decoder>,
+    transcoder: Option<Transcoder>,
     is_head_checked: bool,
+}
+
+/// Reads the beginning of a document into `head`.
+async fn peek(body: &mut RequestBody, head: &mut Vec<u8>) -> Result<(), Problem> {
+    body.check_declared_size("the document", STREAMED_DOCUMENT_BYTES_MAX)?;
+    while head.len() < DOCUMENT_HEAD_BYTES
+        && let Some(chunk) = body.next().await?
+    {
+        body.reserve(head.len() + chunk.len())?;
+        head.extend_from_slice(&chunk);
+    }
+    Ok(())
 }
 
 impl DocumentText {
@@ -73,44 +119,34 @@ impl DocumentText {
             Upload::Parsed => None,
             Upload::Binary(media_type) => Some(media_type),
             Upload::BinaryUnlessMarkup(media_type) => {
-                body.check_declared_size("the document", STREAMED_DOCUMENT_BYTES_MAX)?;
-                if body.is_large() {
-                    context.services.authenticate().await?;
-                }
-                while head.len() < DOCUMENT_HEAD_BYTES
-                    && let Some(chunk) = body.next().await?
-                {
-                    head.extend_from_slice(&chunk);
-                }
+                peek(&mut body, &mut head).await?;
                 (!may_be_markup(&head)).then_some(media_type)
             }
         };
+        let mut transcoder = None;
+        if let Some(label) = kind.charset.as_deref().filter(|_| media_type.is_none()) {
+            let unknown = || unsupported(format!("unknown charset {}", quoted(label))).help("send UTF-8");
+            let charset = Charset::named(label).ok_or_else(unknown)?;
+            if !matches!(charset, Charset::Other(_)) {
+                peek(&mut body, &mut head).await?;
+            }
+            transcoder = Transcoder::new(charset, &head);
+        }
         let peeked = (!head.is_empty()).then(|| Bytes::from(head));
-        let encoding = kind.charset.as_deref().filter(|_| media_type.is_none()).map(|label| {
-            Encoding::for_label_no_replacement(label.as_bytes())
-                .ok_or_else(|| unsupported(format!("unknown charset {}", quoted(label))).help("send UTF-8"))
-        });
-        // The parser validates UTF-8 itself, and reports the line of an invalid byte.
-        let decoder = encoding.transpose()?.filter(|encoding| *encoding != UTF_8).map(Encoding::new_decoder);
         let is_head_checked = media_type.is_some();
-        Ok(Self { body, kind, media_type, peeked, decoder, is_head_checked })
+        Ok(Self { body, kind, media_type, peeked, transcoder, is_head_checked })
     }
 
     async fn next_decoded(&mut self) -> Result<Option<Bytes>, Problem> {
         let chunk = if self.peeked.is_some() { self.peeked.take() } else { self.body.next().await? };
-        let Some(decoder) = &mut self.decoder else { return Ok(chunk) };
-        let input = chunk.as_deref().unwrap_or_default();
-        let capacity = decoder.max_utf8_buffer_length_without_replacement(input.len()).unwrap_or_default();
-        let mut text = String::with_capacity(capacity);
-        if decoder.decode_to_string_without_replacement(input, &mut text, chunk.is_none()).0
-            != DecoderResult::InputEmpty
-        {
-            let message =
-                format!("the document is not valid {}, the charset of the request", decoder.encoding().name());
-            return Err(Problem::new(Code::MalformedDocument, message));
-        }
+        let Some(transcoder) = &mut self.transcoder else { return Ok(chunk) };
+        let Some(text) = transcoder.decode(chunk.as_deref().unwrap_or_default(), chunk.is_none()) else {
+            let charset = quoted(self.kind.charset.as_deref().unwrap_or_default());
+            let message = format!("the document is not valid {charset}, the charset of the request");
+            return Err(Problem::new(Code::MalformedDocument, message).help("name its actual charset, or send UTF-8"));
+        };
         if chunk.is_none() {
-            self.decoder = None;
+            self.transcoder = None;
         }
         Ok(Some(text.into()))
     }
@@ -146,6 +182,15 @@ impl DocumentText {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_charset_means_the_same_as_in_an_xml_declaration() {
+        let decoded = |label, bytes: &[u8]| Transcoder::new(Charset::named(label)?, bytes)?.decode(bytes, true);
+        assert_eq!(decoded("iso-8859-1", b"\x80\xE9").as_deref(), Some("\u{80}é"));
+        assert_eq!(decoded("windows-1252", b"\x80").as_deref(), Some("€"));
+        assert_eq!(decoded("us-ascii", "é".as_bytes()), None);
+        assert_eq!(decoded("latin1", "\u{FEFF}é".as_bytes()).as_deref(), Some("é"));
+    }
 
     #[test]
     fn only_the_encoding_of_an_xml_declaration_is_replaced() {

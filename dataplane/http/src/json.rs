@@ -1,8 +1,8 @@
 //! Parses JSON requests strictly, and writes JSON responses.
 
-use crate::body::too_large;
 use crate::limits::REQUEST_BYTES_MAX;
 use crate::media::JSON;
+use crate::memory::too_large;
 use crate::parameters::{quoted, suggest};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -38,6 +38,22 @@ pub(crate) fn parse_member<T: DeserializeOwned>(raw: Option<&RawValue>, what: &s
         Some(text) if text.len() > REQUEST_BYTES_MAX => Err(too_large(what, REQUEST_BYTES_MAX)),
         text => text.map(|text| parse(text, what)).transpose(),
     }
+}
+
+/// An upper bound on the values within a JSON object, without parsing it.
+pub(crate) fn count_values(json: &str) -> usize {
+    let mut bytes = json.bytes();
+    let mut is_in_string = false;
+    let mut values = 1;
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => values += 1,
+            _ => {}
+        }
+    }
+    values
 }
 
 /// Removes the members that are `null`: the API omits what is absent.

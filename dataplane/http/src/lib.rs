@@ -13,11 +13,11 @@
 //! | `resources` | one handler for each operation |
 //! | `endpoints` | stored queries: their definitions and path templates |
 //! | `console` | the embedded files of the console |
-//! | `context`, `parameters`, `media`, `conditions`, `write_id` | the head of a request |
-//! | `body`, `document_text`, `json`, `variables` | the body of a request |
+//! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
+//! | `body`, `memory`, `digests`, `document_text`, `json`, `variables` | the body of a request |
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
-//! | `views`, `results`, `gzip` | responses |
+//! | `views`, `results`, `gzip`, `spool` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
@@ -27,67 +27,98 @@ mod body;
 mod conditions;
 mod console;
 mod context;
+mod digests;
 mod document_text;
 mod endpoints;
 mod gzip;
+mod headers;
 mod json;
 pub mod limits;
 mod media;
+mod memory;
 mod parameters;
 mod resources;
 mod results;
 mod routes;
 mod services;
+mod spool;
 mod variables;
 mod views;
 mod write_id;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
-use axum::http::{HeaderValue, Method, header};
+use axum::http::{HeaderValue, Method, Version, header};
 use axum::response::Response;
-use body::{MemoryBudget, RequestBody};
+use body::RequestBody;
 use context::Context;
 use endpoints::catalog::Catalog;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use memory::MemoryBudget;
 use parameters::Parameters;
 use phoenixmldb_proto::problem::Problem;
 use routes::{Lookup, Routes};
 use services::Services;
 use std::sync::Arc;
 
+pub use spool::{CreateFile, TemporaryFile};
+
+/// What the API may use of its node's memory and disk.
+pub struct NodeResources {
+    /// The memory of all request bodies together, with their copies.
+    pub bodies_bytes_max: usize,
+    pub create_file: CreateFile,
+}
+
 /// Serves `/v1`, `/app` and `/ui` on a data node.
 pub struct HttpApi {
     routes: Routes,
     guarded: Router,
     catalog: Arc<Catalog>,
-    budget: MemoryBudget,
+    budget: Arc<MemoryBudget>,
+    create_file: CreateFile,
 }
 
 impl HttpApi {
     /// `guarded` has the node's gRPC services behind the gate. `unrestricted` has them with all permissions, and is used
     /// only to read the definitions of endpoints, which callers may run without being allowed to read them.
     #[must_use]
-    pub fn new(guarded: Router, unrestricted: Router) -> Self {
+    pub fn new(guarded: Router, unrestricted: Router, resources: NodeResources) -> Self {
         let catalog = Arc::new(Catalog::new(Services::internal(unrestricted)));
-        Self { routes: Routes::new(), guarded, catalog, budget: MemoryBudget::new() }
+        let budget = MemoryBudget::new(resources.bodies_bytes_max);
+        Self { routes: Routes::new(), guarded, catalog, budget, create_file: resources.create_file }
     }
 
     /// Handles one request. Dropping the future or the response body cancels its work.
     pub fn handle(self: Arc<Self>, request: Request) -> BoxFuture<'static, Response> {
         async move {
-            let accepts_gzip = gzip::is_accepted(request.headers());
             let mut response =
-                self.dispatch(request).await.unwrap_or_else(|problem| problem.into_response().map(Body::from));
+                self.respond(request).await.unwrap_or_else(|problem| problem.into_response().map(Body::from));
             response
                 .headers_mut()
                 .entry(header::CACHE_CONTROL)
                 .or_insert(HeaderValue::from_static("private, no-cache"));
-            gzip::encode(response, accepts_gzip)
+            response
         }
         .boxed()
+    }
+
+    /// Runs a request, and brings its response into the form in which it is sent.
+    async fn respond(&self, request: Request) -> Result<Response, Problem> {
+        let accepts_gzip = gzip::is_accepted(request.headers());
+        let needs_length = request.version() < Version::HTTP_11 && request.method() != Method::HEAD;
+        let is_endpoint = request.uri().path().starts_with("/app/");
+        let response = self.dispatch(request).await?;
+        // Such a response may report a write that has committed, so it must not fail for lack of disk space.
+        let is_in_memory = response.body().size_hint().exact().is_some();
+        let response = conditions::omit_unmodified(gzip::encode(response, accepts_gzip));
+        if !needs_length {
+            return Ok(response);
+        }
+        let spooled = spool::with_length(response, Some(&self.create_file).filter(|_| !is_in_memory)).await;
+        spooled.map_err(|problem| if is_endpoint { resources::app::as_endpoint_error(problem) } else { problem })
     }
 
     async fn dispatch(&self, request: Request) -> Result<Response, Problem> {
@@ -96,13 +127,16 @@ impl HttpApi {
         if path == "/ui" || path.starts_with("/ui/") {
             return Ok(match head.method {
                 Method::GET | Method::HEAD => console::serve(path, &head.headers)?,
-                _ => resources::method_not_allowed(&head.method, "GET, HEAD"),
+                _ => resources::method_not_allowed(&head.method, &["GET"]),
             });
         }
-        let mut body = RequestBody::new(body, &head.headers, self.budget.clone())?;
+        let mut body = RequestBody::new(body, &head.headers, self.budget.reservation())?;
         let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
         if path.starts_with("/app/") {
+            headers::check_write(&head, body.declared_bytes(), &[])?;
             let services = Services::for_caller(self.guarded.clone(), &head, None);
+            // The catalog ignores permissions, so a stranger must not get as far as learning which endpoints exist.
+            services.authenticate().await?;
             let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
             return resources::app::invoke(context, body).boxed().await;
         }
@@ -110,10 +144,14 @@ impl HttpApi {
             Lookup::Found(operation, arguments) => (operation, arguments),
             Lookup::OtherMethods(allowed) => return Ok(resources::method_not_allowed(&head.method, &allowed)),
         };
-        operation.check(&head, &parameters)?;
+        operation.check_parameters(&parameters)?;
+        headers::check_write(&head, body.declared_bytes(), &operation.headers)?;
         let timeout = parameters.timeout()?;
         body.limit_silence(timeout);
         let services = Services::for_caller(self.guarded.clone(), &head, timeout);
+        if !body.is_empty() {
+            services.authenticate().await?;
+        }
         (operation.handler)(Context::new(head, arguments, parameters, services, self.catalog.clone()), body).await
     }
 }

@@ -1,6 +1,6 @@
 //! Limits of the HTTP API, each with its unit and reason.
 
-/// Largest body that is buffered without reserving memory, in bytes. A larger document is streamed, which costs a thread.
+/// Largest document that is buffered as a whole, in bytes. A larger one is streamed, which costs a thread.
 pub const SMALL_BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Largest body of a request other than a document, a batch or a bulk load, in bytes: a query and its variables of 1 MiB
@@ -26,8 +26,17 @@ pub const BULK_LINE_BYTES_MAX: usize = 96 << 20;
 /// Most rejected documents that the response to a bulk load lists, so that its size does not grow with the load.
 pub const BULK_ERRORS_MAX: usize = 10_000;
 
-/// Size of all large request bodies that a node buffers at the same time, in bytes: four batches of the maximum size.
-pub const BUFFERED_BYTES_MAX: usize = 256 << 20;
+/// Memory of a buffered body for each of its bytes, in bytes: it is received, decoded, parsed, and encoded as a call.
+pub const BODY_MEMORY_FACTOR: usize = 4;
+
+/// Memory of each JSON value or form field in a body, in bytes, however short its text is: a few strings in each copy.
+pub const PARSED_VALUE_BYTES: usize = 256;
+
+/// Most memory of a body that counts as short, in bytes: an ordinary query or document of 16 KiB.
+pub const SHORT_BODY_MEMORY_BYTES_MAX: usize = 64 << 10;
+
+/// One in this many bytes of the memory for bodies is left to short ones, so that uploads cannot lock out queries.
+pub const MEMORY_PER_SHORT_BODY_BYTES: usize = 8;
 
 /// Longest wait for the next part of a request body, in milliseconds. It is shorter than the wait of the streaming RPC,
 /// so that the client gets a 408.
@@ -53,6 +62,12 @@ pub const HELD_BACK_BYTES: usize = 256 << 10;
 /// Largest result of an update in its own transaction, in bytes. It stays in memory until the commit.
 pub const UPDATE_RESULT_BYTES_MAX: usize = 16 << 20;
 
+/// Largest result that is stored with a commit for retries, in bytes. It passes through the log, and is kept for an hour.
+pub const STORED_RESULT_BYTES_MAX: usize = 64 << 10;
+
+/// Part of a temporary file that is written or read in one step, in bytes: enough to outweigh the switch of threads.
+pub const SPOOL_STEP_BYTES: usize = 256 << 10;
+
 /// First wait after a transaction conflict, in milliseconds: about the duration of a commit.
 pub const CONFLICT_WAIT_MS_MIN: u64 = 5;
 
@@ -70,6 +85,9 @@ pub const COMPRESSED_BYTES_MIN: u64 = 1_024;
 
 /// Most stored endpoints. Every node keeps their definitions in memory, and lists them to match a path template.
 pub const ENDPOINTS_MAX: usize = 1_000;
+
+/// Most modules in one page of their listing: the largest page of documents.
+pub const LISTED_SOURCES_MAX: u32 = 10_000;
 
 /// Longest name of an endpoint, in bytes: the same as for a container.
 pub const ENDPOINT_NAME_BYTES_MAX: usize = 128;

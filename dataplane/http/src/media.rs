@@ -10,6 +10,7 @@ pub(crate) const XML: &str = "application/xml";
 pub(crate) const XQUERY: &str = "application/xquery";
 pub(crate) const TEXT: &str = "text/plain";
 pub(crate) const CSV: &str = "text/csv";
+pub(crate) const CSV_LINES: &str = "application/vnd.phoenixmldb.csv+ndjson";
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 
 pub(crate) fn unsupported(message: String) -> Problem {

@@ -1,10 +1,12 @@
 //! Writes the result of a query as JSON, NDJSON, XML, text or CSV.
 //!
 //! The beginning is held back, so that most failures get a proper status. After that, the structured formats end with
-//! the error, and text is aborted before its last chunk, which clients report as an incomplete response.
+//! the error, and text is aborted before its last chunk, which clients report as an incomplete response. HTTP/1.0 has no
+//! chunks; see [`crate::spool`].
 
 use crate::limits::HELD_BACK_BYTES;
-use crate::media::{self, CSV, JSON, NDJSON, TEXT, XML};
+use crate::media::{self, CSV, CSV_LINES, JSON, NDJSON, TEXT, XML};
+use crate::spool::SelfDelimiting;
 use crate::views;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, header};
@@ -12,7 +14,9 @@ use axum::response::Response;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{ExecuteResponse, OutputForm, PackedItems, QuerySummary, TransactionExecuteResponse};
+use phoenixmldb_proto::v1::{
+    ExecuteResponse, OutputForm, PackedItems, QuerySummary, ReadInfo, TransactionExecuteResponse,
+};
 use phoenixmldb_types::Code;
 use phoenixmldb_xdm::serialize::Parameters;
 use serde::Serialize;
@@ -25,6 +29,7 @@ pub(crate) fn of_transaction(messages: Streaming<TransactionExecuteResponse>) ->
     let convert = |message: TransactionExecuteResponse| ExecuteResponse {
         items: message.items,
         summary: message.summary,
+        read: message.read,
         ..ExecuteResponse::default()
     };
     messages.map(move |message| message.map(convert)).boxed()
@@ -43,18 +48,34 @@ pub(crate) enum Format {
     Xml,
     Text,
     Csv,
+    /// Fragments of CSV in NDJSON, which has a place for a late error.
+    CsvLines,
 }
 
 impl Format {
     pub(crate) fn negotiate(headers: &HeaderMap, is_json_request: bool) -> Result<Self, Problem> {
-        let available = if is_json_request { [JSON, TEXT, NDJSON, XML, CSV] } else { [TEXT, JSON, NDJSON, XML, CSV] };
-        Ok(match media::negotiate(headers, &available)? {
+        let [first, second] = if is_json_request { [JSON, TEXT] } else { [TEXT, JSON] };
+        Ok(match media::negotiate(headers, &[first, second, NDJSON, XML, CSV, CSV_LINES])? {
             JSON => Self::Json,
             NDJSON => Self::Ndjson,
             XML => Self::Xml,
             CSV => Self::Csv,
+            CSV_LINES => Self::CsvLines,
             _ => Self::Text,
         })
+    }
+
+    /// The format for the method `csv`, which is CSV whatever else the request accepts.
+    pub(crate) fn of_csv(headers: &HeaderMap) -> Self {
+        let is_named = media::preferences(headers, header::ACCEPT).iter().any(|(range, _)| range == CSV_LINES);
+        match media::negotiate(headers, &[CSV, CSV_LINES]) {
+            Ok(CSV_LINES) if is_named => Self::CsvLines,
+            _ => Self::Csv,
+        }
+    }
+
+    pub(crate) fn is_csv(self) -> bool {
+        matches!(self, Self::Csv | Self::CsvLines)
     }
 
     /// Whether the format has only the items, and no place for a summary or an error.
@@ -126,6 +147,7 @@ pub(crate) struct ResultWriter {
     pub(crate) commit_timestamp: Option<u64>,
     /// The separator and the encoding that the query declares for the text format.
     form: Option<Box<Parameters>>,
+    read: Option<ReadInfo>,
     written: u64,
     /// An item or a CSV header has been written in the declared form.
     has_text: bool,
@@ -137,7 +159,7 @@ impl ResultWriter {
         let opening = match format {
             Format::Json => "{\"items\":[",
             Format::Xml => "<results>\n",
-            Format::Ndjson | Format::Text | Format::Csv => "",
+            Format::Ndjson | Format::Text | Format::Csv | Format::CsvLines => "",
         };
         Self {
             format,
@@ -146,6 +168,7 @@ impl ResultWriter {
             embeds_nodes: false,
             commit_timestamp: None,
             form: None,
+            read: None,
             written: 0,
             has_text: false,
             buffer: opening.into(),
@@ -161,24 +184,36 @@ impl ResultWriter {
             let item_separator = item_separator.as_deref().map(Into::into);
             self.form =
                 Some(Box::new(Parameters { item_separator, encoding, byte_order_mark, ..Parameters::default() }));
-            if let Some(header) = header.filter(|_| self.format.is_plain()) {
+            if let Some(header) = header.filter(|_| self.format.is_plain() || self.format.is_csv()) {
                 self.write_text(&header);
             }
         }
     }
 
+    fn write_fragment(&mut self, text: String, is_first: bool) {
+        match &self.form {
+            form if self.format == Format::CsvLines => {
+                let has_mark = is_first && form.as_ref().is_some_and(|form| form.byte_order_mark);
+                let text = if has_mark { format!("\u{FEFF}{text}") } else { text };
+                self.push(&format!("{{\"text\":{}}}\n", Value::String(text)));
+            }
+            Some(form) => self.buffer.extend(form.encode(text, is_first)),
+            None => self.push(&text),
+        }
+    }
+
     fn write_text(&mut self, text: &str) {
-        let Some(form) = &self.form else {
+        if self.form.is_none() && self.format.is_plain() {
             self.push(text);
             return self.push("\n");
-        };
+        }
         let is_first = !std::mem::replace(&mut self.has_text, true);
-        let text = match &form.item_separator {
+        let text = match self.form.as_ref().and_then(|form| form.item_separator.as_ref()) {
             None => format!("{text}\n"),
             Some(_) if is_first => text.to_owned(),
             Some(separator) => format!("{separator}{text}"),
         };
-        self.buffer.extend(form.encode(text, is_first));
+        self.write_fragment(text, is_first);
     }
 
     fn write_xml(&mut self, Item { kind, text, document }: &Item<'_>) {
@@ -215,7 +250,7 @@ impl ResultWriter {
                 self.push(if self.format == Format::Ndjson { "\n" } else { "" });
             }
             Format::Xml => self.write_xml(item),
-            Format::Text | Format::Csv => self.write_text(item.text),
+            Format::Text | Format::Csv | Format::CsvLines => self.write_text(item.text),
         }
         self.written += 1;
     }
@@ -238,7 +273,7 @@ impl ResultWriter {
     fn close(&mut self, name: &str, value: &Value) {
         let ending = match self.format {
             Format::Json => format!("],\"{name}\":{value}}}\n"),
-            Format::Ndjson => format!("{{\"{name}\":{value}}}\n"),
+            Format::Ndjson | Format::CsvLines => format!("{{\"{name}\":{value}}}\n"),
             Format::Xml => format!("{}\n</results>\n", xml_element(name, value)),
             Format::Text | Format::Csv => return,
         };
@@ -249,6 +284,7 @@ impl ResultWriter {
     async fn advance(&mut self, messages: &mut Messages) -> Result<Option<QuerySummary>, Problem> {
         let broken = || Problem::new(Code::Internal, "the result of the query is incomplete");
         let message = messages.next().await.ok_or_else(broken)?.map_err(query_problem)?;
+        self.read = message.read.or(self.read.take());
         for item in message.items {
             self.follow(item.form);
             self.write_item(&Item { kind: &item.kind, text: &item.text, document: &item.document });
@@ -260,10 +296,11 @@ impl ResultWriter {
         // The audit log records a query as cancelled unless its stream is read to the end.
         messages.next().await.transpose()?;
         let summary = QuerySummary { items: self.written, ..summary };
+        if self.has_text && self.form.as_ref().is_some_and(|form| form.item_separator.is_some()) {
+            self.write_fragment("\n".to_owned(), false);
+        }
         if !self.format.is_plain() {
             self.close("summary", &views::summary(&summary, self.commit_timestamp));
-        } else if let Some(form) = self.form.as_ref().filter(|form| form.item_separator.is_some() && self.has_text) {
-            self.buffer.extend(form.encode("\n".to_owned(), false));
         }
         Ok(Some(summary))
     }
@@ -272,6 +309,7 @@ impl ResultWriter {
         match self.format {
             Format::Json => HeaderValue::from_static(JSON),
             Format::Ndjson => HeaderValue::from_static(NDJSON),
+            Format::CsvLines => HeaderValue::from_static(CSV_LINES),
             Format::Xml => HeaderValue::from_static(XML),
             Format::Text | Format::Csv => {
                 let charset = self.form.as_ref().map_or("utf-8", |form| &form.encoding).to_ascii_lowercase();
@@ -298,17 +336,33 @@ impl ResultWriter {
         Body::from_stream(futures::stream::iter([Ok(held_back)]).chain(rest))
     }
 
-    pub(crate) async fn respond(mut self, mut messages: Messages) -> Result<Response, Problem> {
+    pub(crate) async fn respond(self, messages: Messages) -> Result<Response, Problem> {
+        self.respond_after(HELD_BACK_BYTES, messages).await
+    }
+
+    /// Responds with a result that is in memory already.
+    pub(crate) async fn respond_whole(self, messages: Vec<ExecuteResponse>) -> Result<Response, Problem> {
+        self.respond_after(usize::MAX, futures::stream::iter(messages).map(Ok).boxed()).await
+    }
+
+    async fn respond_after(mut self, held_back_bytes: usize, mut messages: Messages) -> Result<Response, Problem> {
         let mut summary = None;
-        while summary.is_none() && self.buffer.len() < HELD_BACK_BYTES {
+        while summary.is_none() && self.buffer.len() < held_back_bytes {
             summary = self.advance(&mut messages).await?;
         }
-        let content_type = self.content_type();
-        let mut response =
-            Response::new(if summary.is_some() { self.buffer.into() } else { self.stream_rest(messages) });
-        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+        let mut response = Response::default();
+        response.headers_mut().insert(header::CONTENT_TYPE, self.content_type());
         response.headers_mut().insert(header::VARY, HeaderValue::from_static("Accept"));
-        views::set_read_headers(&mut response, summary.and_then(|summary| summary.read).as_ref());
+        let read = summary.as_ref().and_then(|summary| summary.read.as_ref());
+        views::set_read_headers(&mut response, read.or(self.read.as_ref()));
+        if summary.is_some() {
+            *response.body_mut() = self.buffer.into();
+            return Ok(response);
+        }
+        if !self.format.is_plain() {
+            response.extensions_mut().insert(SelfDelimiting);
+        }
+        *response.body_mut() = self.stream_rest(messages);
         Ok(response)
     }
 }

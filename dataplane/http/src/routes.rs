@@ -6,7 +6,6 @@ use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
     batch, bulk, cluster, containers, documents, indexes, metadata, queries, sources, transactions,
 };
-use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use futures::FutureExt;
@@ -74,7 +73,8 @@ pub(crate) struct Operation {
     id: String,
     method: Method,
     url_parameters: Vec<String>,
-    headers: Vec<String>,
+    /// The request headers that the operation declares.
+    pub(crate) headers: Vec<String>,
 }
 
 impl Operation {
@@ -98,24 +98,17 @@ impl Operation {
         })
     }
 
-    /// Rejects parameters and write conditions that the operation would otherwise ignore.
-    pub(crate) fn check(&self, head: &Parts, parameters: &Parameters) -> Result<(), Problem> {
-        parameters.check_names(&self.url_parameters, TAKE_VARIABLES.contains(&self.id.as_str()))?;
-        for condition in ["If-Match", "If-None-Match"] {
-            let is_supported = || self.headers.iter().any(|header| header == condition);
-            if !self.method.is_safe() && head.headers.contains_key(condition) && !is_supported() {
-                return Err(Problem::invalid(format!("this operation does not support the header {condition}")));
-            }
-        }
-        Ok(())
+    /// Rejects parameters that the operation would otherwise ignore.
+    pub(crate) fn check_parameters(&self, parameters: &Parameters) -> Result<(), Problem> {
+        parameters.check_names(&self.url_parameters, TAKE_VARIABLES.contains(&self.id.as_str()))
     }
 }
 
 pub(crate) enum Lookup<'a> {
     /// The operation, and the decoded variable segments of the path.
     Found(&'a Operation, Vec<String>),
-    /// The value of the `Allow` header.
-    OtherMethods(String),
+    /// The methods that the path does have.
+    OtherMethods(Vec<&'a str>),
 }
 
 pub(crate) struct Routes(matchit::Router<Vec<Operation>>);
@@ -145,7 +138,7 @@ impl Routes {
         let operation = with_method(method).or_else(|| with_method(&Method::GET).filter(|_| method == Method::HEAD));
         let Some(operation) = operation else {
             let allowed: Vec<&str> = found.value.iter().map(|operation| operation.method.as_str()).collect();
-            return Ok(Lookup::OtherMethods(allowed.join(", ")));
+            return Ok(Lookup::OtherMethods(allowed));
         };
         let arguments = found.params.iter().map(|(_, segment)| decode(segment)).collect::<Result<_, _>>()?;
         Ok(Lookup::Found(operation, arguments))

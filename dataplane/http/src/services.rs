@@ -14,9 +14,11 @@ use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
 use phoenixmldb_proto::v1::{CompileRequest, CompileResponse};
 use phoenixmldb_types::Connection;
+use phoenixmldb_types::idempotency::IdempotencyKey;
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::transport::server::TcpConnectInfo;
 use tower::Service;
 
@@ -27,16 +29,19 @@ pub(crate) struct Services {
     authorization: Option<HeaderValue>,
     connection: Option<Connection>,
     timeout: Option<Duration>,
+    idempotency_key: Option<IdempotencyKey>,
 }
 
 impl Services {
     pub(crate) fn for_caller(router: Router, head: &Parts, timeout: Option<Duration>) -> Self {
         let authorization = head.headers.get(header::AUTHORIZATION).cloned();
-        Self { router, authorization, connection: head.extensions.get().cloned(), timeout }
+        let key = || IdempotencyKey { arrived: Instant::now().into_std(), is_bulk_load: false };
+        let idempotency_key = head.headers.contains_key("Idempotency-Key").then(key);
+        Self { router, authorization, connection: head.extensions.get().cloned(), timeout, idempotency_key }
     }
 
     pub(crate) fn internal(router: Router) -> Self {
-        Self { router, authorization: None, connection: None, timeout: None }
+        Self { router, authorization: None, connection: None, timeout: None, idempotency_key: None }
     }
 
     /// The timeout that the client asked for.
@@ -46,6 +51,11 @@ impl Services {
 
     pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self.clone() }
+    }
+
+    pub(crate) fn for_bulk_load(&self) -> Self {
+        let idempotency_key = self.idempotency_key.map(|key| IdempotencyKey { is_bulk_load: true, ..key });
+        Self { idempotency_key, ..self.clone() }
     }
 
     pub(crate) fn containers(&self) -> ContainerServiceClient<Self> {
@@ -102,6 +112,9 @@ impl Service<Request<tonic::body::Body>> for Services {
         if let Some(connection) = &self.connection {
             request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
             request.extensions_mut().insert(connection.clone());
+        }
+        if let Some(key) = self.idempotency_key {
+            request.extensions_mut().insert(key);
         }
         self.router.call(request)
     }

@@ -38,24 +38,8 @@ fn items(json: &str) -> Option<Vec<TypedValue>> {
     }
 }
 
-/// An upper bound on the values within a JSON object, without parsing it.
-fn count_values(json: &str) -> usize {
-    let mut bytes = json.bytes();
-    let mut is_in_string = false;
-    let mut values = 1;
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'\\' => drop(bytes.next()),
-            b'"' => is_in_string = !is_in_string,
-            b',' | b'[' | b'{' if !is_in_string => values += 1,
-            _ => {}
-        }
-    }
-    values
-}
-
 pub(crate) fn from_json(raw: Option<&RawValue>) -> Result<Vec<Variable>, Problem> {
-    if raw.is_some_and(|raw| count_values(raw.get()) > PARSED_VALUES_MAX) {
+    if raw.is_some_and(|raw| json::count_values(raw.get()) > PARSED_VALUES_MAX) {
         return Err(Problem::new(Code::TooLarge, format!("the variables have more than {PARSED_VALUES_MAX} values")));
     }
     let variables: BTreeMap<String, Box<RawValue>> = json::parse_member(raw, "variables")?.unwrap_or_default();

@@ -4,13 +4,12 @@
 
 mod args;
 mod control_plane;
+mod http_api;
 
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
-use phoenixmldb_http::HttpApi;
 use phoenixmldb_node::{DataNode, DataNodeConfig, raise_priority};
 use phoenixmldb_process::control_plane::link::DataReport;
-use phoenixmldb_process::ports::dispatch::{GrpcServices, HttpHandler};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
 use phoenixmldb_process::signals::Signals;
@@ -94,11 +93,6 @@ async fn drain_transactions(node: &DataNode, process: &Process) {
     }
 }
 
-fn http_api(services: GrpcServices) -> HttpHandler {
-    let api = Arc::new(HttpApi::new(services.guarded, services.unrestricted));
-    Arc::new(move |request| api.clone().handle(request))
-}
-
 async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError> {
     let mut process = Process::start(config.process).await?;
     let membership = tokio::select! {
@@ -139,7 +133,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         metrics: Arc::new(move || metrics.families()),
         add_client_services: &|routes| node.add_client_services(routes),
         add_peer_services: &|routes| node.add_peer_services(routes),
-        http_api: Some(http_api),
+        http_api: Some(&|services| http_api::handler(services, &node)),
     };
     process.serve(&groups, &membership, controller, &link, data_role)?;
     let (readiness, mut map) = (process.readiness().clone(), link.map());

@@ -16,6 +16,7 @@ pub struct Page {
 pub struct Request {
     address: String,
     line: String,
+    version: &'static str,
     headers: BTreeMap<String, String>,
     body: Vec<u8>,
 }
@@ -23,12 +24,23 @@ pub struct Request {
 /// Starts a request whose `line` is a method and a target, such as `GET /v1/whoami`.
 #[must_use]
 pub fn request(address: &str, line: &str) -> Request {
-    let request =
-        Request { address: address.to_owned(), line: line.to_owned(), headers: BTreeMap::new(), body: Vec::new() };
+    let request = Request {
+        address: address.to_owned(),
+        line: line.to_owned(),
+        version: "HTTP/1.1",
+        headers: BTreeMap::new(),
+        body: Vec::new(),
+    };
     request.header("Host", address).header("Connection", "close")
 }
 
 impl Request {
+    /// Sends the request as nginx does by default.
+    #[must_use]
+    pub fn over_http_1_0(self) -> Self {
+        Self { version: "HTTP/1.0", ..self }
+    }
+
     #[must_use]
     pub fn header(mut self, name: &str, value: &str) -> Self {
         self.headers.insert(name.to_owned(), value.to_owned());
@@ -47,7 +59,7 @@ impl Request {
     /// The response head, and the body as bytes. The last value is false if a chunked body was cut off.
     pub async fn send_raw(self) -> (Page, Vec<u8>, bool) {
         let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let message = [format!("{} HTTP/1.1\r\n{headers}\r\n", self.line).into_bytes(), self.body].concat();
+        let message = [format!("{} {}\r\n{headers}\r\n", self.line, self.version).into_bytes(), self.body].concat();
         let mut stream = TcpStream::connect(&self.address).await.unwrap();
         stream.write_all(&message).await.unwrap();
         let mut answer = Vec::new();

@@ -8,6 +8,7 @@ use crate::variables::{UNTYPED, typed};
 use axum::http::HeaderValue;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{CompileResponse, ExternalVariable, Variable};
+use std::collections::{HashMap, HashSet};
 
 pub(crate) use phoenixmldb_types::xquery_module::ENDPOINTS_CONTAINER;
 
@@ -100,16 +101,17 @@ impl Definition {
     ) -> Result<Vec<Variable>, Problem> {
         let names = self.variables.iter().map(|variable| variable.name.as_str());
         let names: Vec<&str> = names.filter(|name| *name != BODY).collect();
-        if let Some((unknown, _)) = parameters.iter().find(|(name, _)| !names.contains(&name.as_str())) {
-            return Err(
-                Problem::invalid(format!("unknown parameter {}", quoted(unknown))).help(suggest(unknown, &names))
-            );
+        let mut given: HashMap<&str, Vec<&str>> = names.iter().map(|name| (*name, Vec::new())).collect();
+        for (name, value) in parameters {
+            let unknown =
+                || Problem::invalid(format!("unknown parameter {}", quoted(name))).help(suggest(name, &names));
+            given.get_mut(name.as_str()).ok_or_else(unknown)?.push(value);
         }
         let mut bound = Vec::new();
         for variable in &self.variables {
             let name = &variable.name;
-            let given = parameters.iter().filter(|(given, _)| given == name);
-            let mut values: Vec<_> = given.map(|(_, value)| typed(wire_type(variable), value)).collect();
+            let texts = given.remove(name.as_str()).unwrap_or_default();
+            let mut values: Vec<_> = texts.into_iter().map(|text| typed(wire_type(variable), text)).collect();
             if let Some((text, kind)) = body.filter(|_| name == BODY) {
                 values.push(match variable.item_type.as_str() {
                     ANY_ITEM if kind.is_json() => typed("json", text),
@@ -136,8 +138,8 @@ impl Definition {
 fn parse_template(path: &str, variables: &[ExternalVariable]) -> Result<Template, Problem> {
     let invalid = |rule: &str| Problem::invalid(format!("rest:path {} is not valid: {rule}", quoted(path)));
     let template = Template::parse(path).map_err(invalid)?;
-    let is_declared = |name: &str| name != BODY && variables.iter().any(|variable| variable.name == name);
-    if let Some(name) = template.variables().find(|name| !is_declared(name)) {
+    let declared: HashSet<&str> = variables.iter().map(|variable| variable.name.as_str()).collect();
+    if let Some(name) = template.variables().find(|name| *name == BODY || !declared.contains(name)) {
         return Err(invalid(&format!("${name} must be an external variable other than $body")));
     }
     Ok(template)

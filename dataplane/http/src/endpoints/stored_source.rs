@@ -1,8 +1,9 @@
 //! XQuery text as a document: one element that has the text as its content. Modules use the same form.
 
+use crate::limits::LISTED_SOURCES_MAX;
 use crate::services::Services;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{DocumentInfo, GetDocumentRequest, ListDocumentsRequest};
+use phoenixmldb_proto::v1::{DocumentInfo, GetDocumentRequest, ListDocumentsRequest, ListDocumentsResponse};
 use phoenixmldb_types::Code;
 use phoenixmldb_xdm::serialize::xml::XmlWriter;
 use phoenixmldb_xdm::{EventSink, Node, ParseOptions, QName, SinkError, parse_xml};
@@ -43,11 +44,21 @@ pub(crate) async fn read(services: &Services, container: &str, name: String) -> 
     Ok(Some(StoredSource { text, version: found.document.map_or(0, |document| document.version) }))
 }
 
-/// The first 10,000 documents of a container, in name order.
-pub(crate) async fn list(services: &Services, container: &str) -> Result<Vec<DocumentInfo>, Problem> {
-    let request = ListDocumentsRequest { container: container.to_owned(), page_size: 10_000, ..Default::default() };
+/// A page of the documents of a container, in name order. The first page has the empty token.
+pub(crate) async fn list_page(
+    services: &Services,
+    container: &str,
+    page_token: String,
+) -> Result<ListDocumentsResponse, Problem> {
+    let container = container.to_owned();
+    let request = ListDocumentsRequest { container, page_size: LISTED_SOURCES_MAX, page_token, ..Default::default() };
     match services.documents().list_documents(request).await.map_err(Problem::from) {
-        Err(problem) if is_missing(&problem) => Ok(Vec::new()),
-        page => Ok(page?.into_inner().documents),
+        Err(problem) if is_missing(&problem) => Ok(ListDocumentsResponse::default()),
+        page => Ok(page?.into_inner()),
     }
+}
+
+/// The documents of the first page.
+pub(crate) async fn list(services: &Services, container: &str) -> Result<Vec<DocumentInfo>, Problem> {
+    Ok(list_page(services, container, String::new()).await?.documents)
 }

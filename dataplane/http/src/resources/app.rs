@@ -1,8 +1,7 @@
 //! `/app`: runs a stored endpoint with the caller's permissions.
 
 use super::method_not_allowed;
-use super::queries::committed_result;
-use crate::auto_commit::{AutoCommit, Output, Statement};
+use crate::auto_commit::{AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::context::Context;
 use crate::endpoints::catalog::Match;
@@ -18,7 +17,7 @@ use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, Transaction
 use phoenixmldb_types::Code;
 
 /// The caller did not write the query, so its errors are the server's, unless it chose a status with `dbxml:http`.
-fn as_endpoint_error(problem: Problem) -> Problem {
+pub(crate) fn as_endpoint_error(problem: Problem) -> Problem {
     let chosen = problem.error.get("http_status").and_then(|status| status.parse().ok());
     match (chosen, problem.error.code) {
         (Some(status), _) => problem.with_status(status),
@@ -41,7 +40,7 @@ async fn bind(
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     parameters.extend(context.parameters.iter().map(owned));
     let kind = ContentType::of(&context.headers);
-    let text = body.read_text(&kind, &context.services).await?;
+    let text = body.read_text(&kind).await?;
     if text.is_empty() {
         return definition.bind(&parameters, None);
     }
@@ -78,17 +77,16 @@ async fn run(context: &Context, definition: &Definition, variables: Vec<Variable
     }
     let statement = Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
     let committed = AutoCommit::single(statement, Isolation::Snapshot).run(context).await?;
-    match &committed.output {
-        Output::Messages(messages) if messages.iter().any(|message| !message.items.is_empty()) => {
-            writer.respond(committed_result(committed)).await
-        }
-        _ => Ok(StatusCode::NO_CONTENT.into_response()),
+    if committed.has_items() {
+        return committed.respond(writer).await;
     }
+    let mut response = StatusCode::NO_CONTENT.into_response();
+    committed.describe(&mut response);
+    Ok(response)
 }
 
+/// The caller must have been authenticated.
 pub(crate) async fn invoke(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    // The catalog ignores permissions, so a stranger must not get as far as learning which endpoints exist.
-    context.services.authenticate().await?;
     let path = context.uri.path();
     let segments: Vec<String> = path.split('/').skip(2).map(decode).collect::<Result<_, _>>()?;
     let Match { endpoint, bindings } = context.catalog.find(&segments).await?.ok_or_else(|| {
@@ -98,7 +96,7 @@ pub(crate) async fn invoke(context: Context, mut body: RequestBody) -> Result<Re
     let definition = endpoint.definition.map_err(|problem| problem.with_status(StatusCode::INTERNAL_SERVER_ERROR))?;
     let method = if context.method == Method::HEAD { "GET" } else { context.method.as_str() };
     if !definition.methods().contains(&method) {
-        return Ok(method_not_allowed(&context.method, &definition.methods().join(", ")));
+        return Ok(method_not_allowed(&context.method, definition.methods()));
     }
     let variables = bind(&context, &mut body, &definition, bindings).await?;
     run(&context, &definition, variables).await.map_err(as_endpoint_error)

@@ -2,7 +2,7 @@
 
 use crate::auto_commit::{AutoCommit, Statement};
 use crate::binary::checked_media_type;
-use crate::body::{RequestBody, decode_text};
+use crate::body::RequestBody;
 use crate::context::Context;
 use crate::document_text::content_of_members;
 use crate::limits::{BATCH_BODY_BYTES_MAX, BATCH_OPERATIONS_MAX, BATCH_VALUES_MAX};
@@ -159,6 +159,9 @@ fn parse(text: &str) -> Result<AutoCommit, Problem> {
 pub(crate) async fn apply(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[JSON])?;
-    let batch = parse(&decode_text(body.read_all(BATCH_BODY_BYTES_MAX, &context.services).await?, &kind)?)?;
-    Ok(json::ok(&views::commit(&batch.run(&context).await?.commit)))
+    let batch = parse(&body.read_text_up_to(BATCH_BODY_BYTES_MAX, &kind).await?)?;
+    let committed = batch.run(&context).await?;
+    let mut response = json::ok(&views::commit(&committed.commit));
+    committed.describe(&mut response);
+    Ok(response)
 }

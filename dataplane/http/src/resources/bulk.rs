@@ -1,7 +1,7 @@
 //! `POST /v1/containers/{container}/documents`: loads NDJSON lines in groups, in memory that does not grow with the body.
 
 use crate::binary::checked_media_type;
-use crate::body::{RequestBody, too_large};
+use crate::body::{RequestBody, decode_text};
 use crate::context::Context;
 use crate::document_text::content_of_members;
 use crate::json::{self, without_nulls};
@@ -18,6 +18,7 @@ use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, DOCUMENT_N
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 #[derive(Deserialize)]
@@ -32,12 +33,15 @@ struct Line<'a> {
 }
 
 /// Returns `None` for a blank line.
-fn parse_line(bytes: &[u8], number: u64) -> Result<Option<NewDocument>, Problem> {
+fn parse_line(bytes: &[u8], kind: &ContentType, number: u64) -> Result<Option<NewDocument>, Problem> {
     if bytes.trim_ascii().is_empty() {
         return Ok(None);
     }
     let what = format!("line {number}");
-    let text = std::str::from_utf8(bytes).map_err(|_| Problem::invalid(format!("{what} is not valid UTF-8")))?;
+    let text: Cow<'_, str> = match kind.charset {
+        Some(_) if !bytes.is_ascii() => decode_text(bytes, kind)?.into(),
+        _ => std::str::from_utf8(bytes).map_err(|_| Problem::invalid(format!("{what} is not valid UTF-8")))?.into(),
+    };
     let text = text.trim_start_matches('\u{FEFF}');
     if text.trim().is_empty() {
         return Ok(None);
@@ -69,6 +73,7 @@ struct Group {
 
 struct Loader<'a> {
     context: &'a Context,
+    kind: ContentType,
     write_id: Option<WriteId>,
     group: Group,
     groups_sent: u64,
@@ -97,7 +102,7 @@ impl Loader<'_> {
 
     async fn send(&self, documents: Vec<NewDocument>, write_id: Option<WriteId>) -> Result<Vec<PutResult>, Problem> {
         let container = self.context.container();
-        let mut client = self.context.services.documents();
+        let mut client = self.context.services.for_bulk_load().documents();
         if let [NewDocument { name, content, metadata, media_type }] = &documents[..]
             && content.len() > BATCH_BYTES_MAX
         {
@@ -140,7 +145,7 @@ impl Loader<'_> {
 
     async fn add_line(&mut self, bytes: &[u8]) -> Result<(), Problem> {
         self.line += 1;
-        let document = parse_line(bytes, self.line).map_err(|problem| problem.with("line", self.line))?;
+        let document = parse_line(bytes, &self.kind, self.line).map_err(|problem| problem.with("line", self.line))?;
         let Some(document) = document else { return Ok(()) };
         // Invalid metadata would fail the whole call.
         if let Some(Err(error)) = document.metadata.clone().map(|it| phoenixmldb_types::Metadata::new(it.values)) {
@@ -172,15 +177,17 @@ impl Loader<'_> {
         let mut line = Vec::new();
         while let Some(chunk) = body.next().await? {
             for part in chunk.split_inclusive(|byte| *byte == b'\n') {
-                if line.len() + part.len() > BULK_LINE_BYTES_MAX {
-                    let problem = too_large(&format!("line {}", self.line + 1), BULK_LINE_BYTES_MAX);
-                    return Err(problem.help("send a larger document with PUT").with("line", self.line + 1));
-                }
-                body.reserve(self.group.bytes + line.len() + part.len(), &self.context.services).await?;
+                let number = self.line + 1;
+                body.check_buffered_size(
+                    &format!("line {number}"),
+                    (line.len() + part.len()) as u64,
+                    BULK_LINE_BYTES_MAX,
+                )
+                .map_err(|problem| problem.help("send a larger document with PUT").with("line", number))?;
+                body.reserve(self.group.bytes + line.len() + part.len())?;
                 line.extend_from_slice(part);
                 if part.ends_with(b"\n") {
-                    self.add_line(&line).await?;
-                    line.clear();
+                    self.add_line(&std::mem::take(&mut line)).await?;
                 }
             }
         }
@@ -190,8 +197,14 @@ impl Loader<'_> {
 }
 
 pub(crate) async fn load(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    ContentType::of(&context.headers).require(&context.method, &[NDJSON, "application/jsonl"])?;
+    let kind = ContentType::of(&context.headers);
+    kind.require(&context.method, &[NDJSON, "application/jsonl"])?;
+    if body.has_digest() {
+        let problem = Problem::invalid("a bulk load stores documents before its end, so it cannot verify a digest");
+        return Err(problem.help("remove the digest header, or use /v1/batch"));
+    }
     let mut loader = Loader {
+        kind,
         write_id: write_id::of(&context).await?,
         context: &context,
         group: Group::default(),

@@ -1,7 +1,7 @@
 //! `/v1/containers/{container}/documents`: lists, reads, writes and deletes documents.
 
 use super::with_header;
-use crate::body::{RequestBody, too_large};
+use crate::body::RequestBody;
 use crate::conditions::{check_read, exists_as_precondition, only_creates, required_version, set_etag};
 use crate::context::Context;
 use crate::document_text::DocumentText;
@@ -36,9 +36,14 @@ use tonic::Streaming;
 /// The default deadline of a streamed document, which includes the time that the client takes to send or read it.
 const STREAM_TIMEOUT: Duration = Duration::from_millis(REQUEST_DEADLINE_MS_MAX);
 
-fn decode_page_token(token: &str) -> Result<String, Problem> {
+pub(super) fn decode_page_token(token: &str) -> Result<String, Problem> {
     let decoded = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.ok_or_else(|| wrong_value("pageToken", token, "the nextPageToken of the previous page"))
+}
+
+/// The service's token contains a document name and a control character.
+pub(super) fn encode_page_token(token: &str) -> String {
+    URL_SAFE_NO_PAD.encode(token)
 }
 
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
@@ -53,8 +58,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
         at_timestamp: parameters.number("at")?,
     };
     let page = context.services.documents().list_documents(request).await?.into_inner();
-    // The service's token contains a document name and a control character.
-    let next_token = URL_SAFE_NO_PAD.encode(&page.next_page_token);
+    let next_token = encode_page_token(&page.next_page_token);
     let mut response = json::ok(&without_nulls(json!({
         "documents": page.documents.iter().map(views::document).collect::<Value>(),
         "prefixes": page.folders,
@@ -126,8 +130,7 @@ impl Download {
     }
 
     /// Adds the headers that describe the document and the read.
-    pub(super) fn describe(&self, response: &mut Response, etag_suffix: &str) {
-        set_etag(response, self.version(), etag_suffix);
+    pub(super) fn describe(&self, response: &mut Response) {
         views::set_read_headers(response, self.head.read.as_ref());
         if let Some(info) = &self.head.document {
             let unnamed = DocumentInfo { container: String::new(), name: String::new(), ..info.clone() };
@@ -175,11 +178,9 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
         range = None;
         download = Box::pin(Download::open(&context, format)).await?;
     }
-    if let Some(not_modified) = check_read(&context, download.version(), etag_suffix)? {
-        return Ok(not_modified);
-    }
     let mut response = Response::default();
-    download.describe(&mut response, etag_suffix);
+    check_read(&context, &mut response, download.version(), etag_suffix)?;
+    download.describe(&mut response);
     let headers = response.headers_mut();
     let media_type = if download.head.format() == DocumentFormat::Json { JSON } else { XML };
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
@@ -223,13 +224,11 @@ async fn put_in_transaction(
     mut text: DocumentText,
 ) -> Result<PutDocumentResponse, Problem> {
     const WHAT: &str = "a document in a transaction";
-    text.body.check_declared_size(WHAT, DOCUMENT_BYTES_MAX)?;
+    text.body.check_buffered_size(WHAT, text.body.declared_bytes().unwrap_or(0), DOCUMENT_BYTES_MAX)?;
     let mut content = Vec::new();
     while let Some(chunk) = text.next().await? {
-        if content.len() + chunk.len() > DOCUMENT_BYTES_MAX {
-            return Err(too_large(WHAT, DOCUMENT_BYTES_MAX));
-        }
-        text.body.reserve(content.len() + chunk.len(), &context.services).await?;
+        text.body.check_buffered_size(WHAT, (content.len() + chunk.len()) as u64, DOCUMENT_BYTES_MAX)?;
+        text.body.reserve(content.len() + chunk.len())?;
         content.extend_from_slice(&chunk);
     }
     let PutDocumentRequest { container, name, overwrite, if_version, write_id, metadata, media_type, .. } = put;
@@ -295,6 +294,7 @@ async fn put_directly(
                 let request = PutDocumentRequest { content: content.into(), ..put };
                 return Ok(context.services.documents().put_document(request).await?.into_inner());
             };
+            text.body.reserve(content.len() + chunk.len())?;
             content.extend_from_slice(&chunk);
         }
     }

@@ -20,18 +20,16 @@ fn respond(metadata: Option<&Metadata>) -> Response {
 
 pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let download = Download::open(&context, DocumentFormat::Unspecified).await?;
-    if let Some(not_modified) = check_read(&context, download.version(), "")? {
-        return Ok(not_modified);
-    }
     let mut response = respond(download.head.metadata.as_ref());
-    download.describe(&mut response, "");
+    check_read(&context, &mut response, download.version(), "")?;
+    download.describe(&mut response);
     Ok(response)
 }
 
 async fn read<T: DeserializeOwned>(context: &Context, body: &mut RequestBody, accepted: &[&str]) -> Result<T, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, accepted)?;
-    json::parse(&body.read_text(&kind, &context.services).await?, "the metadata")
+    json::parse(&body.read_text(&kind).await?, "the metadata")
 }
 
 pub(crate) async fn replace(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
@@ -56,7 +54,7 @@ pub(crate) async fn patch(context: Context, mut body: RequestBody) -> Result<Res
 async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Result<Response, Problem> {
     let services = &context.services;
     let request = TransactionSetMetadataRequest { container: context.container(), name: context.name(), ..request };
-    let tags = EntityTags::of(context, "If-Match")?;
+    let tags = EntityTags::of(context, "If-Match");
     if let Some(transaction_id) = context.transaction()? {
         if let Some(tags) = tags {
             let transaction = Some(transaction_id.clone());
@@ -70,8 +68,8 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
     }
     let committed = AutoCommit::single(Statement::SetMetadata(request, tags), Isolation::Snapshot).run(context).await?;
     let version = committed.commit.commit_timestamp;
-    let metadata = match committed.output {
-        Output::Metadata(metadata) => Some(metadata),
+    let metadata = match &committed.output {
+        Output::Metadata(metadata) => Some(metadata.clone()),
         _ => {
             let request =
                 GetDocumentRequest { container: context.container(), name: context.name(), ..Default::default() };
@@ -81,6 +79,7 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
         }
     };
     let mut response = respond(metadata.as_ref());
+    committed.describe(&mut response);
     // A commit that wrote nothing did not create a version.
     if committed.commit.documents > 0 {
         set_etag(&mut response, version, "");

@@ -23,9 +23,13 @@ fn with_header(mut response: Response, name: HeaderName, value: &str) -> Respons
     response
 }
 
-pub(crate) fn method_not_allowed(method: &Method, allowed: &str) -> Response {
+/// HEAD is allowed wherever GET is.
+pub(crate) fn method_not_allowed(method: &Method, allowed: &[&str]) -> Response {
+    let others = allowed.iter().filter(|method| **method != "HEAD");
+    let allowed =
+        others.map(|&method| if method == "GET" { "GET, HEAD" } else { method }).collect::<Vec<_>>().join(", ");
     let problem = Problem::invalid(format!("this resource does not support the method {method}"))
         .help(format!("use one of: {allowed}"))
         .with_status(StatusCode::METHOD_NOT_ALLOWED);
-    with_header(problem.into_response().map(Body::from), header::ALLOW, allowed)
+    with_header(problem.into_response().map(Body::from), header::ALLOW, &allowed)
 }

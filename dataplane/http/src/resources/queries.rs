@@ -1,6 +1,6 @@
 //! `/v1/query`, `/v1/update`, `/v1/explain` and `/v1/queries`.
 
-use crate::auto_commit::{AutoCommit, Committed, Output, Statement};
+use crate::auto_commit::{AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::context::{Context, not_in_transaction};
 use crate::json::{self, without_nulls};
@@ -14,14 +14,15 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    Consistency, ExecuteRequest, ExecuteResponse, ExplainRequest, KillQueryRequest, ListQueriesRequest, QueryOptions,
-    QuerySummary, RunningQuery, TransactionExecuteRequest, Variable, WriteId,
+    Consistency, ExecuteRequest, ExplainRequest, KillQueryRequest, ListQueriesRequest, QueryOptions, RunningQuery,
+    TransactionExecuteRequest, Variable, WriteId,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_xdm::serialize::csv_layout::Layout;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 
 const METHODS: [&str; 8] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml", "csv"];
 
@@ -67,7 +68,7 @@ impl Query {
         }
         let kind = ContentType::of(&context.headers);
         kind.require(&context.method, &[XQUERY, JSON])?;
-        let text = body.read_text(&kind, &context.services).await?;
+        let text = body.read_text(&kind).await?;
         let members = if kind.is_json() {
             json::parse(&text, "the request body")?
         } else {
@@ -115,7 +116,10 @@ impl Query {
         };
         let mut variables = variables::from_json(members.variables.as_deref())?;
         let mut in_url = variables::from_parameters(url.variables());
-        in_url.retain(|variable| variables.iter().all(|member| member.name != variable.name));
+        if !in_url.is_empty() {
+            let in_body: HashSet<&str> = variables.iter().map(|variable| variable.name.as_str()).collect();
+            in_url.retain(|variable| !in_body.contains(variable.name.as_str()));
+        }
         variables.extend(in_url);
         let isolation = members.isolation.or(url.string("isolation"));
         Ok(Self { text: members.query, variables, options, offset, isolation, is_json_request })
@@ -124,10 +128,10 @@ impl Query {
     /// Chooses the format of the response, and the serialization method that suits it.
     fn negotiate(&mut self, context: &Context) -> Result<ResultWriter, Problem> {
         let format = match self.options.method.as_str() {
-            "csv" => Format::Csv,
+            "csv" => Format::of_csv(&context.headers),
             _ => Format::negotiate(&context.headers, self.is_json_request)?,
         };
-        if format == Format::Csv {
+        if format.is_csv() {
             if !["", "csv"].contains(&self.options.method.as_str()) {
                 return Err(wrong_value("method", &self.options.method, "csv, because the request accepts text/csv"));
             }
@@ -209,18 +213,6 @@ pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Res
     }
 }
 
-/// The result of an update that has committed. A repeated request has only a summary.
-pub(super) fn committed_result(committed: Committed) -> Messages {
-    let messages = match committed.output {
-        Output::Messages(messages) => messages,
-        _ => {
-            let summary = QuerySummary { documents_changed: committed.commit.documents, ..QuerySummary::default() };
-            vec![ExecuteResponse { summary: Some(summary), ..ExecuteResponse::default() }]
-        }
-    };
-    futures::stream::iter(messages).map(Ok).boxed()
-}
-
 pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let mut query = Query::read(&context, &mut body).await?;
     let mut writer = query.negotiate(&context)?;
@@ -231,7 +223,7 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
     let isolation = parameters::isolation(query.isolation.as_deref())?;
     let committed = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation).run(&context).await?;
     writer.commit_timestamp = Some(committed.commit.commit_timestamp);
-    writer.respond(committed_result(committed)).await
+    committed.respond(writer).await
 }
 
 pub(crate) async fn explain(context: Context, mut body: RequestBody) -> Result<Response, Problem> {

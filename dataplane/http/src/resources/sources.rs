@@ -1,8 +1,8 @@
 //! `/v1/modules` and `/v1/endpoints`. Both are documents, so the permissions on their containers apply.
 
-use super::documents::{delete_named, put_request};
+use super::documents::{decode_page_token, delete_named, encode_page_token, put_request};
 use crate::body::RequestBody;
-use crate::conditions::{exists_as_precondition, set_etag};
+use crate::conditions::{check_read, exists_as_precondition, set_etag};
 use crate::context::Context;
 use crate::endpoints::catalog::Endpoint;
 use crate::endpoints::definition::{self, Definition, ENDPOINTS_CONTAINER, is_required};
@@ -12,10 +12,13 @@ use crate::json::{self, without_nulls};
 use crate::limits::ENDPOINTS_MAX;
 use crate::media::{ContentType, XQUERY};
 use crate::parameters::{quoted, wrong_value};
+use crate::views::non_empty;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{CreateContainerRequest, DocumentInfo, ExternalVariable, PutDocumentRequest};
+use phoenixmldb_proto::v1::{
+    CreateContainerRequest, DocumentInfo, ExternalVariable, PutDocumentRequest, PutDocumentsRequest,
+};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::xquery_module::{self, MODULES_CONTAINER};
 use serde_json::{Value, json};
@@ -52,7 +55,7 @@ impl Location {
         let source = stored_source::read(&context.services, self.container, self.document.clone()).await?;
         let source = source.ok_or_else(|| self.not_found(context))?;
         let mut response = ([(header::CONTENT_TYPE, "application/xquery; charset=utf-8")], source.text).into_response();
-        set_etag(&mut response, source.version, "");
+        check_read(context, &mut response, source.version, "")?;
         Ok(response)
     }
 
@@ -68,9 +71,7 @@ impl Location {
         let mut outcome = documents.put_document(request.clone()).await.map_err(Problem::from);
         // Only the first put needs the permission to create the container.
         if outcome.as_ref().is_err_and(|problem| problem.error.code == Code::ContainerNotFound) {
-            let create =
-                CreateContainerRequest { name: self.container.to_owned(), if_not_exists: true, ..Default::default() };
-            context.services.containers().create_container(create).await?;
+            create_container(context, self.container).await?;
             outcome = documents.put_document(request).await.map_err(Problem::from);
         }
         let outcome = outcome.map_err(exists_as_precondition)?.into_inner();
@@ -92,10 +93,27 @@ impl Location {
     }
 }
 
+async fn create_container(context: &Context, name: &str) -> Result<(), Problem> {
+    let create = CreateContainerRequest { name: name.to_owned(), if_not_exists: true, ..Default::default() };
+    context.services.containers().create_container(create).await?;
+    Ok(())
+}
+
+/// Fails as a put would if the caller may not store endpoints.
+async fn check_may_store_endpoints(context: &Context) -> Result<(), Problem> {
+    let nothing = PutDocumentsRequest { container: ENDPOINTS_CONTAINER.to_owned(), ..PutDocumentsRequest::default() };
+    let Err(status) = context.services.documents().put_documents(nothing).await else { return Ok(()) };
+    let problem = Problem::from(status);
+    if problem.error.code == Code::ContainerNotFound {
+        create_container(context, ENDPOINTS_CONTAINER).await?;
+    }
+    Err(problem)
+}
+
 async fn read_source(context: &Context, body: &mut RequestBody) -> Result<String, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[XQUERY])?;
-    body.read_text(&kind, &context.services).await
+    body.read_text(&kind).await
 }
 
 fn module_view(namespace: &str, info: &DocumentInfo) -> Value {
@@ -103,10 +121,13 @@ fn module_view(namespace: &str, info: &DocumentInfo) -> Value {
 }
 
 pub(crate) async fn list_modules(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let documents = stored_source::list(&context.services, MODULES_CONTAINER).await?;
+    let token = decode_page_token(context.parameters.text("pageToken").unwrap_or_default())?;
+    let page = stored_source::list_page(&context.services, MODULES_CONTAINER, token).await?;
     let modules =
-        documents.iter().filter_map(|info| Some(module_view(&xquery_module::namespace_of(&info.name)?, info)));
-    Ok(json::ok(&json!({ "modules": modules.collect::<Value>() })))
+        page.documents.iter().filter_map(|info| Some(module_view(&xquery_module::namespace_of(&info.name)?, info)));
+    let next_token = encode_page_token(&page.next_page_token);
+    let listing = json!({ "modules": modules.collect::<Value>(), "nextPageToken": non_empty(&next_token) });
+    Ok(json::ok(&without_nulls(listing)))
 }
 
 pub(crate) async fn get_module(context: Context, _: RequestBody) -> Result<Response, Problem> {
@@ -195,7 +216,11 @@ pub(crate) async fn put_endpoint(context: Context, mut body: RequestBody) -> Res
     let compiled = context.services.compile(&source).await?;
     let content = to_document("endpoint", "name", &name, &source)?;
     let definition = Definition::new(source, compiled)?;
-    check_fits(&name, &definition, context.catalog.all().await?)?;
+    if let Err(clash) = check_fits(&name, &definition, context.catalog.all().await?) {
+        // The catalog ignores permissions, and the error names another endpoint.
+        check_may_store_endpoints(&context).await?;
+        return Err(clash);
+    }
     let definition = Ok(Arc::new(definition));
     location.put(&context, content, |info| endpoint_view(&Endpoint { name, version: info.version, definition })).await
 }

@@ -3,10 +3,12 @@
 mod bad_input;
 mod binary;
 mod browsers;
+mod completeness;
 mod documents;
 mod endpoints;
 mod numbers;
 mod queries;
+mod revocation;
 mod roles;
 mod transactions;
 
@@ -89,6 +91,7 @@ async fn documents_queries_and_endpoints_work_over_http() {
     queries::check(&api).await;
     endpoints::check(&api).await;
     Box::pin(numbers::check(&api)).await;
+    Box::pin(completeness::check(&api)).await;
 }
 
 #[tokio::test]

@@ -86,6 +86,9 @@ pub(super) async fn check(api: &Api, open: &Client) {
             assert_eq!(json(200, request("GET /v1/endpoints").send().await)["endpoints"], serde_json::json!([]));
             expect(404, request("GET /v1/endpoints/count").send().await);
             assert!(request("PUT /v1/endpoints/count").body("", "1").send().await.status >= 400);
+            let clash =
+                request("PUT /v1/endpoints/other").body("", "declare option rest:path '/count'; 1").send().await;
+            problem(403, "PERMISSION_DENIED", clash);
         }
     }
     assert!(verdicts.is_superset(&["OK", "PERMISSION_DENIED", "UNAUTHENTICATED", "CONTAINER_NOT_FOUND"].into()));
@@ -94,4 +97,5 @@ pub(super) async fn check(api: &Api, open: &Client) {
     assert!(stranger.headers.contains_key("www-authenticate"));
     problem(401, "Authorization: Bearer", stranger);
     expect(200, api.send("GET /ui/").await);
+    Box::pin(super::revocation::check(api, &admin)).await;
 }

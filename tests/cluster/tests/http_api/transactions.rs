@@ -1,6 +1,6 @@
 //! Consecutive requests go to different nodes, as behind a load balancer without affinity.
 
-use super::{Api, JSON, XQUERY, expect, json, problem};
+use super::{Api, JSON, NDJSON, XQUERY, expect, json, problem};
 use serde_json::json;
 
 const DOCUMENTS: &str = "/v1/containers/bank/documents";
@@ -12,6 +12,8 @@ pub(super) async fn check(nodes: &[Api]) {
     a_transaction_is_isolated_until_its_commit(nodes).await;
     concurrent_and_repeated_updates_apply_exactly_once(nodes).await;
     a_batch_is_atomic_and_can_be_repeated(nodes).await;
+    a_retry_gets_the_original_result(nodes).await;
+    a_reused_key_is_rejected_whichever_shard_the_content_selects(nodes).await;
 }
 
 async fn begin(node: &Api) -> String {
@@ -79,4 +81,31 @@ async fn a_batch_is_atomic_and_can_be_repeated(nodes: &[Api]) {
         "1"
     );
     assert_eq!(nodes[2].send(&format!("GET {DOCUMENTS}/counter")).await.body, "<n>5</n>");
+}
+
+async fn a_retry_gets_the_original_result(nodes: &[Api]) {
+    let update = async |node: &Api, characters: usize| {
+        let query = format!("(({INCREMENT}), string-join((1 to {characters}) ! 'x') || doc('bank/counter'))");
+        let request = node.request("POST /v1/update").header("Idempotency-Key", &format!("result {characters}"));
+        expect(200, request.body(XQUERY, query).send().await)
+    };
+    let first = update(&nodes[0], 1).await;
+    let retry = update(&nodes[1], 1).await;
+    assert_eq!((first.body.as_str(), first.headers.get("phoenixml-replayed")), ("x5\n", None));
+    assert_eq!((retry.body.as_str(), retry.headers["phoenixml-replayed"].as_str()), ("x5\n", "true"));
+    update(&nodes[0], 70_000).await;
+    assert_eq!(update(&nodes[1], 70_000).await.headers["phoenixml-result-omitted"], "true");
+}
+
+async fn a_reused_key_is_rejected_whichever_shard_the_content_selects(nodes: &[Api]) {
+    expect(201, nodes[0].put("/v1/containers/keyed", r#"{"shardKeyPath": "/a/@k"}"#).await);
+    // The last request repeats the first.
+    for number in (0..8).chain([0]) {
+        let request = |line: &str| nodes[number % nodes.len()].request(line).header("Idempotency-Key", "one");
+        let line = json!({"name": format!("{number}.xml"), "content": "<a/>"}).to_string();
+        let load = request(&format!("POST {DOCUMENTS}")).body(NDJSON, line).send().await;
+        let put =
+            request("PUT /v1/containers/keyed/documents/a.xml").body("", format!("<a k='{number}'/>")).send().await;
+        assert_eq!((load.status, put.status), if number == 0 { (200, 201) } else { (422, 422) }, "{number}");
+    }
 }

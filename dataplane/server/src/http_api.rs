@@ -1,0 +1,31 @@
+//! Gives the HTTP API its share of the data node's memory and disk.
+
+use phoenixmldb_http::{HttpApi, NodeResources, TemporaryFile};
+use phoenixmldb_node::{CoordinatorError, DataNode, SpillFile, request_bodies_bytes_max};
+use phoenixmldb_process::ports::dispatch::{GrpcServices, HttpHandler};
+use std::io;
+use std::sync::Arc;
+
+struct Spooled(SpillFile);
+
+impl TemporaryFile for Spooled {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        // The errors of a spill file speak of sorting.
+        let full = |_: CoordinatorError| io::Error::other("there is not enough disk space for temporary files");
+        self.0.append(bytes).map(drop).map_err(full)
+    }
+
+    fn read(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.0.read(offset, bytes).map_err(io::Error::other)
+    }
+}
+
+pub(crate) fn handler(services: GrpcServices, node: &DataNode) -> HttpHandler {
+    let space = node.spill_space();
+    let resources = NodeResources {
+        bodies_bytes_max: usize::try_from(request_bodies_bytes_max()).unwrap_or(usize::MAX),
+        create_file: Arc::new(move || Ok(Box::new(Spooled(space.create_file().map_err(io::Error::other)?)))),
+    };
+    let api = Arc::new(HttpApi::new(services.guarded, services.unrestricted, resources));
+    Arc::new(move |request| api.clone().handle(request))
+}
