@@ -26,6 +26,9 @@ use std::time::Duration;
 /// How many election timeouts a node with a slow or full disk waits before it stands for election.
 const UNFIT_DISK_TURNS: u32 = 5;
 
+/// How many of the shortest election timeouts a replica with a backlog of entries to apply waits.
+const BACKLOG_TURNS: u32 = 6;
+
 /// Why a replica refuses its vote.
 pub(crate) const HAS_LEADER: &str = "this replica already has a leader";
 
@@ -112,6 +115,10 @@ impl Groups {
             return now + timeout;
         };
         let silent = Duration::from_millis(contact.leader_silent_ms());
+        // A replica that is still applying its log could serve nothing, so it leaves the first elections to others.
+        if group.has_apply_backlog() && !voters.others.is_empty() && silent < timeout * BACKLOG_TURNS {
+            return now;
+        }
         // Others go first while the disk here is slow or full. If all are, somebody has to lead.
         let turns = if self.disk().is_unfit() { UNFIT_DISK_TURNS } else { 1 };
         let draw_timeout = || group.draw_election_timeout() * turns;
@@ -134,9 +141,13 @@ impl Groups {
         let answers: FuturesUnordered<_> = (voters.others.iter().cloned())
             .map(|peer| {
                 let (transport, body) = (transport.clone(), body.clone());
+                let contact = group.contact().clone();
                 async move {
                     let answer = transport.call(&peer, Lane::Heartbeat, id, Kind::PreVote, body);
-                    let answer = tokio::time::timeout(limit, answer).await.ok().and_then(Result::ok);
+                    let answer = tokio::time::timeout(limit, answer).await.ok();
+                    let answer = answer.and_then(|answer| {
+                        answer.inspect_err(|error| contact.request_failed(peer.raft_id, error)).ok()
+                    });
                     let answer = answer.and_then(|body| decode::<VoteResponse<C>>("pre-vote response", &body).ok());
                     (peer.raft_id, answer.is_some_and(|answer| answer.vote_granted))
                 }

@@ -226,7 +226,7 @@ impl RaftGroup {
         self.inner.tuning.timing()
     }
 
-    pub(crate) fn contact(&self) -> &LastContact {
+    pub(crate) fn contact(&self) -> &Arc<LastContact> {
         &self.inner.contact
     }
 
@@ -304,7 +304,8 @@ impl RaftGroup {
     /// members stays as it is.
     #[boxed]
     pub async fn initialize(&self, members: BTreeMap<u64, Peer>) -> Result<(), GroupError> {
-        if self.inner.raft.is_initialized().await.map_err(|fatal| stopped(&fatal))? {
+        // A replica that has lost its log cannot tell whether the group exists.
+        if self.has_lost_log() || self.inner.raft.is_initialized().await.map_err(|fatal| stopped(&fatal))? {
             return Ok(());
         }
         self.inner.contact.reset();

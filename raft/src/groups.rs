@@ -21,6 +21,7 @@ use crate::meter::{GroupMeter, Histogram, Latencies, PeerTraffic};
 use crate::network::Network;
 use crate::pace::Pace;
 use crate::peer::Peer;
+use crate::reachability::Reachability;
 use crate::runtime_clock::RuntimeClock;
 use crate::supervisor::LogBounds;
 use crate::transport::{Kind, Lane, Transport, TransportError};
@@ -89,6 +90,7 @@ pub struct Groups {
     has_new_groups: AtomicBool,
     lateness: Histogram,
     disk: Arc<DiskHealth>,
+    reachability: Reachability,
     closed: tokio::sync::watch::Sender<bool>,
 }
 
@@ -115,6 +117,7 @@ impl Groups {
             runtime_clock,
             lateness: Histogram::default(),
             disk: Arc::default(),
+            reachability: Reachability::default(),
             closed: tokio::sync::watch::Sender::new(false),
         });
         groups.config.runtime.spawn(measure_lateness(Arc::downgrade(&groups)));
@@ -193,7 +196,7 @@ impl Groups {
             log: log.clone(),
             contact: Arc::new(LastContact::new(self.runtime_clock.clone())),
             campaign: Arc::default(),
-            lease: Arc::new(Lease::open(self.lease_policy.now(), log.vote().leader_id.term > 0)),
+            lease: Arc::new(Lease::open(self.lease_policy.now(), log.vote().leader_id.term > 0 || log.is_lost())),
             lease_policy: self.lease_policy.clone(),
         };
         let raft = self.start(config, network.clone(), log, machine.clone()).await.map_err(|error| fault(&error))?;
@@ -255,6 +258,10 @@ impl Groups {
 
     pub(crate) fn runtime_clock(&self) -> &RuntimeClock {
         &self.runtime_clock
+    }
+
+    pub(crate) fn reachability(&self) -> &Reachability {
+        &self.reachability
     }
 
     pub(crate) fn disk(&self) -> &DiskHealth {

@@ -10,6 +10,7 @@
 //! cause elections. The same thread checks whether leaders are silent: `election.rs`.
 //!
 //! Once every node understands it, a heartbeat also carries watermarks, and is answered with the promises of `lease.rs`.
+//! A node that leads nothing pings its leaders with empty heartbeats: `reachability.rs`.
 
 use crate::disk_health::DiskState;
 use crate::group::RaftGroup;
@@ -21,9 +22,10 @@ use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX, TIMER_SLACK_M
 use crate::meter::count;
 use crate::peer::Peer;
 use crate::priority::raise_priority;
+use crate::quorum::is_majority;
 use crate::timing::Timing;
 use crate::transport::{Kind, Lane, Transport, TransportError};
-use crate::type_config::{decode, decode_more, encode};
+use crate::type_config::{decode_more, encode};
 use crate::watermark::Watermark;
 use bytes::Bytes;
 use openraft::ServerState;
@@ -72,22 +74,33 @@ struct LeaseAnswer {
     not_promised: Option<BTreeSet<u32>>,
 }
 
+/// The second part of that answer, by which a node says that it pings its leaders. Earlier releases do not send it.
+#[derive(Serialize, Deserialize)]
+struct Pings(bool);
+
 /// What a peer has answered to a heartbeat of either kind.
 pub(crate) struct Answer {
     not_following: BTreeSet<u32>,
     disk: Option<DiskReport>,
     not_promised: Option<BTreeSet<u32>>,
+    pings: bool,
 }
 
 impl Answer {
     pub(crate) fn decode(kind: Kind, body: &[u8]) -> std::io::Result<Self> {
         if kind == Kind::LeaseHeartbeat {
-            let LeaseAnswer { not_following, disk, not_promised } = decode("heartbeat response", body)?;
+            let (LeaseAnswer { not_following, disk, not_promised }, pings) = decode_more("heartbeat response", body)?;
+            let pings = matches!(pings, Some(Pings(true)));
             let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
-            return Ok(Self { not_following, disk: Some(disk), not_promised });
+            return Ok(Self { not_following, disk: Some(disk), not_promised, pings });
         }
         let (not_following, disk) = decode_more("heartbeat response", body)?;
-        Ok(Self { not_following, disk, not_promised: planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new) })
+        Ok(Self {
+            not_following,
+            disk,
+            not_promised: planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new),
+            pings: false,
+        })
     }
 
     /// Records the answer of `member` in a group that was led in `term`. Returns whether the member follows.
@@ -174,8 +187,10 @@ async fn run(groups: Weak<Groups>) {
             checks_due = groups.check_leaders(now, timing);
         }
         let is_stalled = groups.disk().is_stalled(groups.engine().writing_for());
-        if (is_stalled || groups.disk().is_full()) && handing_over.as_ref().is_none_or(JoinHandle::is_finished) {
-            handing_over = Some(tokio::spawn(step_down(groups.all())));
+        if handing_over.as_ref().is_none_or(JoinHandle::is_finished) {
+            let unfit =
+                if is_stalled || groups.disk().is_full() { groups.all() } else { groups.uncallable(now, timing) };
+            handing_over = (!unfit.is_empty()).then(|| tokio::spawn(step_down(unfit)));
         }
         let until_check = checks_due.saturating_sub(now).max(Duration::from_millis(timing.tick_ms()));
         pause = until_check.min(heartbeats_due.saturating_duration_since(Instant::now())).max(Duration::from_millis(1));
@@ -229,6 +244,9 @@ impl Groups {
             for group in open.values() {
                 due = due.min(self.check_leader(group, now, timing));
                 group.log().save_commit_index();
+                for member in group.contact().take_lost_logs() {
+                    tokio::spawn(group.clone().readmit(member));
+                }
                 if group.has_transfer_failed(now) {
                     tokio::spawn(end_failed_transfer(group.clone()));
                 }
@@ -247,8 +265,46 @@ impl Groups {
         self.with_open(|open| open.values().for_each(|group| group.add_to(&mut heartbeats, sent.runtime_time, timing)));
         let kind = heartbeat_kind(self.lease_policy());
         for outgoing in heartbeats.into_values() {
+            self.reachability().sent_to(outgoing.peer.raft_id, sent.runtime_time);
             tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), kind, outgoing, sent));
         }
+        for leader in self.reachability().pings_due(sent.runtime_time, timing) {
+            self.reachability().sent_to(leader, sent.runtime_time);
+            self.ping_leader(leader);
+        }
+    }
+
+    /// Shows a leader that this node can call it. The answer does not matter.
+    fn ping_leader(&self, leader: u64) {
+        let Some(peer) = self.with_open(|open| open.values().find_map(|group| group.member(leader))) else { return };
+        let body = encode(&Heartbeat { leader: self.config().own.raft_id, led: Vec::new() });
+        let transport = self.transport();
+        tokio::spawn(async move {
+            let answer = transport.call(&peer, Lane::Heartbeat, GroupId::CLOCK, Kind::Heartbeat, body);
+            drop(tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await);
+        });
+    }
+
+    /// The groups that are led here although a majority of their voters cannot call this node.
+    fn uncallable(&self, now: Duration, timing: Timing) -> Vec<RaftGroup> {
+        let unable = self.reachability().unable_to_call(now, timing);
+        if unable.is_empty() {
+            return Vec::new();
+        }
+        let mut groups = self.all();
+        groups.retain(|group| {
+            let metrics = group.server_metrics().borrow_watched();
+            let is_callable = is_majority(metrics.membership_config.get_joint_config(), |id| !unable.contains(id));
+            metrics.state == ServerState::Leader && !is_callable
+        });
+        if !groups.is_empty() {
+            tracing::warn!(
+                groups = groups.len(),
+                "the other voters cannot connect to this node's Raft port: transferring leadership; check the firewall \
+                 and --advertise"
+            );
+        }
+        groups
     }
 
     /// Notes a heartbeat in the groups that follow its sender, and answers with the others. The error says why it
@@ -258,6 +314,7 @@ impl Groups {
         let (Heartbeat { leader, led }, announcements) = decoded;
         let promises = kind == Kind::LeaseHeartbeat && self.lease_policy().uses_leases(self.tuning().timing);
         let now = self.runtime_clock().now();
+        self.reachability().called_by(leader, !led.is_empty(), now);
         let lease_time = self.lease_policy().now();
         let mut not_following = BTreeSet::new();
         let mut not_promised = BTreeSet::new();
@@ -281,7 +338,8 @@ impl Groups {
         let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
         Ok(match kind {
             Kind::LeaseHeartbeat => {
-                encode(&LeaseAnswer { not_following, disk, not_promised: promises.then_some(not_promised) })
+                let answer = LeaseAnswer { not_following, disk, not_promised: promises.then_some(not_promised) };
+                encode(&(answer, Pings(true)))
             }
             _ => encode(&(not_following, disk)),
         })
@@ -317,13 +375,19 @@ async fn send_heartbeat(
             Err(_) => return,
         },
         // The node runs an older release, which knows only openraft's heartbeats.
-        Ok(Err(TransportError::Refused { .. })) => {
-            Answer { not_following: heartbeat.led.iter().map(|(id, _)| *id).collect(), disk: None, not_promised: None }
-        }
+        Ok(Err(TransportError::Refused { .. })) => Answer {
+            not_following: heartbeat.led.iter().map(|(id, _)| *id).collect(),
+            disk: None,
+            not_promised: None,
+            pings: false,
+        },
         // The next heartbeat follows soon.
         Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
     };
     let Some(groups) = groups.upgrade() else { return };
+    if answer.pings {
+        groups.reachability().answered_by(peer.raft_id, groups.runtime_clock().now(), groups.tuning().timing);
+    }
     let not_followed: Vec<_> = groups.with_open(|open| {
         let led = heartbeat.led.iter().filter_map(|(id, term)| Some((open.get(&GroupId(*id))?, *term)));
         let not_followed = led.filter(|(group, term)| !answer.record(group, *term, peer.raft_id, sent));

@@ -16,6 +16,7 @@ use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::is_question;
+use crate::log_loss::LOG_LOST;
 use crate::network::MUST_CATCH_UP;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
@@ -91,7 +92,12 @@ impl RaftGroup {
     pub(crate) async fn receive(&self, kind: Kind, body: &[u8]) -> Result<Bytes, String> {
         let raft = self.raft();
         let text = |error: &dyn std::fmt::Display| error.to_string();
+        if self.has_lost_log() && kind != Kind::Readmit {
+            return Err(LOG_LOST.to_owned());
+        }
         match kind {
+            Kind::Readmit => self.receive_readmission(body).await.map_err(|error| text(&error)),
+            Kind::HasApplied => self.answer_has_applied(body).await.map_err(|error| text(&error)),
             Kind::Append => {
                 let (request, acked): (AppendEntriesRequest<C>, _) =
                     decode_more("append request", body).map_err(|error| text(&error))?;
@@ -170,6 +176,9 @@ impl RaftGroup {
         meta: &[u8],
         chunks: Box<dyn SnapshotReader>,
     ) -> Result<Bytes, String> {
+        if self.has_lost_log() {
+            return Err(LOG_LOST.to_owned());
+        }
         let vote: Vote = decode("snapshot sender's vote", vote).map_err(|error| error.to_string())?;
         let meta: SnapshotMeta = decode("snapshot position", meta).map_err(|error| error.to_string())?;
         let index = meta.last_log_id.map_or(0, |last| last.index);

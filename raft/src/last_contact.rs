@@ -3,9 +3,11 @@
 //!
 //! All times are of the runtime clock, which stands still while this process cannot run: `runtime_clock.rs`.
 
-use crate::disk_health::DiskState;
+use crate::disk_health::{DiskState, is_disk_full_reason};
+use crate::log_loss::LOG_LOST;
 use crate::quorum::is_majority;
 use crate::runtime_clock::RuntimeClock;
+use crate::transport::TransportError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,6 +36,8 @@ struct State {
     answered: BTreeMap<u64, Duration>,
     /// The members that are short of disk space.
     disks: BTreeMap<u64, DiskState>,
+    /// The members that have reported a lost log since it was last checked.
+    lost_logs: BTreeSet<u64>,
 }
 
 fn ms(time: Duration) -> u64 {
@@ -43,7 +47,8 @@ fn ms(time: Duration) -> u64 {
 impl LastContact {
     pub(crate) fn new(time: Arc<RuntimeClock>) -> Self {
         let (follows, heard, answered) = (None, time.now(), BTreeMap::new());
-        Self { time, state: Mutex::new(State { follows, heard, answered, disks: BTreeMap::new() }) }
+        let state = State { follows, heard, answered, disks: BTreeMap::new(), lost_logs: BTreeSet::new() };
+        Self { time, state: Mutex::new(state) }
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -114,9 +119,18 @@ impl LastContact {
         }
     }
 
-    /// Notes that a member has rejected entries for lack of disk space.
-    pub(crate) fn data_rejected(&self, member: u64) {
-        self.state.lock().disks.insert(member, DiskState::Rejecting);
+    /// Notes a failed request, if the member has rejected it because its disk is full or its log is lost.
+    pub(crate) fn request_failed(&self, member: u64, error: &TransportError) {
+        let TransportError::Refused { reason, .. } = error else { return };
+        if is_disk_full_reason(reason) {
+            self.state.lock().disks.insert(member, DiskState::Rejecting);
+        } else if reason == LOG_LOST {
+            self.state.lock().lost_logs.insert(member);
+        }
+    }
+
+    pub(crate) fn take_lost_logs(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.state.lock().lost_logs)
     }
 
     /// Notes that a member has accepted entries or a snapshot.

@@ -7,7 +7,7 @@
 //!
 //! Once openraft's leader tells a voter to take over, it refuses writes and strong reads and sends no heartbeats until
 //! another replica is elected, even if the voter never hears of it. So the voter is asked first. If nobody is elected all the same, the
-//! leader ends its term.
+//! leader ends its term. A voter that has not applied its log is never chosen: see `apply_progress.rs`.
 
 use crate::error::GroupError;
 use crate::group::RaftGroup;
@@ -21,6 +21,7 @@ use crate::transport::{Kind, Lane};
 use crate::type_config::{C, Vote, encode};
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use phoenixmldb_types::boxed;
+use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -39,21 +40,31 @@ pub(crate) enum TransferTarget {
 }
 
 impl RaftGroup {
-    /// Chooses who could lead instead. Of the voters that `may` allows and that accept, it takes the one with most of
-    /// the log.
+    /// Chooses who could lead instead. Of the voters that `may` allows, that accept and that are current, it takes the one
+    /// with most of the log.
     pub(crate) async fn transfer_target(&self, status: &GroupStatus, may: impl Fn(u64) -> bool) -> TransferTarget {
         let others = status.voters.keys().copied().filter(|id| *id != self.own().raft_id && may(*id));
         let others: Vec<u64> = others.collect();
         let answers = futures::future::join_all(others.iter().map(|id| self.accepts_leadership(*id))).await;
         let willing = others.into_iter().zip(answers).filter(|(_, answer)| answer.is_ok()).map(|(id, _)| id);
-        let matched = |id: &u64| status.matched.get(id).copied().unwrap_or(0);
-        match willing.max_by_key(matched) {
-            Some(best) if status.last_index.saturating_sub(matched(&best)) > TRANSFER_LAG_ENTRIES_MAX => {
-                TransferTarget::Lagging
-            }
-            Some(best) => TransferTarget::Ready(best),
-            None => TransferTarget::Unavailable,
+        let mut willing: Vec<u64> = willing.collect();
+        if willing.is_empty() {
+            return TransferTarget::Unavailable;
         }
+        let matched = |id: &u64| status.matched.get(id).copied().unwrap_or(0);
+        willing.retain(|id| status.last_index.saturating_sub(matched(id)) <= TRANSFER_LAG_ENTRIES_MAX);
+        willing.sort_by_key(matched);
+        for id in willing.into_iter().rev() {
+            if self.is_current(id).await {
+                return TransferTarget::Ready(id);
+            }
+        }
+        TransferTarget::Lagging
+    }
+
+    /// Whether a voter has applied what is committed now.
+    async fn is_current(&self, id: u64) -> bool {
+        planted::on(Bug::TransferBeforeApplied) || self.has_member_applied(id, self.status().committed).await
     }
 
     /// Transfers leadership to a voter, and waits until that one leads.
@@ -74,6 +85,9 @@ impl RaftGroup {
         }
         self.accepts_leadership(to).await?;
         self.wait_for_log(to, status.last_index).await?;
+        if !self.is_current(to).await {
+            return Err(GroupError::Refused { reason: "the target is still applying its log".to_owned() });
+        }
         self.transfer_to(to).await?;
         let deadline = Instant::now() + Duration::from_millis(TRANSFER_TIMEOUT_MS);
         while Instant::now() < deadline {

@@ -43,6 +43,8 @@
 //! | `last_contact`, `runtime_clock` | when leader and followers last heard each other |
 //! | `campaign`, `election` | decides when to start an election; starts it |
 //! | `disk_health` | a node with a slow disk lets others lead |
+//! | `reachability` | so does a node that its followers cannot call |
+//! | `apply_progress` | whether a member has applied enough of its log to vote or lead |
 //! | `quorum` | majorities, and how voters are asked |
 //! | `confirm_leadership`, `read_barrier` | proves leadership for strong reads; one proof for all that wait |
 //! | `lease`, `lease_policy` | when a leader needs no such proof |
@@ -60,6 +62,7 @@
 //! | `log_size` | how many bytes a log has |
 //! | `leader_commit` | the leader's commit index, as a lagging replica knows it |
 //! | `lost_entries` | copies whose disk lacks entries that they had |
+//! | `log_loss` | replicas whose write-ahead log was deleted or cut short |
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
 //! | `supervisor` | decides when a group needs a snapshot, purges its log, and notices when it ends |
@@ -75,6 +78,7 @@
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
 pub mod addresses;
+mod apply_progress;
 mod campaign;
 mod clock_comparison;
 mod cluster_clock;
@@ -100,6 +104,7 @@ mod lease_policy;
 pub mod limits;
 mod log_budget;
 pub mod log_engine;
+mod log_loss;
 mod log_size;
 mod log_store;
 mod lost_entries;
@@ -116,6 +121,7 @@ pub mod peer_connection;
 mod priority;
 mod propose;
 mod quorum;
+mod reachability;
 mod read_barrier;
 mod resign;
 mod round_trips;

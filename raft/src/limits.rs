@@ -276,3 +276,14 @@ pub const FULL_TAILS_MAX: u64 = 18;
 
 /// Time by which a heartbeat is scheduled early, in milliseconds: timers fire up to two milliseconds late.
 pub const TIMER_SLACK_MS: u64 = 2;
+
+/// Time in which a member has to apply what its leader has committed before it may vote or lead, in milliseconds: a
+/// follower that keeps up under load needs a commit notice and a few batches, and writes wait about this long at worst.
+pub const APPLY_WAIT_MS_MAX: u64 = 250;
+
+/// Silence after which a follower that answers heartbeats counts as unable to call its leader, in longest election
+/// timeouts: several pings must fail in a row.
+pub const UNCALLED_ELECTION_TIMEOUTS_MAX: u32 = 3;
+
+/// Pings that a follower sends to its leader within that silence, in pings.
+pub const PINGS_PER_SILENCE: u32 = 4;

@@ -31,6 +31,18 @@ pub enum LogOp {
     /// Stores a position to catch up to, which the log had before its disk went back in time. Durable before the
     /// callback.
     CatchUpTo(Bytes),
+    /// Ends the group's [`LogLoss`], removes its commit index, and stores a position to catch up to if there is one.
+    /// Durable before the callback.
+    Recovered(Option<Bytes>),
+}
+
+/// The engine has lost writes that it had reported as durable, and cannot tell which ones. A group may lack entries and
+/// votes, and its stored positions may contradict its entries.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LogLoss {
+    Unresolved,
+    /// An operator has decided to continue with what is left.
+    Accepted,
 }
 
 impl LogOp {
@@ -38,7 +50,8 @@ impl LogOp {
     #[must_use]
     pub fn must_sync(&self) -> bool {
         match self {
-            Self::Append(_) | Self::Vote(_) | Self::TruncateFrom(_) | Self::Discard(_) | Self::CatchUpTo(_) => true,
+            Self::Append(_) | Self::Vote(_) | Self::TruncateFrom(_) | Self::Discard(_) => true,
+            Self::CatchUpTo(_) | Self::Recovered(_) => true,
             Self::Committed(_) | Self::Purge(..) => false,
         }
     }
@@ -57,6 +70,8 @@ pub struct LogHead {
     pub last: Option<(u64, Bytes)>,
     /// The replica takes no part in elections until its log reaches this position again: see `log_store.rs`.
     pub catch_up_to: Option<Bytes>,
+    /// Set for every group after a loss, also for those of which nothing is left, until [`LogOp::Recovered`].
+    pub loss: Option<LogLoss>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -14,6 +14,8 @@
 //! - Its copy was removed from this node, and comes back empty before all members know that it was removed.
 //! - Its disk went back in time: a virtual machine was restored, or a folder came from a backup. The disk itself does
 //!   not show that. The leader knows what the replica has confirmed, and says so with every append.
+//!
+//! A replica whose engine has lost writes does not know how far it was: see `log_loss.rs`.
 
 use crate::host::memory_share;
 use crate::limits::{
@@ -58,6 +60,8 @@ struct Shared {
     purged: Option<LogId>,
     last: Option<LogId>,
     catch_up_to: Option<LogId>,
+    /// The engine has lost writes, and `catch_up_to` does not cover them yet.
+    is_lost: bool,
     /// By follower: the last entry that it confirmed, and the term in which this replica led it then.
     acked: BTreeMap<u64, (u64, LogId)>,
     /// The newest entries. Entries that are not durable yet are always here.
@@ -134,7 +138,9 @@ impl LogStore {
             None => None,
         };
         let last = last.max(purged);
-        let stored = head.committed.map(|bytes| decode_more::<LogId, Watermark>("committed position", &bytes));
+        // After a loss, the commit index may refer to entries that are gone.
+        let stored = head.committed.filter(|_| head.loss.is_none());
+        let stored = stored.map(|bytes| decode_more::<LogId, Watermark>("committed position", &bytes));
         let (committed, watermark) = stored.transpose()?.unzip();
         let mut watermarks = Watermarks::default();
         watermarks.offer(watermark.flatten().unwrap_or_default(), 0);
@@ -153,6 +159,7 @@ impl LogStore {
             last,
             purged,
             catch_up_to,
+            is_lost: head.loss.is_some() && !planted::on(Bug::VoteAfterLogLoss),
             acked: BTreeMap::new(),
             tail: BTreeMap::new(),
             tail_bytes: 0,
@@ -234,14 +241,54 @@ impl LogStore {
     /// Whether this replica may vote for a candidate whose log ends at `last`. A log that is shorter than this one once
     /// was may lack committed entries.
     pub(crate) fn may_vote_for(&self, last: Option<LogId>) -> bool {
-        last >= self.shared.lock().catch_up_to
+        let shared = self.shared.lock();
+        !shared.is_lost && last >= shared.catch_up_to
     }
 
     /// Whether this replica may be a candidate. With a single voter openraft asks nobody for a vote, so this is checked
     /// before.
     pub(crate) fn may_campaign(&self) -> bool {
         let shared = self.shared.lock();
-        shared.last >= shared.catch_up_to
+        !shared.is_lost && shared.last >= shared.catch_up_to
+    }
+
+    pub(crate) fn is_lost(&self) -> bool {
+        self.shared.lock().is_lost
+    }
+
+    /// Ends a loss. The replica takes part in elections again once its log has reached `upto`.
+    pub(crate) async fn recover(&self, upto: Option<LogId>) -> io::Result<()> {
+        let upto = {
+            let mut shared = self.shared.lock();
+            shared.catch_up_to = shared.catch_up_to.max(upto);
+            shared.catch_up_to
+        };
+        self.submit_and_wait(LogOp::Recovered(upto.map(|upto| encode(&upto)))).await?;
+        self.shared.lock().is_lost = false;
+        Ok(())
+    }
+
+    /// Makes what is left of a log after a loss consistent with the state, which ends at `applied`. The engine stores
+    /// entries and positions separately, so either may be older than the other, or than the state. The log store must not
+    /// be used afterwards.
+    pub(crate) async fn repair(&self, applied: Option<LogId>) -> io::Result<()> {
+        let next = applied.map_or(0, |applied| applied.index + 1);
+        let first = self.read(next.saturating_sub(1), next + 1, usize::MAX)?.first().map(|entry| entry.log_id);
+        // Otherwise the entries may be those of a deposed leader, which were replaced before the state applied them.
+        let continues_state =
+            first.is_some_and(|first| Some(first) == applied || (first.index == next && Some(first) > applied));
+        if !continues_state {
+            self.submit_and_wait(LogOp::TruncateFrom(next)).await?;
+        }
+        if let Some(applied) = applied {
+            self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await?;
+        }
+        let term = self.last().max(applied).map_or(0, |last| last.leader_id.term);
+        if self.vote().leader_id.term < term {
+            // No node has this identity, so the replica votes for nobody in that term.
+            self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term, 0)))).await?;
+        }
+        Ok(())
     }
 
     /// Notes that a follower has confirmed all entries up to `upto`, to this replica as the leader of `term`.

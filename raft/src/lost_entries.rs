@@ -17,6 +17,7 @@
 use crate::error::StateFault;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
+use crate::log_loss::Recovery;
 use crate::log_store::LogStore;
 use crate::machine::{ReplicatedState, position_log_id};
 use crate::type_config::LogId;
@@ -49,7 +50,7 @@ impl Groups {
     /// Opens a group as [`Groups::open`] does. If the copy has a gap and there are other copies, it catches up from
     /// them.
     ///
-    /// A gap in the only copy is an error, and nothing is changed.
+    /// A gap or a lost write-ahead log in the only copy is an error, and nothing is changed.
     #[boxed]
     pub async fn open_copy(
         &self,
@@ -71,6 +72,8 @@ impl Groups {
     ) -> Result<(), StateFault> {
         let fault = |error: &dyn std::fmt::Display| StateFault::new(format!("opening group {id}"), error);
         let applied = position_log_id(state.position()?.as_deref()).map_err(|error| fault(&error))?;
+        let recovery = if has_others { Recovery::FromOthers } else { Recovery::Impossible };
+        self.repair_lost_log(id, applied, recovery).await.map_err(|error| fault(&error))?;
         let log = LogStore::open(self.shared_engine(), id, Arc::default()).map_err(|error| fault(&error))?;
         let Some(first) = log.first_after_gap(applied) else { return Ok(()) };
         let found = match applied {

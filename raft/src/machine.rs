@@ -83,6 +83,9 @@ pub(crate) struct Machine {
     inner: Arc<Mutex<Inner>>,
     meter: Arc<GroupMeter>,
     started: Arc<AtomicBool>,
+    /// The simulated time that applying an entry takes.
+    #[cfg(feature = "testing")]
+    pub(crate) entry_delay: Arc<Mutex<std::time::Duration>>,
 }
 
 struct Inner {
@@ -116,7 +119,13 @@ impl Machine {
         // All of the state that was just opened is on the disk.
         let durable = position.clone();
         let inner = Arc::new(Mutex::new(Inner { state, position, durable, closed: false }));
-        Ok(Self { inner, meter, started: Arc::default() })
+        Ok(Self {
+            inner,
+            meter,
+            started: Arc::default(),
+            #[cfg(feature = "testing")]
+            entry_delay: Arc::default(),
+        })
     }
 
     /// Notes that the group is open. From now on openraft requests snapshots to send them.
@@ -245,6 +254,14 @@ impl RaftStateMachine<C> for Machine {
                 batch.push(next);
             }
             let begun = tokio::time::Instant::now();
+            #[cfg(feature = "testing")]
+            for _ in 0..batch.len() {
+                let delay = *self.entry_delay.lock();
+                if delay.is_zero() {
+                    break;
+                }
+                tokio::time::sleep(delay).await;
+            }
             let applied = self.apply_batch(batch, bytes)?;
             self.meter.apply.record(begun.elapsed());
             self.meter.applied.fetch_add(applied, Ordering::Relaxed);

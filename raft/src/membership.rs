@@ -1,7 +1,7 @@
 //! Changes the members of a group.
 //!
 //! ```text
-//!  new member ─► learner ─► has nearly the whole log ─► voter, by joint consensus ─► members that are not wanted leave
+//!  new member ─► learner ─► has applied nearly the whole log ─► voter, by joint consensus ─► members that are not wanted leave
 //! ```
 //!
 //! A new member that never starts takes no quorum away, because it stays a learner. Nobody leaves before the new
@@ -23,15 +23,19 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+/// The wanted learners that have received nearly the whole log.
+fn replicated_learners(status: &GroupStatus, wanted: &BTreeSet<u64>) -> Vec<u64> {
+    // However short the log is, a member that has confirmed nothing may not even have opened its replica.
+    let has_log = |index: &u64| *index > 0 && status.last_index.saturating_sub(*index) <= NEWCOMER_LAG_ENTRIES_MAX;
+    let learners = wanted.iter().copied().filter(|id| status.learners.contains_key(id));
+    learners.filter(|id| status.matched.get(id).is_some_and(has_log)).collect()
+}
+
 /// The next voters; `None` if they cannot change yet. All voters stay until every wanted member has caught up. An even
 /// number of voters tolerates no more failures than one voter less, so the last one waits.
-fn next_voters(status: &GroupStatus, wanted: &BTreeSet<u64>) -> Option<BTreeSet<u64>> {
-    let lag = |id: &u64| status.last_index.saturating_sub(status.matched.get(id).copied().unwrap_or(0));
-    // However short the log is, a member that has confirmed nothing may not even have opened its replica.
-    let has_answered = |id: &u64| status.matched.get(id).is_some_and(|index| *index > 0);
+fn next_voters(status: &GroupStatus, wanted: &BTreeSet<u64>, caught_up: &[u64]) -> Option<BTreeSet<u64>> {
     let ids = wanted.iter().copied().filter(|id| !status.voters.contains_key(id));
-    let (ready, late): (Vec<u64>, Vec<u64>) =
-        ids.partition(|id| status.learners.contains_key(id) && has_answered(id) && lag(id) <= NEWCOMER_LAG_ENTRIES_MAX);
+    let (ready, late): (Vec<u64>, Vec<u64>) = ids.partition(|id| caught_up.contains(id));
     if late.is_empty() {
         return (!status.voters.keys().eq(wanted)).then(|| wanted.clone());
     }
@@ -66,8 +70,9 @@ impl RaftGroup {
         for newcomer in wanted.iter().filter(|peer| !known(peer)) {
             self.add_learner(newcomer.clone()).await?;
         }
+        let caught_up = self.caught_up_learners(&ids).await;
         let status = self.status();
-        if let Some(voters) = next_voters(&status, &ids) {
+        if let Some(voters) = next_voters(&status, &ids, &caught_up) {
             if !voters.contains(&self.own().raft_id) {
                 return self.move_leadership(&status, &voters).await.map(|()| false);
             }
@@ -86,6 +91,16 @@ impl RaftGroup {
         self.settled(token).await;
         self.read_barrier().await?;
         Ok(self.leadership() == Some(token))
+    }
+
+    /// The wanted learners that have received and applied the log.
+    async fn caught_up_learners(&self, wanted: &BTreeSet<u64>) -> Vec<u64> {
+        let status = self.status();
+        let committed = status.committed;
+        let asked = replicated_learners(&status, wanted).into_iter().map(|id| async move {
+            (planted::on(Bug::PromoteBeforeApplied) || self.has_member_applied(id, committed).await).then_some(id)
+        });
+        futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
     /// Adds a learner, which catches up in the background.
@@ -204,7 +219,8 @@ mod tests {
 
     fn next(voters: &[u64], learners: &[(u64, u64)], wanted: &[u64]) -> Option<Vec<u64>> {
         let wanted = wanted.iter().copied().collect();
-        next_voters(&status(voters, learners), &wanted).map(|ids| ids.into_iter().collect())
+        let status = status(voters, learners);
+        next_voters(&status, &wanted, &replicated_learners(&status, &wanted)).map(|ids| ids.into_iter().collect())
     }
 
     #[test]

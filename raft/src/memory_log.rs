@@ -1,22 +1,25 @@
 //! A log engine in memory, for tests and the simulation.
 
-use crate::log_engine::{Done, LogEngine, LogHead, LogOp};
+use crate::log_engine::{Done, LogEngine, LogHead, LogLoss, LogOp};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Everything is durable at once.
 #[derive(Default)]
 pub struct MemoryLog {
     groups: Mutex<BTreeMap<GroupId, MemoryGroup>>,
+    has_lost_writes: AtomicBool,
 }
 
 #[derive(Clone, Default)]
 struct MemoryGroup {
     head: LogHead,
     entries: BTreeMap<u64, Bytes>,
+    has_recovered: bool,
 }
 
 impl MemoryLog {
@@ -34,10 +37,29 @@ impl MemoryLog {
             }
             LogOp::Discard(end) => {
                 let vote = group.head.vote.take();
-                *group = MemoryGroup::default();
+                *group = MemoryGroup { has_recovered: group.has_recovered, ..MemoryGroup::default() };
                 (group.head.vote, group.head.catch_up_to) = (vote, Some(end));
             }
             LogOp::CatchUpTo(end) => group.head.catch_up_to = Some(end),
+            LogOp::Recovered(end) => {
+                group.has_recovered = true;
+                group.head.committed = None;
+                group.head.catch_up_to = end.or(group.head.catch_up_to.take());
+            }
+        }
+    }
+
+    /// Loses all votes, and the last `entries` entries of every group. `None` loses everything.
+    #[cfg(feature = "testing")]
+    pub(crate) fn lose_writes(&self, entries: Option<u64>) {
+        self.has_lost_writes.store(true, Ordering::Relaxed);
+        let mut groups = self.groups.lock();
+        let Some(entries) = entries else { return groups.clear() };
+        for group in groups.values_mut() {
+            let end = group.entries.last_key_value().map_or(0, |(index, _)| index + 1);
+            group.entries.split_off(&end.saturating_sub(entries));
+            group.head.vote = None;
+            group.has_recovered = false;
         }
     }
 
@@ -49,16 +71,18 @@ impl MemoryLog {
     /// An independent copy of all logs.
     #[cfg(feature = "testing")]
     pub(crate) fn copy(&self) -> Self {
-        Self { groups: Mutex::new(self.groups.lock().clone()) }
+        let has_lost_writes = AtomicBool::new(self.has_lost_writes.load(Ordering::Relaxed));
+        Self { groups: Mutex::new(self.groups.lock().clone()), has_lost_writes }
     }
 }
 
 impl LogEngine for MemoryLog {
     fn head(&self, group: GroupId) -> io::Result<LogHead> {
         let groups = self.groups.lock();
-        let Some(group) = groups.get(&group) else { return Ok(LogHead::default()) };
+        let loss = self.has_lost_writes.load(Ordering::Relaxed).then_some(LogLoss::Unresolved);
+        let Some(group) = groups.get(&group) else { return Ok(LogHead { loss, ..LogHead::default() }) };
         let last = group.entries.last_key_value().map(|(index, entry)| (*index, entry.clone()));
-        Ok(LogHead { last, ..group.head.clone() })
+        Ok(LogHead { last, loss: loss.filter(|_| !group.has_recovered), ..group.head.clone() })
     }
 
     fn read(&self, group: GroupId, from: u64, to: u64) -> io::Result<Vec<(u64, Bytes)>> {

@@ -13,7 +13,7 @@
 
 use crate::campaign::Campaign;
 use crate::commit_notices::hold_back;
-use crate::disk_health::{DiskHealth, is_disk_full_reason};
+use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
 use crate::lease::Lease;
@@ -180,9 +180,7 @@ impl Link {
                 decode("peer response", &body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
             }
             Ok(Err(error)) => {
-                if matches!(&error, TransportError::Refused { reason, .. } if is_disk_full_reason(reason)) {
-                    self.network.contact.data_rejected(self.peer.raft_id);
-                }
+                self.network.contact.request_failed(self.peer.raft_id, &error);
                 Err(RPCError::Unreachable(unreachable(&error)))
             }
             Err(_) => {

@@ -10,6 +10,7 @@
 
 use crate::error::StateFault;
 use crate::groups::Groups;
+use crate::log_loss::Recovery;
 use crate::log_store::LogStore;
 use crate::machine::{ReplicatedState, position_log_id};
 use phoenixmldb_types::{GroupId, boxed};
@@ -25,6 +26,7 @@ impl Groups {
         let fault =
             |error: &dyn std::fmt::Display| StateFault::new(format!("reducing group {id} to one replica"), error);
         let applied = position_log_id(state.position()?.as_deref()).map_err(|error| fault(&error))?;
+        self.repair_lost_log(id, applied, Recovery::Forced).await.map_err(|error| fault(&error))?;
         let log = LogStore::open(self.shared_engine(), id, Arc::default()).map_err(|error| fault(&error))?;
         log.append_only_member(self.config().own.clone(), applied).await.map_err(|error| fault(&error))?;
         tracing::warn!(

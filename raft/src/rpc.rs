@@ -22,7 +22,7 @@ use crate::peer::Peer;
 use crate::peer_connection::connect;
 use crate::round_trips::RoundTrips;
 use crate::snapshot::{SnapshotReader, SpoolError};
-use crate::transport::{Kind, Lane, Transport, TransportError};
+use crate::transport::{Kind, Lane, Transport, TransportError, UNKNOWN_KIND};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
@@ -383,7 +383,7 @@ fn certified<T>(request: &Request<T>) -> Option<u64> {
 async fn answer(groups: Arc<Groups>, cluster_id: Arc<str>, to: u64, frame: Frame) -> Frame {
     let result = match Kind::from_wire(frame.kind) {
         Some(kind) => groups.receive(&cluster_id, to, GroupId(frame.group), kind, &frame.body).await,
-        None => Err(format!("unknown frame kind {}", frame.kind)),
+        None => Err(format!("{UNKNOWN_KIND} {}", frame.kind)),
     };
     let (kind, body) = match result {
         Ok(body) => (ANSWERED, body),

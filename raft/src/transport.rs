@@ -10,6 +10,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use phoenixmldb_types::GroupId;
 
+/// How the reason begins with which a node rejects a [`Kind`] of a later release.
+pub(crate) const UNKNOWN_KIND: &str = "unknown frame kind";
+
 /// What a request is about. The numbers are those on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u32)]
@@ -26,6 +29,10 @@ pub enum Kind {
     LeaseHeartbeat = 6,
     /// A request of the layer above for a group's leader.
     Request = 7,
+    /// Tells a replica that has lost its log how far it has to catch up.
+    Readmit = 8,
+    /// Asks whether the receiver has applied the log up to an index.
+    HasApplied = 9,
 }
 
 impl Kind {
@@ -39,6 +46,8 @@ impl Kind {
             Self::Heartbeat,
             Self::LeaseHeartbeat,
             Self::Request,
+            Self::Readmit,
+            Self::HasApplied,
         ];
         all.into_iter().find(|kind| *kind as u32 == number)
     }

@@ -10,6 +10,7 @@ mod full_disks;
 mod groups;
 mod leadership_transfer;
 mod leases;
+mod log_loss;
 mod membership;
 mod model;
 mod only_member;

@@ -1,12 +1,12 @@
 //! The replicated state of the control group behind Raft: in memory, and in a file.
 //!
-//! The file is written with every snapshot and when the process stops. After a restart the log repeats what is missing
-//! in it, so that applying an entry needs no disk write.
+//! The file is written with every snapshot, when the cluster map changes, and when the process stops. After a restart the
+//! log repeats what is missing in it, so that most entries need no disk write.
 
 use crate::durable_file::write_durably;
 use bytes::Bytes;
 use fs_err as fs;
-use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault};
+use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_state::{ClusterState, Command, apply};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -77,12 +77,20 @@ impl ReplicatedState for ControlMachine {
 
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
         let mut replies = Vec::with_capacity(entries.len());
+        let map_version = self.state.version;
         for entry in entries {
             let command = Command::from_bytes(&entry.command)
                 .map_err(|error| StateFault::new(format!("applying control entry {}", entry.index), error))?;
             replies.push(Bytes::from(apply(&mut self.state, &command).to_bytes()));
         }
         self.position = Some(position);
+        // Nodes act on a map for good, for example by deleting containers that it lacks. So the state must not fall behind
+        // a published map, even if the write-ahead log is lost. After a failure the log still has the change.
+        if self.state.version != map_version
+            && let Err(error) = blocking(|| self.save())
+        {
+            tracing::warn!(%error, "failed to save the control plane's state");
+        }
         if !entries.is_empty() {
             self.publish();
         }

@@ -11,6 +11,7 @@
 //! | `corruption.json` | the first corrupt data that the node found, see `corruption.rs` |
 //! | `reserved-space` | disk space that is released when the disk is full, see `ballast.rs` |
 //! | `raftdb/`, `datadb/` | Raft logs; documents |
+//! | `raftdb.mark` | how long the write-ahead log of `raftdb` has to be |
 
 use crate::error::StartError;
 use fs_err as fs;

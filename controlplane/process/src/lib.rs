@@ -28,6 +28,7 @@
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
 //! | `catch_up`, `service_manager` | whether the replicas have caught up; notifications for systemd |
 //! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
+//! | [`log_database`] | opens the Raft logs; finds and accepts a lost write-ahead log |
 //! | [`standalone`] | a process that has only the controller role |
 //! | [`error`], [`limits`] | why a node does not start; bounds |
 
@@ -50,6 +51,7 @@ pub mod forming;
 mod gate;
 mod hand_over;
 pub mod limits;
+pub mod log_database;
 pub mod metrics;
 pub mod ports;
 pub mod process;

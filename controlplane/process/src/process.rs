@@ -55,7 +55,6 @@ use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_proto::internal::control_service_server::ControlServiceServer;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
 use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, rpc};
-use phoenixmldb_raft_rocks::RocksLog;
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
@@ -292,7 +291,7 @@ impl Process {
         on_fatal: Arc<dyn Fn(String) + Send + Sync>,
     ) -> Result<Arc<Groups>, StartError> {
         let settings = self.settings(membership)?;
-        let log = RocksLog::open_with(&self.dir.path().join("raftdb"), self.descriptors.for_logs());
+        let log = crate::log_database::open(&self.dir, self.descriptors.for_logs());
         let log = log.map_err(|error| StartError::Storage(error.to_string()))?;
         let control = log.head(GroupId::CONTROL).map_err(|error| StartError::Storage(error.to_string()))?;
         self.has_control_log.get_or_init(|| control.vote.is_some());

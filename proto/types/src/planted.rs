@@ -106,6 +106,18 @@ bugs! {
     LeaseFromOldAnswer = "lease-from-old-answer",
     /// A transaction is reported as unknown while the entry that commits it is in flight.
     StatusPastWrites = "status-past-writes",
+    /// A replica whose write-ahead log was lost takes part in elections as if it had everything that it acknowledged.
+    VoteAfterLogLoss = "vote-after-log-loss",
+    /// A leader readmits a replica that lost its log without confirming that it still leads.
+    ReadmitWithoutBarrier = "readmit-without-barrier",
+    /// Leadership is transferred to a replica that has received the log, but has not applied it.
+    TransferBeforeApplied = "transfer-before-applied",
+    /// A learner becomes a voter when it has received the log, but has not applied it.
+    PromoteBeforeApplied = "promote-before-applied",
+    /// A strong get ignores a write to its document that has a timestamp, but is not applied yet.
+    GetPastWrites = "get-past-writes",
+    /// A strong get ignores a pending transaction, which may already have its commit timestamp.
+    GetPastDecision = "get-past-decision",
 }
 
 impl Bug {

@@ -15,13 +15,17 @@
 //! | `meta` | group, tag (1 byte) | see `Tag` |
 //!
 //! A failed write is final: every later operation fails too, because after a failed fsync nobody knows what is on the
-//! disk.
+//! disk. `loss.rs` detects writes that were synced and have disappeared since.
 //!
 //! Documents are in a database of their own, datadb. If both shared one, RocksDB would keep old log files until the
 //! documents are flushed.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+mod loss;
 mod reclaim;
+mod sync_mark;
+
+pub use loss::{is_lost, report_lost};
 
 use bytes::Bytes;
 use phoenixmldb_raft::drill_faults::write_delay;
@@ -43,6 +47,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use sync_mark::SyncMark;
 
 type Db = DBWithThreadMode<MultiThreaded>;
 
@@ -87,11 +92,14 @@ const FILES_OPEN_DEFAULT: usize = 128;
 const LOG: &str = "log";
 const META: &str = "meta";
 
+/// The group under which values of the whole database are stored.
+const DATABASE: GroupId = GroupId(u32::MAX);
+
 /// What the column family `meta` holds for each group.
 #[derive(Clone, Copy)]
 #[repr(u8)]
 enum Tag {
-    /// Version of the database. It belongs to no group, and is stored under the number `u32::MAX`.
+    /// Version of the database. Stored under [`DATABASE`], as are `Synced`, `Lost` and `Accepted`.
     Format = 0,
     Vote = 1,
     /// Position up to which the log is committed.
@@ -100,6 +108,14 @@ enum Tag {
     Purged = 3,
     /// Position to which the log has to catch up, see [`LogOp`].
     CatchUpTo = 4,
+    /// Number of the last synced write.
+    Synced = 5,
+    /// Number of the latest loss.
+    Lost = 6,
+    /// Number of the latest loss that an operator has accepted.
+    Accepted = 7,
+    /// Number of the latest loss from which the group has recovered; under [`DATABASE`], from which any group has.
+    Recovered = 8,
 }
 
 enum Message {
@@ -191,11 +207,20 @@ impl RocksLog {
         family_options.set_max_bytes_for_level_base(4 * buffer_bytes);
         family_options.set_max_write_buffer_number(4);
         family_options.set_compression_type(rocksdb::DBCompressionType::None);
-        let descriptors = [LOG, META].map(|name| ColumnFamilyDescriptor::new(name, family_options.clone()));
-        let db = DB::open_cf_descriptors(&options, path, descriptors)
-            .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
-        let db = Arc::new(db);
-        let format_key = meta_key(GroupId(u32::MAX), Tag::Format);
+        let open = |options: &Options| {
+            let descriptors = [LOG, META].map(|name| ColumnFamilyDescriptor::new(name, family_options.clone()));
+            DB::open_cf_descriptors(options, path, descriptors)
+                .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+        };
+        if loss::has_no_wal(path) {
+            // Opening creates a new write-ahead log, so the evidence has to be durable before.
+            report_lost(path)?;
+            // Without tracking, RocksDB forgets which logs it expects.
+            drop(open(&options)?);
+        }
+        options.set_track_and_verify_wals_in_manifest(true);
+        let db = Arc::new(open(&options)?);
+        let format_key = meta_key(DATABASE, Tag::Format);
         match db.get_cf(&family(&db, META), format_key).map_err(io_error)? {
             None => {
                 let mut synced = WriteOptions::default();
@@ -211,16 +236,33 @@ impl RocksLog {
                 return Err(io::Error::other(text));
             }
         }
+        let synced = loss::detect(&db, path)?;
+        let mark = match SyncMark::start(path, synced) {
+            Ok(mark) => Some(mark),
+            // A node with a full disk has to start, so that space can be freed.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                tracing::warn!(%error, "a shortened write-ahead log cannot be detected until the next restart");
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        let lost = loss::number(&db, DATABASE, Tag::Lost)?;
         let (sender, receiver) = channel();
         let counters = Arc::new(Counters::default());
         let purged = Arc::new(PurgedRanges::default());
         let reclaimer = Reclaimer::start(db.clone(), purged.clone(), buffer_bytes)?;
-        let writer = Writer { db: db.clone(), counters: counters.clone(), purged, failed: None };
+        let writer = Writer { db: db.clone(), counters: counters.clone(), purged, mark, synced, lost, failed: None };
         let writer = std::thread::Builder::new().name("raft-wal".to_owned()).spawn(move || {
             raise_priority();
             writer.run(&receiver);
         })?;
         Ok(Self { db, path: path.to_owned(), counters, queue: Mutex::new(sender), writer: Some(writer), reclaimer })
+    }
+
+    /// Lets the replicas that have not recovered from a lost write-ahead log continue with what is left, from their next
+    /// opening on. Returns whether there was a loss to accept.
+    pub fn accept_loss(&self) -> io::Result<bool> {
+        loss::accept(&self.db)
     }
 }
 
@@ -240,6 +282,11 @@ struct Writer {
     db: Arc<Db>,
     counters: Arc<Counters>,
     purged: Arc<PurgedRanges>,
+    mark: Option<SyncMark>,
+    /// Number of the last synced write.
+    synced: u64,
+    /// Number of the latest loss.
+    lost: u64,
     /// Why a write has failed. From then on, every operation fails with this text.
     failed: Option<String>,
 }
@@ -313,10 +360,19 @@ impl Writer {
                 batch.put_cf(&meta, meta_key(group, Tag::CatchUpTo), end);
             }
             LogOp::CatchUpTo(end) => batch.put_cf(&meta, meta_key(group, Tag::CatchUpTo), end),
+            LogOp::Recovered(end) => {
+                batch.delete_cf(&meta, meta_key(group, Tag::Committed));
+                if let Some(end) = end {
+                    batch.put_cf(&meta, meta_key(group, Tag::CatchUpTo), end);
+                }
+                for owner in [group, DATABASE] {
+                    batch.put_cf(&meta, meta_key(owner, Tag::Recovered), self.lost.to_be_bytes());
+                }
+            }
         }
     }
 
-    fn write(&mut self, batch: WriteBatch, sync: bool) {
+    fn write(&mut self, mut batch: WriteBatch, sync: bool) {
         if self.failed.is_some() || batch.is_empty() {
             return;
         }
@@ -325,12 +381,17 @@ impl Writer {
         let started = SystemClock.monotonic();
         self.counters.bytes.fetch_add(batch.size_in_bytes() as u64, Ordering::Relaxed);
         if sync {
+            self.synced += 1;
+            batch.put_cf(&family(&self.db, META), meta_key(DATABASE, Tag::Synced), self.synced.to_be_bytes());
             self.counters.writing_since_ms.store(monotonic_ms(), Ordering::Relaxed);
             // Not zero only during a recovery drill.
             std::thread::sleep(write_delay());
         }
         let result = self.db.write_opt(batch, &options);
         if sync {
+            if let Some(mark) = self.mark.as_ref().filter(|_| result.is_ok()) {
+                mark.advance(self.synced);
+            }
             self.counters.writing_since_ms.store(0, Ordering::Relaxed);
             self.counters.sync.record(SystemClock.monotonic().saturating_sub(started));
         }
@@ -359,6 +420,7 @@ impl LogEngine for RocksLog {
             purged: get(Tag::Purged)?,
             last,
             catch_up_to: get(Tag::CatchUpTo)?,
+            loss: loss::of_group(&self.db, group)?,
         })
     }
 
@@ -438,6 +500,7 @@ fn index_of(key: &[u8]) -> io::Result<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_raft::log_engine::LogLoss;
 
     fn submit(log: &RocksLog, group: u32, op: LogOp) -> io::Result<()> {
         let (sender, receiver) = channel();
@@ -476,6 +539,98 @@ mod tests {
         submit(&log, 17, LogOp::CatchUpTo("nine".into())).unwrap();
         let kept = log.head(GroupId(17)).unwrap();
         assert_eq!((kept.last, kept.catch_up_to), (Some((3, "3".into())), Some("nine".into())));
+    }
+
+    fn wals(path: &Path) -> Vec<PathBuf> {
+        let files = std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
+        let mut wals: Vec<PathBuf> = files.filter(|file| file.extension().is_some_and(|end| end == "log")).collect();
+        wals.sort();
+        wals
+    }
+
+    fn resize(file: &Path, bytes: impl Fn(u64) -> u64) {
+        let file = std::fs::OpenOptions::new().write(true).open(file).unwrap();
+        file.set_len(bytes(file.metadata().unwrap().len())).unwrap();
+    }
+
+    /// A closed database with a hundred synced writes in its write-ahead log.
+    fn written(folder: &tempfile::TempDir) -> PathBuf {
+        let path = folder.path().join("raftdb");
+        let log = RocksLog::open(&path).unwrap();
+        (0..100).for_each(|index| submit(&log, 16, entries(index, index + 1)).unwrap());
+        path
+    }
+
+    #[test]
+    fn every_loss_of_a_synced_write_is_detected() {
+        type Damage = fn(&Path);
+        let damages: [(&str, Damage); 6] = [
+            ("deleted", |path| std::fs::remove_file(&wals(path)[0]).unwrap()),
+            ("emptied", |path| resize(&wals(path)[0], |_| 0)),
+            ("halved", |path| resize(&wals(path)[0], |bytes| bytes / 2)),
+            ("one byte short", |path| resize(&wals(path)[0], |bytes| bytes - 1)),
+            ("deleted with its database", |path| std::fs::remove_dir_all(path).unwrap()),
+            ("deleted without a mark", |path| {
+                std::fs::remove_file(&wals(path)[0]).unwrap();
+                std::fs::remove_file(path.with_extension("mark")).unwrap();
+            }),
+        ];
+        for (name, damage) in damages {
+            let folder = tempfile::tempdir().unwrap();
+            let path = written(&folder);
+            assert!(!is_lost(&path).unwrap());
+            damage(&path);
+            assert!(!path.exists() || is_lost(&path).unwrap(), "{name}");
+            for _restart in 0..2 {
+                let log = RocksLog::open(&path).unwrap();
+                let losses = [16, 17].map(|group| log.head(GroupId(group)).unwrap().loss);
+                assert_eq!(losses, [Some(LogLoss::Unresolved); 2], "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_loss_ends_for_each_group_and_acceptance_covers_one_loss() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = written(&folder);
+        let losses = |log: &RocksLog| [16, 17].map(|group| log.head(GroupId(group)).unwrap().loss);
+        assert!(!RocksLog::open(&path).unwrap().accept_loss().unwrap(), "nothing is lost");
+        report_lost(&path).unwrap();
+        let log = RocksLog::open(&path).unwrap();
+        submit(&log, 16, LogOp::Recovered(Some("end".into()))).unwrap();
+        assert_eq!(losses(&log), [None, Some(LogLoss::Unresolved)]);
+        assert_eq!(log.head(GroupId(16)).unwrap().catch_up_to, Some("end".into()));
+        assert!(log.accept_loss().unwrap());
+        drop(log);
+        assert_eq!(losses(&RocksLog::open(&path).unwrap()), [None, Some(LogLoss::Accepted)]);
+        report_lost(&path).unwrap();
+        assert_eq!(losses(&RocksLog::open(&path).unwrap()), [Some(LogLoss::Unresolved); 2]);
+    }
+
+    #[test]
+    fn a_hole_between_write_ahead_logs_prevents_opening() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("raftdb");
+        let log = RocksLog::open(&path).unwrap();
+        submit(&log, 16, entries(0, 10)).unwrap();
+        log.db.flush_cf(&family(&log.db, LOG)).unwrap();
+        submit(&log, 16, entries(10, 20)).unwrap();
+        drop(log);
+        let [older, _] = &wals(&path)[..] else { panic!("the votes keep the older log alive") };
+        std::fs::remove_file(older).unwrap();
+        assert!(RocksLog::open(&path).is_err());
+        wals(&path).iter().for_each(|wal| std::fs::remove_file(wal).unwrap());
+        assert_eq!(RocksLog::open(&path).unwrap().head(GroupId(16)).unwrap().loss, Some(LogLoss::Unresolved));
+    }
+
+    #[test]
+    fn a_missing_or_corrupt_mark_is_not_a_loss() {
+        for mark in [&b""[..], &[0xff; 16], &[7; 40]] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = written(&folder);
+            std::fs::write(path.with_extension("mark"), mark).unwrap();
+            assert_eq!(RocksLog::open(&path).unwrap().head(GroupId(16)).unwrap().loss, None);
+        }
     }
 
     #[test]

@@ -105,6 +105,18 @@ impl SimLog {
         }
     }
 
+    /// Shortens the write-ahead log by `entries` entries of every group, or deletes it, while the power is off.
+    pub fn lose_writes(&self, entries: Option<u64>) {
+        let mut disk = self.disk.lock();
+        assert!(!disk.powered, "nobody changes the disk under a process that runs");
+        let groups = disk.durable.groups();
+        disk.durable.lose_writes(entries);
+        disk.volatile = disk.durable.copy();
+        for group in groups {
+            disk.note_return(group);
+        }
+    }
+
     pub fn set_sync_ms(&self, sync_ms: (u64, u64)) {
         self.disk.lock().sync_ms = sync_ms;
     }
@@ -199,7 +211,7 @@ impl Disk {
             LogOp::Append(entries) => entries,
             LogOp::TruncateFrom(from) => return journal.push(SimWrite::Cut { group, from: *from }),
             LogOp::CatchUpTo(_) => return journal.push(SimWrite::Recalled(group)),
-            LogOp::Vote(_) | LogOp::Committed(_) | LogOp::Purge(..) | LogOp::Discard(_) => return,
+            LogOp::Vote(_) | LogOp::Committed(_) | LogOp::Purge(..) | LogOp::Discard(_) | LogOp::Recovered(_) => return,
         };
         let term = |bytes: &Bytes| decode::<Entry>("log entry", bytes).map(|entry| entry.log_id.leader_id.term).ok();
         let previous =

@@ -103,3 +103,8 @@ pub fn is_bound_to(group: &RaftGroup, term: u64) -> bool {
 pub fn voter_sets(group: &RaftGroup) -> Vec<std::collections::BTreeSet<u64>> {
     group.raft_metrics().borrow_watched().membership_config.get_joint_config().clone()
 }
+
+/// Makes a replica take this long to apply each entry, until it is closed.
+pub fn set_apply_delay(group: &RaftGroup, per_entry: std::time::Duration) {
+    *group.machine().entry_delay.lock() = per_entry;
+}

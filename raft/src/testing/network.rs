@@ -44,6 +44,8 @@ struct NetworkState {
     nodes: BTreeMap<u64, Weak<Groups>>,
     cuts: BTreeSet<(u64, u64)>,
     paused: BTreeSet<u64>,
+    /// Nodes that accept no connections.
+    firewalled: BTreeSet<u64>,
     weather: Weather,
     dice: Dice,
 }
@@ -52,9 +54,16 @@ impl SimNetwork {
     /// Creates a network without nodes, cuts or delays.
     #[must_use]
     pub fn new(seed: u64) -> Arc<Self> {
-        let (nodes, cuts, weather) = Default::default();
+        let (nodes, cuts, firewalled, weather) = Default::default();
         Arc::new(Self {
-            state: Mutex::new(NetworkState { nodes, cuts, paused: BTreeSet::new(), weather, dice: Dice::new(seed) }),
+            state: Mutex::new(NetworkState {
+                nodes,
+                cuts,
+                paused: BTreeSet::new(),
+                firewalled,
+                weather,
+                dice: Dice::new(seed),
+            }),
         })
     }
 
@@ -76,6 +85,18 @@ impl SimNetwork {
     /// Loses everything that `from` sends to `to`, including messages on their way, until [`SimNetwork::heal`].
     pub fn cut(&self, from: u64, to: u64) {
         self.state.lock().cuts.insert((from, to));
+    }
+
+    /// Drops the requests to a node until [`SimNetwork::heal`]. Its own requests are still answered.
+    pub fn firewall(&self, node: u64) {
+        self.state.lock().firewalled.insert(node);
+    }
+
+    /// Returns if a node accepts requests, and never if it does not.
+    pub async fn connect(&self, to: u64) {
+        if self.state.lock().firewalled.contains(&to) {
+            std::future::pending().await
+        }
     }
 
     /// Cuts the nodes of `side` off from all others, in both directions.
@@ -107,7 +128,9 @@ impl SimNetwork {
     }
 
     pub fn heal(&self) {
-        self.state.lock().cuts.clear();
+        let mut state = self.state.lock();
+        state.cuts.clear();
+        state.firewalled.clear();
     }
 
     pub fn set_weather(&self, weather: Weather) {
@@ -188,6 +211,7 @@ impl Transport for SimTransport {
         kind: Kind,
         body: Bytes,
     ) -> Result<Bytes, TransportError> {
+        self.network.connect(peer.raft_id).await;
         self.network.travel(self.own, peer.raft_id).await;
         let node = self.network.node(peer)?;
         let (runtime, to, cluster_id) = (node.config().runtime.clone(), peer.raft_id, self.cluster_id.clone());

@@ -174,6 +174,11 @@ impl Sim {
         self.nodes[at].toy.put_disk(image.state);
     }
 
+    /// Takes the last `entries` entries from the log of a node that is down, or the whole log.
+    pub fn lose_log(&self, at: usize, entries: Option<u64>) {
+        self.nodes[at].log.lose_writes(entries);
+    }
+
     pub async fn restart(&mut self, at: usize) {
         self.try_restart(at).await.unwrap();
     }

@@ -40,6 +40,7 @@ mod install;
 mod json;
 mod large_documents;
 mod log_bound;
+mod log_loss;
 mod membership;
 mod metadata;
 mod metrics;

@@ -39,6 +39,13 @@ impl Check {
     }
 }
 
+fn lost_log(dir: &DataDir) -> Option<String> {
+    match phoenixmldb_process::log_database::is_lost(dir) {
+        Ok(is_lost) => is_lost.then(|| "its write-ahead log (*.log) was deleted or cut short".to_owned()),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
 struct Report {
     files: Files,
     shards: BTreeMap<ShardId, ShardReport>,
@@ -57,6 +64,7 @@ impl Report {
             let path = dir.path().join(name);
             if path.exists() {
                 let fault = verify_checksums(&path).err().map(|error| error.to_string());
+                let fault = if name == LOG_DATABASE { fault.or_else(|| lost_log(dir)) } else { fault };
                 files.reports.push(FileReport { name, fault });
             } else if is_required {
                 files.reports.push(FileReport { name, fault: Some("it is missing".to_owned()) });

@@ -2,6 +2,7 @@
 //!
 //! This is the second binary of the package in `dataplane/server`, which already has all the code that it needs.
 
+mod accept_log_loss;
 mod check;
 mod failure;
 mod restore;
@@ -46,6 +47,8 @@ enum Verb {
     Check(check::Check),
     /// Create the data directory of a single-node database from a backup
     Restore(restore::Restore),
+    /// Continue without the writes of a deleted or truncated write-ahead log
+    AcceptLogLoss(accept_log_loss::AcceptLogLoss),
     Completion(phoenixmldb_usage::Completion),
 }
 
@@ -56,6 +59,9 @@ fn main() -> ExitCode {
     let (aim, result) = match &program.verb {
         Verb::Check(check) => (format!("verify {}", check.data.display()), check.run(program.json)),
         Verb::Restore(restore) => (format!("restore {}", restore.data.display()), restore.run(program.json)),
+        Verb::AcceptLogLoss(accept) => {
+            (format!("accept the log loss in {}", accept.data.display()), accept.run(program.json))
+        }
         Verb::Completion(completion) => return phoenixmldb_usage::print_completion(completion, Program::command()),
     };
     let Err(failure) = result else { return ExitCode::SUCCESS };

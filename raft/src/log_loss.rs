@@ -1,0 +1,116 @@
+//! Recovers a replica whose log engine has lost writes, because a write-ahead log was deleted or cut short.
+//!
+//! ```text
+//!  replica   repairs its log ─► rejects votes and entries ──────────────────► catches up to that entry ─► votes again
+//!  leader                        └─► confirms its leadership without it ─► readmits it: "my log ends here"
+//! ```
+//!
+//! The replica may have forgotten entries, so it could help to elect a leader that lacks them. It may have forgotten
+//! votes, so it could give a deposed leader a majority. It cannot tell how much is missing, but a leader that a majority
+//! of *other* voters confirms is the current one, and its log contains whatever the replica has helped to commit. From
+//! there on, the rule for a log that was once longer applies: see `log_store.rs`.
+//!
+//! In a group of two, no majority exists without the replica. None exists without the other voter either, so that one
+//! has every committed entry, and readmits the replica without leading.
+
+use crate::group::RaftGroup;
+use crate::groups::Groups;
+use crate::limits::EMPTY_APPEND_MS_MAX;
+use crate::log_engine::LogLoss;
+use crate::log_store::LogStore;
+use crate::quorum::is_majority;
+use crate::transport::{Kind, Lane};
+use crate::type_config::{LogId, decode, encode};
+use bytes::Bytes;
+use openraft::async_runtime::WatchReceiver;
+use phoenixmldb_types::GroupId;
+use phoenixmldb_types::planted::{self, Bug};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The reason with which a replica rejects requests until it is readmitted.
+pub(crate) const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
+
+/// Why a node does not open the only replica of a group.
+const ONLY_REPLICA: &str = "acknowledged writes are missing from the write-ahead log (raftdb/*.log in the data directory), \
+    and there is no other replica. Restore a backup into a new data directory; or continue without those writes by \
+    running phoenixmldb-admin accept-log-loss DATA-DIRECTORY";
+
+/// What becomes of a replica that has lost writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Recovery {
+    FromOthers,
+    /// The replica is the only one, so it must not be opened.
+    Impossible,
+    /// An operator has declared the other replicas lost.
+    Forced,
+}
+
+impl Groups {
+    /// Prepares the log of a group for opening, if the engine has lost writes. `applied` is where the state ends.
+    pub(crate) async fn repair_lost_log(
+        &self,
+        id: GroupId,
+        applied: Option<LogId>,
+        recovery: Recovery,
+    ) -> io::Result<()> {
+        let Some(loss) = self.engine().head(id)?.loss else { return Ok(()) };
+        let is_accepted = loss == LogLoss::Accepted || recovery == Recovery::Forced;
+        if recovery == Recovery::Impossible && !is_accepted {
+            return Err(io::Error::other(ONLY_REPLICA));
+        }
+        let log = LogStore::open(self.shared_engine(), id, Arc::default())?;
+        // `lost_entries.rs` discards a log that begins after the state.
+        if log.first_after_gap(applied).is_none() {
+            log.repair(applied).await?;
+        }
+        if is_accepted { log.recover(None).await } else { Ok(()) }
+    }
+}
+
+impl RaftGroup {
+    /// Whether this replica has lost part of its write-ahead log, and no other replica has told it how much yet.
+    #[must_use]
+    pub fn has_lost_log(&self) -> bool {
+        self.log().is_lost()
+    }
+
+    /// Whether this replica takes no part in elections, because it may lack entries that it has acknowledged.
+    #[must_use]
+    pub fn is_abstaining(&self) -> bool {
+        !self.log().may_campaign()
+    }
+
+    /// Whether every majority includes this replica. That is unknown during a change of voters, whose second half the
+    /// others may have committed alone.
+    fn is_in_every_majority(&self) -> bool {
+        let metrics = self.server_metrics().borrow_watched();
+        let sets = metrics.membership_config.get_joint_config();
+        let own = self.own().raft_id;
+        matches!(&sets[..], [voters] if voters.contains(&own)) && !is_majority(sets, |id| *id != own)
+    }
+
+    /// Tells a member that has lost its log how far it has to catch up, if this replica can vouch for that. Otherwise the
+    /// member's next rejection causes another attempt.
+    pub(crate) async fn readmit(self, member: u64) {
+        let is_current = self.is_in_every_majority()
+            || planted::on(Bug::ReadmitWithoutBarrier)
+            || self.quorum_barrier().await.is_ok();
+        let Some(peer) = self.member(member).filter(|_| is_current && !self.is_abstaining()) else { return };
+        let call = self.transport().call(&peer, Lane::Urgent, self.id(), Kind::Readmit, encode(&self.log().last()));
+        drop(tokio::time::timeout(Duration::from_millis(EMPTY_APPEND_MS_MAX), call).await);
+    }
+
+    pub(crate) async fn receive_readmission(&self, body: &[u8]) -> io::Result<Bytes> {
+        let upto: Option<LogId> = decode("readmission", body)?;
+        // Excludes appends and a second readmission, which would erase a newer commit index.
+        let _exclusive = self.snapshot_lock().write().await;
+        if self.has_lost_log() {
+            self.log().recover(upto).await?;
+            let index = upto.map_or(0, |upto| upto.index);
+            tracing::info!(group = %self.id(), "the replica will vote once it has caught up to entry {index}");
+        }
+        Ok(Bytes::new())
+    }
+}

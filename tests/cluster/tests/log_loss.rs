@@ -1,0 +1,74 @@
+//! Servers whose write-ahead log was deleted. The protocol is tested in the simulation.
+
+use phoenixmldb_cluster_tests::{
+    cli, formed, healthy, ok, refused, single_with, stored, turn, until, until_copies_are_equal,
+};
+use phoenixmldb_local::LocalCluster;
+use std::path::Path;
+use std::process::{Command, Output};
+
+fn delete_logs(data: &Path) {
+    let files = std::fs::read_dir(data.join("raftdb")).unwrap().map(|entry| entry.unwrap().path());
+    for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "log")) {
+        std::fs::remove_file(file).unwrap();
+    }
+}
+
+fn admin(verb: &str, data: &Path) -> Output {
+    Command::new(phoenixmldb_local::sibling("phoenixmldb-admin").unwrap()).arg(verb).arg(data).output().unwrap()
+}
+
+#[tokio::test]
+async fn a_standalone_server_starts_without_its_log_only_after_the_loss_is_accepted() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("local");
+    let (mut node, client) = single_with(folder.path(), &["--shards", "2"]).await;
+    ok(&cli(&[node.client.clone()], &["container", "create", "c"])).clear();
+    client.put_document("c", "flushed.xml", "<a/>").await.unwrap();
+    node.stop().unwrap();
+    assert_eq!(refused(&admin("accept-log-loss", &data)).0, 8, "nothing is lost yet");
+    node.start().unwrap();
+    healthy(&client).await;
+    ok(&cli(&[node.client.clone()], &["container", "create", "later"])).clear();
+    client.put_document("later", "logged.xml", "<a/>").await.unwrap();
+    node.kill().unwrap();
+    delete_logs(&data);
+
+    assert_eq!(refused(&admin("check", &data)).0, 5);
+    for _attempt in 0..2 {
+        node.start().unwrap();
+        until("the server exits", || std::future::ready(node.ended().is_some())).await;
+    }
+    let log = std::fs::read_to_string(folder.path().join("local.log")).unwrap();
+    assert!(log.contains("Restore a backup") && log.contains("accept-log-loss"), "{log}");
+
+    ok(&admin("accept-log-loss", &data)).clear();
+    node.start().unwrap();
+    healthy(&client).await;
+    assert_eq!(stored(&client, "c", "flushed.xml").await.as_deref(), Some("<a/>"));
+    client.put_document("later", "new.xml", "<b/>").await.unwrap();
+}
+
+#[tokio::test]
+async fn a_node_without_its_log_catches_up_from_the_others() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &["--shards", "2"]).unwrap();
+    let client = formed(&mut cluster).await;
+    ok(&cli(&cluster.endpoints(), &["container", "create", "c"])).clear();
+    client.put_document("c", "a.xml", "<a/>").await.unwrap();
+    // The founder must not bootstrap the cluster again.
+    let node = cluster.node("node1").unwrap();
+    node.kill().unwrap();
+    delete_logs(&folder.path().join("node1"));
+    node.start().unwrap();
+    let at = [node.client.clone()];
+    until("node1 is ready", || std::future::ready(cli(&at, &["ready"]).status.success())).await;
+    until_copies_are_equal(&cluster.endpoints()).await;
+    cluster.node("node2").unwrap().kill().unwrap();
+    client.put_document("c", "b.xml", "<b/>").await.unwrap();
+    assert_eq!(stored(&client, "c", "a.xml").await.as_deref(), Some("<a/>"));
+    let log = std::fs::read_to_string(folder.path().join("node1.log")).unwrap();
+    assert!(log.contains("was deleted or cut short"), "{log}");
+}
