@@ -8,6 +8,7 @@ use crate::memory::{block_cache_bytes, buffered_bytes_max, queries_bytes_max, wr
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
+use crate::oracle_search::OracleSearch;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
@@ -117,8 +118,8 @@ impl DataNode {
         let metrics =
             Arc::new(NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone()));
         let peers = Arc::new(Peers::default());
-        let source =
-            ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone(), map.clone());
+        let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
+        let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
         let timestamps = Timestamps::start(source, &groups.config().runtime);
         let transport = NodeTransport::new(
             name.clone(),

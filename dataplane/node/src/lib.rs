@@ -22,6 +22,7 @@
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
 //! | `seed` | builds new replicas from a staged backup |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
+//! | [`oracle_search`] | finds a way to the leader of the clock group |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
 //! | [`limits`], `memory` | bounds with their reasons; how memory is divided |
@@ -40,6 +41,7 @@ pub mod machine;
 mod maintenance;
 mod memory;
 pub mod metrics;
+pub mod oracle_search;
 mod reclaim;
 pub mod replicas;
 pub mod rpc;

@@ -37,6 +37,14 @@ pub const CLOCK_ELECTIONS_MS_MAX: u64 = 10_000;
 /// Pause after a failed attempt at the clock group, in milliseconds: much shorter than an election.
 pub const CLOCK_PAUSE_MS: u64 = 20;
 
+/// Silence of a member of the clock group after which the next one is asked as well, in milliseconds: less than an
+/// election takes. On a slower network it costs only a second request.
+pub const CLOCK_HEDGE_MS: u64 = 100;
+
+/// Time for which timestamps are requested through another member before the leader is tried directly again, in
+/// milliseconds: each attempt delays one request by [`CLOCK_HEDGE_MS`] while the link is still down.
+pub const CLOCK_RELAY_MS: u64 = 3_000;
+
 /// Longest wait for a connection to another node, in milliseconds.
 pub const CONNECT_TIMEOUT_MS: u64 = 300;
 
@@ -161,6 +169,10 @@ pub const SNAPSHOT_WRITE_REST_PERCENT: u32 = 200;
 /// Longest wait for the record of a transaction whose lock is in the way, in milliseconds. A reader must not notice an
 /// election of the record's shard.
 pub const LOCK_WAIT_MS: u64 = 2_000;
+
+/// Time for which a strong get waits for a transaction that has locked its document, before it pushes the transaction
+/// above itself, in milliseconds: far longer than a commit takes, and short enough if its coordinator has failed.
+pub const DECISION_WAIT_MS_MAX: u64 = 200;
 
 /// Transactions whose locks are resolved at the same time, in transactions.
 pub const LOCKS_RESOLVED_AT_ONCE_MAX: usize = 16;

@@ -81,10 +81,24 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
             Some(*total)
         });
         let fitting = totals.take_while(|total| *total <= GRANT_MAX).enumerate().last();
-        let (served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
-        let give_up = callers[0].since + source.wait_limit().max(round);
-        let granted = tokio::time::timeout_at(give_up.min(Instant::now() + round), source.grant(count)).await;
-        match granted.unwrap_or_else(|_| Err(format!("no response within {CLOCK_WAIT_MS} ms"))) {
+        let (mut served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
+        // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
+        // the oldest caller would always be about to expire, and no attempt would ever finish.
+        let mut attempt = std::pin::pin!(tokio::time::timeout(round, source.grant(count)));
+        let silence = || format!("no response within {CLOCK_WAIT_MS} ms");
+        let granted = loop {
+            let patience = source.wait_limit().max(round);
+            let expiry = callers.front().map(|oldest| oldest.since + patience);
+            tokio::select! {
+                biased;
+                granted = &mut attempt => break granted.unwrap_or_else(|_| Err(silence())),
+                () = tokio::time::sleep_until(expiry.unwrap_or_else(Instant::now)), if expiry.is_some() => {
+                    let expired = expire(&mut callers, source.wait_limit().max(round), &silence());
+                    served = served.saturating_sub(expired);
+                }
+            }
+        };
+        match granted {
             Ok(mut next) => {
                 for caller in callers.drain(..served) {
                     drop(caller.reply.send(Ok(next)));
@@ -93,17 +107,22 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
             }
             Err(reason) => {
                 // Callers that have not waited long enough join the next attempt.
-                let limit = source.wait_limit();
-                let expired = callers.iter().take_while(|caller| caller.since.elapsed() >= limit).count();
-                for caller in callers.drain(..expired) {
-                    drop(caller.reply.send(Err(reason.clone())));
-                }
+                expire(&mut callers, source.wait_limit(), &reason);
                 if !callers.is_empty() {
                     tokio::time::sleep(Duration::from_millis(CLOCK_PAUSE_MS)).await;
                 }
             }
         }
     }
+}
+
+/// Fails the callers that have waited for `limit`, and returns their number.
+fn expire(callers: &mut VecDeque<Caller>, limit: Duration, reason: &str) -> usize {
+    let expired = callers.iter().take_while(|caller| caller.since.elapsed() >= limit).count();
+    for caller in callers.drain(..expired) {
+        drop(caller.reply.send(Err(reason.to_owned())));
+    }
+    expired
 }
 
 #[cfg(test)]
@@ -153,6 +172,41 @@ mod tests {
         got.sort_unstable();
         assert_eq!(got, [100, 101, 102, 103, 104, 105]);
         assert_eq!(counter.state.lock().1, [1, 5]);
+    }
+
+    /// Answers nothing until it returns, and then needs 5 ms for each request.
+    struct Outage {
+        until: Instant,
+    }
+
+    #[async_trait]
+    impl ClockSource for Outage {
+        async fn grant(&self, _: u32) -> Result<Timestamp, String> {
+            if Instant::now() < self.until {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+            Ok(Timestamp(1))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn steady_arrivals_get_timestamps_again_after_an_outage() {
+        let until = Instant::now() + Duration::from_millis(1_500);
+        let timestamps = Timestamps::start(Arc::new(Outage { until }), &tokio::runtime::Handle::current());
+        let mut after_outage = Vec::new();
+        for _ in 0..2_000 {
+            let timestamps = timestamps.clone();
+            let asked = tokio::spawn(async move { timestamps.next().await });
+            if Instant::now() > until + Duration::from_millis(CLOCK_WAIT_MS) {
+                after_outage.push(asked);
+            }
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        assert!(after_outage.len() > 500);
+        for asked in after_outage {
+            asked.await.unwrap().unwrap();
+        }
     }
 
     /// A clock group without a leader.

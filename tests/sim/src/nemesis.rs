@@ -1,5 +1,6 @@
 //! Faults of nodes, networks, disks and clocks, drawn from the seed. Nodes lose power or are paused, links are cut, messages are
-//! late, lost or repeated, disks are slow, full, lost or older copies of themselves, and clocks jump. [`crate::members`]
+//! late, lost or repeated, disks are slow, full, lost or older copies of themselves, logs are lost or applied
+//! slowly, and clocks jump. [`crate::members`]
 //! moves copies at the same time.
 
 use crate::history::History;
@@ -27,6 +28,12 @@ const PAUSE_MS_MAX: u64 = 1_000;
 const BRIEF_CUTS: u64 = 3;
 const BRIEF_CUT_MS: (u64, u64) = (150, 350);
 
+/// Longest time to apply an entry on a slow node, in milliseconds: enough to fall behind the clients.
+const APPLY_DELAY_MS_MAX: u64 = 50;
+
+/// Most entries that a shortened log loses in each group.
+const LOST_ENTRIES_MAX: u64 = 30;
+
 /// Causes faults, and some repairs in between, and repairs everything at the end. Returns the number of faults.
 pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) -> u64 {
     let mut dice = Dice::new(world.seed() ^ 0xfa_17);
@@ -37,17 +44,22 @@ pub async fn disturb(world: &Arc<World>, history: &History, interventions: u64) 
         change_weather(world, history, &mut dice);
         faults += 1;
     }
-    for _ in 0..interventions {
+    for nth in 0..interventions {
+        if nth == interventions / 2 {
+            world.finish_upgrade();
+        }
         tokio::time::sleep(Duration::from_millis(dice.between(50, 1_500))).await;
         let at = world.any_place(&mut dice);
         faults += u64::from(intervene(world, history, &mut dice, &mut copies, at).await);
     }
+    world.finish_upgrade();
     world.network.heal();
     world.network.set_weather(Weather::default());
     for (at, node) in world.nodes.iter().enumerate() {
         node.clock.jump(0);
         node.log.set_sync_ms((0, 2));
         node.log.set_full(false);
+        set_apply_delay(world, at, Duration::ZERO);
         if world.is_ending(at) {
             world.crash(at).await;
         }
@@ -84,7 +96,7 @@ async fn intervene(
 ) -> bool {
     let node = &world.nodes[at];
     // Only a control plane can replace a lost disk.
-    match dice.between(0, if world.config.controllers { 23 } else { 21 }) {
+    match dice.between(0, if world.config.controllers { 27 } else { 25 }) {
         0..=2 if world.is_up(at) => {
             history.note(&format!("{} loses power", node.name));
             world.crash(at).await;
@@ -181,7 +193,18 @@ async fn intervene(
                 tokio::time::sleep(Duration::from_millis(dice.between(BRIEF_CUT_MS.0, BRIEF_CUT_MS.1))).await;
             }
         }
-        22 | 23 => return world.lose_disk(at).await,
+        22 => {
+            history.note(&format!("{} accepts no connections", node.name));
+            world.network.firewall(node.id);
+        }
+        23 => {
+            let delay_ms = dice.between(1, APPLY_DELAY_MS_MAX);
+            history.note(&format!("{} takes {delay_ms} ms to apply an entry", node.name));
+            set_apply_delay(world, at, Duration::from_millis(delay_ms));
+        }
+        24 => return world.lose_log(at, None).await,
+        25 => return world.lose_log(at, Some(dice.between(1, LOST_ENTRIES_MAX))).await,
+        26 | 27 => return world.lose_disk(at).await,
         _ => {
             history.note("links heal");
             world.network.heal();
@@ -189,6 +212,12 @@ async fn intervene(
         }
     }
     true
+}
+
+fn set_apply_delay(world: &World, at: usize, per_entry: Duration) {
+    for group in world.running(at).map(|running| running.groups.all()).unwrap_or_default() {
+        phoenixmldb_raft::testing::set_apply_delay(&group, per_entry);
+    }
 }
 
 fn change_weather(world: &World, history: &History, dice: &mut Dice) {

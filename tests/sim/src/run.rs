@@ -17,6 +17,7 @@ use crate::panics;
 use crate::world::{CONTAINER, ClusterConfig, World};
 use phoenixmldb_checker::Recorder;
 use phoenixmldb_coordinator::ReadConsistency;
+use phoenixmldb_types::GENERATION;
 use serde::Serialize;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -58,6 +59,10 @@ pub struct Report {
     pub lost_disks: usize,
     /// Votes of the control group that have moved to another node.
     pub moved_votes: u64,
+    /// Write-ahead logs that were deleted or cut short.
+    pub lost_logs: u64,
+    /// The cluster generation at the end.
+    pub generation: u32,
     pub violations: Vec<String>,
     /// Digest of the history.
     pub digest: String,
@@ -147,6 +152,10 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
     for fault in world.faults.lock().iter() {
         history.violation("fault", format!("gave up by itself: {fault}"));
     }
+    let generation = world.map().generation;
+    if generation != GENERATION {
+        history.violation("generation", format!("the cluster ends at generation {generation}, not {GENERATION}"));
+    }
     let answered = clients.answered.load(Ordering::Relaxed);
     if answered == 0 {
         history.violation("activity", "no operation was answered: nothing was tested");
@@ -169,6 +178,8 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         snapshots: world.snapshots_installed(),
         lost_disks: world.lost().count(),
         moved_votes,
+        lost_logs: world.lost_logs.load(Ordering::Relaxed),
+        generation,
         violations,
         digest: format!("{digest:016x}"),
     }
@@ -197,6 +208,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
     for client in 0..APPENDERS {
         running.push(tokio::spawn(clients.clone().appender(client + 1)));
     }
+    running.push(tokio::spawn(clients.clone().list_reader()));
     for client in 0..TELLERS {
         running.push(tokio::spawn(clients.clone().teller(client + 1)));
     }

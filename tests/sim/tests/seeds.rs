@@ -14,10 +14,11 @@ const PAUSE_MS_MAX: u64 = 500;
 #[track_caller]
 fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str) {
     let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 1_000 } else { seeds };
-    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 5], 0, 0);
+    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 6], 0, 0);
     let work = |seed| run(seed, RunConfig { faults, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() });
     run_in_order((1..=seeds).collect(), cores(), work, |report| {
-        let figures = [report.faults, report.answered, report.transactions, report.changes, report.snapshots];
+        let figures =
+            [report.faults, report.answered, report.transactions, report.changes, report.snapshots, report.lost_logs];
         total.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
         (lost_disks, moved_votes) = (lost_disks + report.lost_disks, moved_votes + report.moved_votes);
         if !report.violations.is_empty() {
@@ -27,10 +28,10 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
             ));
         }
     });
-    let [faults, answers, transactions, changes, snapshots] = total;
+    let [faults, answers, transactions, changes, snapshots, lost_logs] = total;
     println!(
         "{seeds} seeds, {faults} faults, {answers} answers, {transactions} transactions, {changes} changes of members, \
-         {snapshots} snapshots installed, {lost_disks} lost disks, {moved_votes} moved votes"
+         {snapshots} snapshots installed, {lost_logs} lost logs, {lost_disks} lost disks, {moved_votes} moved votes"
     );
     assert_eq!(broken, Vec::<String>::new());
     let has_happened = !total.contains(&0) && (!cluster.controllers || (lost_disks > 0 && moved_votes > 0));

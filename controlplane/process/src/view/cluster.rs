@@ -16,7 +16,7 @@ use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::Instant;
 
 /// Shows the cluster. Cheap to clone.
@@ -71,10 +71,16 @@ impl View {
     /// Makes one observation at a time, because each of them costs the control leader a round of its group.
     async fn observe(&self, age_max: Duration) -> ClusterSnapshot {
         let asked = Instant::now();
-        let mut shown = self.shown.lock().await;
+        let shown = self.shown.clone().lock_owned().await;
         if let Some(known) = shown.as_ref().filter(|known| known.is_new_enough(asked, age_max)) {
             return known.cluster.clone();
         }
+        // In a task of its own, because the next callers depend on it even if this one gives up.
+        let observed = tokio::spawn(self.clone().observe_anew(shown)).await;
+        observed.unwrap_or_else(|error| self.last_known(&PublicError::new(Code::Internal, error.to_string())))
+    }
+
+    async fn observe_anew(self, mut shown: OwnedMutexGuard<Option<Observation>>) -> ClusterSnapshot {
         let begun = Instant::now();
         let cluster = match self.view_of_leader().await {
             Ok(cluster) => cluster,

@@ -9,11 +9,9 @@ use crate::machine::clock_state;
 use crate::metrics::counters::increment;
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_raft::{GroupError, Peer};
+use phoenixmldb_raft::GroupError;
 use phoenixmldb_shard::clock::{Grant, TimestampAllocator};
-use phoenixmldb_shard::limits::GRANT_MAX;
-use phoenixmldb_types::{GroupId, MapNode, Timestamp};
-use std::sync::Arc;
+use phoenixmldb_types::{GroupId, Timestamp};
 use std::sync::atomic::Ordering;
 
 impl Replicas {
@@ -31,39 +29,6 @@ impl Replicas {
         increment(&self.counters.clock_grants);
         increment(&self.counters.clock_timestamps);
         Some(timestamp)
-    }
-
-    /// Lets other nodes ask for timestamps with Raft frames: the count, and in return the first timestamp, both big-endian.
-    /// An empty request asks for [`Replicas::distorted_below`].
-    pub(super) fn serve_grants(self: &Arc<Self>) {
-        let replicas = Arc::downgrade(self);
-        self.groups.handle_requests(Box::new(move |group, body| {
-            let asks_for_distortion = group == GroupId::CLOCK && body.is_empty();
-            let count = body.try_into().map(u32::from_be_bytes).ok();
-            let count = count.filter(|count| group == GroupId::CLOCK && (1..=GRANT_MAX).contains(count));
-            let replicas = replicas.upgrade();
-            Box::pin(async move {
-                let replicas = replicas.ok_or("the node is stopping")?;
-                if asks_for_distortion {
-                    return replicas.tell_distortion().await;
-                }
-                let count = count.ok_or("the request for timestamps is malformed")?;
-                let first = replicas.grant(count).await;
-                Ok(Bytes::copy_from_slice(&first.map_err(|error| error.to_string())?.0.to_be_bytes()))
-            })
-        }));
-    }
-
-    /// Asks another node for timestamps with a Raft frame. `Ok(None)`: the node has refused, and a call tells why.
-    pub(crate) async fn request_grant(&self, node: &MapNode, count: u32) -> Result<Option<Timestamp>, TransportError> {
-        let peer = Peer::from(node);
-        match self.groups.request(&peer, GroupId::CLOCK, Bytes::copy_from_slice(&count.to_be_bytes())).await {
-            Ok(body) => Ok(body[..].try_into().ok().map(|first| Timestamp(u64::from_be_bytes(first)))),
-            Err(phoenixmldb_raft::TransportError::Refused { .. }) => Ok(None),
-            Err(phoenixmldb_raft::TransportError::Unreachable { reason, .. }) => {
-                Err(TransportError::Unreachable(reason))
-            }
-        }
     }
 
     /// Gives out `count` consecutive timestamps and returns the first. Error: this node does not lead the clock group.

@@ -2,7 +2,7 @@
 //!
 //! A write registers before it asks for its timestamp. A reader that got its own timestamp afterwards waits until every
 //! registered write either has a larger timestamp or is decided. After that no write can commit at or below the
-//! reader's timestamp.
+//! reader's timestamp. A get without a timestamp waits for the registered write to its document.
 
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
@@ -15,12 +15,20 @@ use tokio::sync::{Notify, OwnedMutexGuard};
 /// The write that holds the document's latch has locked it; the next writes wait for it.
 type LatchMutex = Arc<tokio::sync::Mutex<()>>;
 
+/// A document that is being written.
+#[derive(Default)]
+struct LatchedDocument {
+    mutex: LatchMutex,
+    /// The number of the last write to it that has registered.
+    write: Option<u64>,
+}
+
 /// The writes of one shard.
 #[derive(Default)]
 pub(crate) struct InFlight {
     writes: Mutex<Writes>,
     changed: Notify,
-    latches: Mutex<HashMap<(ContainerId, DocumentName), LatchMutex>>,
+    latches: Mutex<HashMap<(ContainerId, DocumentName), LatchedDocument>>,
     waiting_for_latch: AtomicU64,
 }
 
@@ -55,14 +63,44 @@ impl InFlight {
         (self.waiting_for_latch.load(Ordering::Relaxed), self.writes.lock().open.len() as u64)
     }
 
-    /// Registers a write. Call it before asking for the write's timestamp.
+    /// Registers a write to the documents of `latches`. Call it before asking for the write's timestamp.
     #[must_use]
-    pub(crate) fn register(self: &Arc<Self>) -> Ticket {
-        let mut writes = self.writes.lock();
-        let number = writes.next;
-        writes.next += 1;
-        writes.open.insert(number, None);
+    pub(crate) fn register(self: &Arc<Self>, latches: &[Latch]) -> Ticket {
+        let number = {
+            let mut writes = self.writes.lock();
+            let number = writes.next;
+            writes.next += 1;
+            writes.open.insert(number, None);
+            number
+        };
+        let mut documents = self.latches.lock();
+        for latch in latches {
+            if let Some(document) = documents.get_mut(&latch.key) {
+                document.write = Some(number);
+            }
+        }
         Ticket { shard: self.clone(), number }
+    }
+
+    /// Waits for the write to a document that may already have a timestamp. Later writes get timestamps above every one
+    /// that was given out before this call. Cancel safe.
+    pub(crate) async fn wait_document_decided(&self, container: ContainerId, name: &DocumentName) {
+        let write = {
+            let documents = self.latches.lock();
+            if documents.is_empty() {
+                None
+            } else {
+                documents.get(&(container, name.clone())).and_then(|found| found.write)
+            }
+        };
+        let Some(number) = write.filter(|_| !planted::on(Bug::GetPastWrites)) else { return };
+        loop {
+            let changed = self.changed.notified();
+            if !self.writes.lock().open.contains_key(&number) {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Waits until no registered write can commit the transaction that began at `start_ts`. Cancel safe.
@@ -118,7 +156,7 @@ impl InFlight {
     /// Waits for the right to write a document. Cancel safe.
     pub(crate) async fn latch(self: &Arc<Self>, container: ContainerId, name: &DocumentName) -> Latch {
         let key = (container, name.clone());
-        let mutex = self.latches.lock().entry(key.clone()).or_default().clone();
+        let mutex = self.latches.lock().entry(key.clone()).or_default().mutex.clone();
         let (guard, was_contended) = match mutex.clone().try_lock_owned() {
             Ok(guard) => (guard, false),
             Err(_) => {
@@ -173,7 +211,7 @@ impl Drop for Latch {
         let mut latches = self.shard.latches.lock();
         self.guard.take();
         // The table owns the mutex, and so does every waiting write. Without such a write the entry can go.
-        if latches.get(&self.key).is_some_and(|mutex| Arc::strong_count(mutex) == 1) {
+        if latches.get(&self.key).is_some_and(|document| Arc::strong_count(&document.mutex) == 1) {
             latches.remove(&self.key);
         }
     }
@@ -189,11 +227,11 @@ mod tests {
         let shard = Arc::new(InFlight::default());
         let at = Timestamp(10);
         assert!(shard.wait_decided(at).now_or_never().is_some());
-        let first = shard.register();
+        let first = shard.register(&[]);
         assert!(shard.wait_decided(at).now_or_never().is_none(), "its timestamp is not known");
         first.set_timestamp(Timestamp(11));
         assert!(shard.wait_decided(at).now_or_never().is_some(), "it commits above the reader");
-        let second = shard.register();
+        let second = shard.register(&[]);
         second.set_timestamp(Timestamp(10));
         let waiting = tokio::spawn({
             let shard = shard.clone();
@@ -201,7 +239,7 @@ mod tests {
         });
         tokio::task::yield_now().await;
         assert!(!waiting.is_finished());
-        let _later = shard.register();
+        let _later = shard.register(&[]);
         drop(second);
         waiting.await.unwrap();
     }
@@ -209,7 +247,7 @@ mod tests {
     #[tokio::test]
     async fn waiting_writers_never_deadlock() {
         let shard = Arc::new(InFlight::default());
-        let (first, second) = (shard.register(), shard.register());
+        let (first, second) = (shard.register(&[]), shard.register(&[]));
         first.set_timestamp(Timestamp(10));
         assert!(
             shard.wait_others_decided(&first, Timestamp(10)).now_or_never().is_none(),
@@ -220,6 +258,19 @@ mod tests {
         assert!(shard.wait_others_decided(&second, Timestamp(11)).now_or_never().is_none());
         drop(first);
         assert!(shard.wait_others_decided(&second, Timestamp(11)).now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_get_waits_only_for_a_registered_write_to_its_document() {
+        let shard = Arc::new(InFlight::default());
+        let name = |text: &str| DocumentName::parse(text).unwrap();
+        let must_wait = |text: &str| shard.wait_document_decided(ContainerId(1), &name(text)).now_or_never().is_none();
+        let latches = [shard.latch(ContainerId(1), &name("a")).await];
+        assert!(!must_wait("a"), "the write cannot have a timestamp yet");
+        let ticket = shard.register(&latches);
+        assert!(must_wait("a") && !must_wait("b"));
+        drop(ticket);
+        assert!(!must_wait("a"));
     }
 
     #[tokio::test]

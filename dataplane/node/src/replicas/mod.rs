@@ -15,6 +15,7 @@
 //! | `index_builds` | which shards this node builds indexes for |
 //! | `clock_leader` | gives out timestamps while this node leads the clock group |
 //! | `distortion` | which times of day the timestamps do not match |
+//! | `grant_frames` | sends, answers and relays requests for timestamps |
 //!
 //! `transactions/` and `maintenance/` add methods to [`Replicas`] as well.
 
@@ -22,6 +23,7 @@ mod clock_leader;
 mod contact;
 mod distortion;
 mod failback;
+mod grant_frames;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;
 mod read;

@@ -64,7 +64,15 @@ impl Replicas {
                         self.wait_decided(shard, &group, at).await?;
                         at
                     }
-                    Read::Newest | Read::Stale | Read::StaleAt(_) => Timestamp::MAX,
+                    Read::Newest | Read::Stale | Read::StaleAt(_) => {
+                        // Such a write may precede, in timestamp order, one that has been acknowledged elsewhere.
+                        if let LockScope::Document(container, name) = scope {
+                            let in_flight = self.in_flight(shard);
+                            self.while_committing(shard, &group, in_flight.wait_document_decided(container, name))
+                                .await?;
+                        }
+                        Timestamp::MAX
+                    }
                 };
                 let confirm = async {
                     group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;

@@ -236,7 +236,7 @@ impl Replicas {
         is_maintained && !was_unresolved && is_preferred && !is_building
     }
 
-    /// Gives leadership to the preferred copy, once that copy has the whole log and `failback.rs` says that it is time.
+    /// Gives leadership to the preferred copy, once that copy has applied the log and `failback.rs` says that it is time.
     async fn fail_back(&self, group: &RaftGroup, placed: &Shard, term: u64) {
         let Some(preferred) = placed.replicas.first().filter(|first| first.node != self.own) else { return };
         let status = group.status();

@@ -98,7 +98,7 @@ impl WriteQueue {
 async fn run_round(mut writes: Vec<Waiting>, timestamps: Timestamps) {
     let mut count = 0;
     for (write, _) in writes.iter_mut().filter(|(write, _)| write.entry.needs_timestamp()) {
-        let ticket = write.in_flight.register();
+        let ticket = write.in_flight.register(&write.guards.latches);
         write.start_ts.inspect(|start_ts| ticket.set_transaction(*start_ts));
         write.guards.ticket = Some(ticket);
         count += 1;

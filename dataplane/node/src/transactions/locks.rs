@@ -11,7 +11,7 @@
 //! appears later commits above the reader's timestamp.
 
 use crate::error::failed;
-use crate::limits::{LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX};
+use crate::limits::{DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use futures::{StreamExt, TryStreamExt};
@@ -20,13 +20,14 @@ use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::recovery::{LockAction, Requester, action_on_lock};
-use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, lock};
+use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, TxnStatus, lock};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Whose locks are in the way.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +56,7 @@ impl Replicas {
     }
 
     /// Resolves the locks that may hide versions from a reader at `at`; [`Timestamp::MAX`] stands for the newest
-    /// versions. A reader never waits for an undecided transaction.
+    /// versions. Only a get waits for an undecided transaction, and only briefly.
     pub(crate) async fn resolve_locks_for_reader(
         &self,
         shard: ShardId,
@@ -70,9 +71,10 @@ impl Replicas {
         }
         // All we know of the time is that it is past the reader's timestamp. Locks that expired later are left to
         // writers and recovery.
-        let (requester, now) = match at {
-            Timestamp::MAX => (Requester::LatestReader, Timestamp::ZERO),
-            at => (Requester::ReaderAt(at), at),
+        let (requester, now) = match (at, scope) {
+            (Timestamp::MAX, LockScope::Document(..)) => (Requester::Get, Timestamp::ZERO),
+            (Timestamp::MAX, LockScope::Names(..)) => (Requester::LatestReader, Timestamp::ZERO),
+            (at, _) => (Requester::ReaderAt(at), at),
         };
         futures::stream::iter(by_txn.into_values())
             .map(|promise| async move { self.resolve_promise(shard, group, promise, requester, now).await.map(drop) })
@@ -145,8 +147,8 @@ impl Replicas {
         shard: ShardId,
         group: &RaftGroup,
         promise: Promise,
-        requester: Requester,
-        now: Timestamp,
+        mut requester: Requester,
+        mut now: Timestamp,
     ) -> Result<bool, TransportError> {
         let txn = promise.txn;
         // The transaction commits above this reader, whatever its record says.
@@ -161,6 +163,13 @@ impl Replicas {
         loop {
             let step = match action_on_lock(promise, status, requester, now) {
                 LockAction::Ignore => return Ok(true),
+                LockAction::AwaitDecision if planted::on(Bug::GetPastDecision) => return Ok(true),
+                LockAction::AwaitDecision => {
+                    now = coordinator.now(limit).await.map_err(|error| TransportError::Clock(error.to_string()))?;
+                    requester = Requester::ReaderAt(now);
+                    status = self.await_decision(txn).await?;
+                    continue;
+                }
                 LockAction::Conflict if planted::on(Bug::TakeLiveLock) => {
                     self.resolve_on_shard(shard, group, txn, None).await?;
                     return Ok(true);
@@ -181,6 +190,23 @@ impl Replicas {
                 .run_transaction_step(txn.anchor, step, limit)
                 .await
                 .map_err(|error| record_unreachable(txn, &error))?;
+        }
+    }
+
+    /// The status of a transaction once it is decided, or after [`DECISION_WAIT_MS_MAX`]. Pushing it at once would be
+    /// correct too, but a stream of gets could then keep it from ever committing.
+    async fn await_decision(&self, txn: TxnId) -> Result<TxnStatus, TransportError> {
+        let coordinator = self.coordinator()?;
+        let begun = Instant::now();
+        loop {
+            let asked = coordinator.transaction_status(txn, Duration::from_millis(LOCK_WAIT_MS)).await;
+            let status = asked.map_err(|error| record_unreachable(txn, &error))?;
+            let waited = begun.elapsed();
+            if !matches!(status, TxnStatus::Pending { .. }) || waited >= Duration::from_millis(DECISION_WAIT_MS_MAX) {
+                return Ok(status);
+            }
+            // Most transactions are decided within a few milliseconds.
+            tokio::time::sleep((waited / 2).max(Duration::from_millis(1))).await;
         }
     }
 

@@ -53,7 +53,7 @@ impl Replicas {
         }
         match &mut step {
             TxnCommand::CommitOnePhase { txn, commit_ts, reads, .. } if !reads.is_empty() => {
-                let ticket = in_flight.register();
+                let ticket = in_flight.register(&guards.latches);
                 *commit_ts = self.commit_ts(group, timestamps).await?;
                 ticket.set_timestamp(*commit_ts);
                 // Writes with smaller timestamps have to be in the log before the reads are checked.

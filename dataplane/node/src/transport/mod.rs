@@ -6,7 +6,7 @@
 //! | `forward` | forwards the calls of a transaction to its coordinator |
 //! | `wire`, `fragment_wire` | turn requests, answers and errors into messages and back |
 //! | `multiplex` | carries the fragments of several shards over one call |
-//! | `clock_group` | finds the leader of the clock group, which gives out timestamps |
+//! | `clock_group` | asks a member of the clock group for timestamps |
 //!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 

@@ -18,6 +18,7 @@
 //!   The record is pending, committed or aborted, and it changes by compare-and-set while the anchor applies its log.
 //! - **Readers do not wait for locks.** A reader that meets the lock of a pending transaction *pushes* the record: the
 //!   transaction can then commit only above the reader's timestamp, and the reader goes on as if there were no lock.
+//!   A strong get first gives the transaction a moment to finish.
 //! - **Nobody has to wait for a dead coordinator.** A record has a deadline. After it, whoever meets a lock may abort
 //!   the transaction, and the leader of each shard looks for such locks by itself.
 //!

@@ -12,8 +12,10 @@ use phoenixmldb_types::Timestamp;
 pub enum Requester {
     /// A reader at this timestamp.
     ReaderAt(Timestamp),
-    /// A reader of the newest state.
+    /// A reader of the newest state that promises no order, such as a count for statistics.
     LatestReader,
+    /// A strong get, which has no timestamp.
+    Get,
     /// A writer of the same document, a serializable transaction that has read it, or recovery.
     Writer,
 }
@@ -25,6 +27,9 @@ pub enum LockAction {
     Ignore,
     /// Push the record to this timestamp, then decide again by its new state.
     Push(Timestamp),
+    /// The transaction may already have a commit timestamp below that of an acknowledged write. Take a timestamp, give the
+    /// transaction time to finish, and decide again as a reader at that timestamp.
+    AwaitDecision,
     /// The transaction has committed at this timestamp: turn its locks into versions, then read or write again.
     Commit(Timestamp),
     /// The transaction was aborted: remove its locks, with the staged versions.
@@ -52,10 +57,11 @@ pub fn action_on_lock(promise: Promise, record: TxnStatus, requester: Requester,
         // The transaction can commit only above this reader's timestamp, or after this reader has read the newest
         // state.
         (TxnStatus::Pending { .. }, Requester::ReaderAt(_) | Requester::LatestReader) => LockAction::Ignore,
+        (TxnStatus::Pending { .. }, Requester::Get) => LockAction::AwaitDecision,
         (TxnStatus::Pending { .. }, Requester::Writer) => LockAction::Conflict,
         // The commit timestamp is taken after this reader has asked: the lookup waits for an anchor that is committing.
         (TxnStatus::Absent, _) if now >= promise.deadline => LockAction::Abort,
-        (TxnStatus::Absent, Requester::ReaderAt(_) | Requester::LatestReader) => LockAction::Ignore,
+        (TxnStatus::Absent, Requester::ReaderAt(_) | Requester::LatestReader | Requester::Get) => LockAction::Ignore,
         (TxnStatus::Absent, Requester::Writer) => LockAction::Conflict,
     }
 }
@@ -85,6 +91,14 @@ mod tests {
         check(TxnStatus::Committed { commit_ts: Timestamp(21) }, reader, 30, LockAction::Ignore);
         check(TxnStatus::Committed { commit_ts: Timestamp(20) }, reader, 30, LockAction::Commit(Timestamp(20)));
         check(TxnStatus::Aborted, reader, 30, LockAction::RollBack);
+    }
+
+    #[test]
+    fn a_get_waits_only_for_a_transaction_that_may_have_its_timestamp() {
+        let pending = TxnStatus::Pending { min_commit_ts: Timestamp(11), deadline: Timestamp(100) };
+        check(pending, Requester::Get, 0, LockAction::AwaitDecision);
+        check(TxnStatus::Absent, Requester::Get, 0, LockAction::Ignore);
+        check(TxnStatus::Committed { commit_ts: Timestamp(20) }, Requester::Get, 0, LockAction::Commit(Timestamp(20)));
     }
 
     #[test]

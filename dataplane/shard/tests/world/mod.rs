@@ -146,7 +146,7 @@ impl World {
             let now = self.tick();
             let done = match action_on_lock(promise, status, requester, now) {
                 LockAction::Ignore => return true,
-                LockAction::Conflict => return false,
+                LockAction::Conflict | LockAction::AwaitDecision => return false,
                 LockAction::Push(min_commit_ts) => {
                     self.notes.push(format!("pushed {} to {}", self.name_of(txn), min_commit_ts.0));
                     self.step(txn.anchor, TxnCommand::Push { txn, min_commit_ts })

@@ -1,6 +1,7 @@
 //! Clients that read lists and append to them in transactions. Each list is a document. Some transactions read all
 //! lists with one query. This also proves which lists do not exist, so a list that another transaction creates is a
-//! phantom. [`phoenixmldb_checker::append`] checks the history.
+//! phantom. Another client reads lists outside transactions, with strong gets and at past timestamps.
+//! [`phoenixmldb_checker::append`] checks the whole history.
 //!
 //! ```text
 //!  0 1 2 3 4 5 6 7 8 9 …        new lists replace old ones, so queries find new lists all through a run
@@ -15,7 +16,7 @@ use crate::world::links::run_to_end;
 use parking_lot::Mutex;
 use phoenixmldb_checker::append::{self, Isolation as Promised};
 use phoenixmldb_checker::history::{Op, Outcome, Txn};
-use phoenixmldb_coordinator::{Coordinator, Isolation, QueryRequest, ResultPart, TransactionOutcome};
+use phoenixmldb_coordinator::{Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, TransactionOutcome};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_types::TxnHandle;
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ const APPENDS_PER_LIST: u64 = 25;
 pub(crate) struct Lists {
     /// Each transaction with its id, in case the outcome has to be asked for.
     seen: Mutex<Vec<(TxnHandle, Txn)>>,
+    /// Reads outside transactions.
+    reads: Mutex<Vec<Txn>>,
     /// The number of values so far. Each value is appended once.
     values: AtomicU64,
     /// Counts the beginnings and ends of transactions, which gives them an order in real time.
@@ -64,6 +67,17 @@ fn reads_of_all(mut found: BTreeMap<u64, Vec<i64>>, lists: u64) -> impl Iterator
     (0..lists).map(move |key| read(key, &found.remove(&key).unwrap_or_default()))
 }
 
+/// Reads a list outside a transaction. Also returns its version, if it exists. `None`: there was no answer.
+async fn get_list(coordinator: &Coordinator, key: u64, at: Option<u64>) -> Option<(Op, Option<u64>)> {
+    let limit = Duration::from_millis(STEP_MS);
+    let name = name(key);
+    let get = coordinator.get_document(LISTS_CONTAINER, &name, ReadConsistency::Strong, at, true, limit);
+    let Some((info, content)) = timeout(limit, get).await.ok()?.ok()?.document else {
+        return Some((read(key, &[]), None));
+    };
+    Some((read(key, &ClientTransaction::numbers(&content?.to_xml().ok()?)?), Some(info.stored.version.0)))
+}
+
 impl Clients {
     /// Reads lists and appends to them until the run ends.
     pub async fn appender(self: Arc<Self>, client: u64) {
@@ -84,6 +98,29 @@ impl Clients {
             };
             let completed = (outcome != Outcome::Unknown).then(|| lists.tick());
             lists.seen.lock().push((txn.handle, Txn { invoked, completed, outcome, ops }));
+        }
+    }
+
+    /// Reads single lists with strong gets, and all lists at the timestamps of the versions that it finds. Together they
+    /// show a get that contradicts the order of commit timestamps.
+    pub async fn list_reader(self: Arc<Self>) {
+        let mut dice = Dice::new(self.world.seed() ^ 0x6e_75);
+        let lists = &self.lists;
+        while !self.stopped() {
+            self.pause(&mut dice).await;
+            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
+            let oldest = lists.oldest_in_use();
+            let invoked = lists.tick();
+            let Some((op, version)) = get_list(&coordinator, oldest + dice.between(0, IN_USE - 1), None).await else {
+                continue;
+            };
+            let completed = Some(lists.tick());
+            lists.reads.lock().push(Txn { invoked, completed, outcome: Outcome::Committed, ops: vec![op] });
+            let Some(at) = version.filter(|_| dice.chance(300)) else { continue };
+            let reads = (oldest..oldest + IN_USE).map(|key| get_list(&coordinator, key, Some(at)));
+            let ops = futures::future::join_all(reads).await.into_iter().flatten().map(|(op, _)| op).collect();
+            // A read of the past has no place in real time.
+            lists.reads.lock().push(Txn { invoked: 0, completed: None, outcome: Outcome::Committed, ops });
         }
     }
 
@@ -164,7 +201,8 @@ impl Clients {
             }
             self.pause(&mut dice).await;
         };
-        let history: Vec<Txn> = seen.into_iter().map(|(_, txn)| txn).chain([last]).collect();
+        let reads = std::mem::take(&mut *lists.reads.lock());
+        let history: Vec<Txn> = seen.into_iter().map(|(_, txn)| txn).chain(reads).chain([last]).collect();
         let promised = match self.transactions.isolation {
             Isolation::Snapshot => Promised::Snapshot,
             Isolation::Serializable => Promised::Serializable,
@@ -188,6 +226,18 @@ impl Clients {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_get_that_contradicts_the_order_of_commits_is_found() {
+        let txn = |invoked, completed, ops| Txn { invoked, completed, outcome: Outcome::Committed, ops };
+        let slow = txn(1, Some(9), vec![Op::Append { key: 0, value: 7 }]);
+        let fast = txn(2, Some(3), vec![Op::Append { key: 1, value: 8 }]);
+        let get = txn(4, Some(5), vec![read(0, &[])]);
+        let at_timestamp = txn(0, None, vec![read(0, &[7]), read(1, &[])]);
+        let history = [slow, fast, get, at_timestamp];
+        assert_eq!(append::check(&history[..3], Promised::Serializable), []);
+        assert_eq!(append::check(&history, Promised::Serializable)[0].kind, append::AnomalyKind::GNonadjacentRealTime);
+    }
 
     #[test]
     fn write_skew_over_missing_lists_is_found() {

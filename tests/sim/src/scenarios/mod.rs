@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed scenario
 
+mod catch_up;
 mod leases;
 pub mod steps;
 mod storage;
@@ -55,6 +56,16 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
         Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
         Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),
+        Bug::GetPastWrites => play(PLAIN_SEED, transactions::a_get_includes_a_write_that_precedes_an_acknowledged_one),
+        Bug::GetPastDecision => play(PLAIN_SEED, transactions::a_transaction_that_a_get_misses_commits_after_it),
+        Bug::VoteAfterLogLoss => {
+            play(PLAIN_SEED, catch_up::a_replica_that_lost_its_log_does_not_overrule_an_intact_one)
+        }
+        Bug::ReadmitWithoutBarrier => {
+            play(PLAIN_SEED, catch_up::a_replica_that_lost_its_vote_gives_a_deposed_leader_no_majority)
+        }
+        Bug::TransferBeforeApplied => play(PLAIN_SEED, catch_up::a_replica_leads_only_what_it_has_applied),
+        Bug::PromoteBeforeApplied => play(PLAIN_SEED, catch_up::a_learner_votes_only_after_it_has_applied_the_log),
         _ => return None,
     })
 }

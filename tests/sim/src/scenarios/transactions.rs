@@ -42,6 +42,31 @@ pub(super) async fn a_snapshot_includes_a_write_in_flight(world: Arc<World>) {
     assert_eq!(found.as_deref(), Some(expected), "read at {at}, written at {version}");
 }
 
+pub(super) async fn a_get_includes_a_write_that_precedes_an_acknowledged_one(world: Arc<World>) {
+    let slow = store_on(&world, ANCHOR).await;
+    let fast = store_on(&world, ShardId(2)).await;
+    let here = coordinator(&world, 1);
+    slow_down_anchor(&world);
+    let overtake = async {
+        sleep(Duration::from_millis(50)).await;
+        let acknowledged = here.put_document(put(CONTAINER, &fast, "<b/>", true), LIMIT).await.unwrap();
+        (acknowledged.stored.version, text(&here, CONTAINER, &slow).await.unwrap())
+    };
+    let write = here.put_document(put(CONTAINER, &slow, "<b/>", true), LIMIT);
+    let (written, (acknowledged, found)) = tokio::join!(write, overtake);
+    assert!(written.unwrap().stored.version < acknowledged, "the slow write comes first in timestamp order");
+    assert_eq!(found.as_deref(), Some("<b/>"), "the get misses a write that precedes an acknowledged one");
+}
+
+pub(super) async fn a_transaction_that_a_get_misses_commits_after_it(world: Arc<World>) {
+    let name = store_on(&world, ANCHOR).await;
+    let txn = prepare(&world, &name, &[ANCHOR]).await;
+    let commit_ts = timestamp(&world).await;
+    assert!(text(&coordinator(&world, 1), CONTAINER, &name).await.unwrap().is_some());
+    let outcome = propose(&world, ANCHOR, TxnCommand::Decide { txn, commit_ts }).await;
+    assert_ne!(outcome, Outcome::Transaction(TxnStatus::Committed { commit_ts }), "it commits before the get began");
+}
+
 pub(super) async fn a_snapshot_includes_an_anchor_commit_in_flight(world: Arc<World>) {
     let other = ShardId(2);
     let on_anchor = store_on(&world, ANCHOR).await;

@@ -171,8 +171,10 @@ fn duties(world: &World, state: &ClusterState) -> Vec<Command> {
     let shards: Vec<ShardId> = state.shards.shards.iter().map(|shard| shard.id).collect();
     let containers: Vec<MapContainer> = state.containers.values().cloned().collect();
     let all = complete_indexes(world, &containers, &shards);
-    if !all.is_empty() {
-        commands.push(Command::CompleteIndexes { all, known_by_all: 0, now_ms });
+    // Without indexes, this is the command by which the real leader raises the cluster generation.
+    let known_by_all = world.generation_of_nodes();
+    if !all.is_empty() || state.cluster_generation() < known_by_all {
+        commands.push(Command::CompleteIndexes { all, known_by_all, now_ms });
     }
     if commands.is_empty() && !state.shards.is_formed() {
         let nodes: Vec<PlacementNode> = state.data_nodes().map(PlacementNode::from).collect();

@@ -7,12 +7,13 @@
 use super::{Running, World};
 use async_trait::async_trait;
 use futures::StreamExt;
-use parking_lot::Mutex;
 use phoenixmldb_coordinator::transport::{
     BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage,
     Stored, Unfinished,
 };
 use phoenixmldb_coordinator::{OpenTransaction, QueryInfo, Read, ShardTransport, TransportError};
+use phoenixmldb_node::limits::CLOCK_WAIT_MS;
+use phoenixmldb_node::oracle_search::{OracleMembers, OracleSearch};
 use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
@@ -22,9 +23,6 @@ use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, 
 use std::future::Future;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-
-/// Longest wait for the answer of a member of the clock group, in milliseconds, as in production.
-const GRANT_WAIT_MS: u64 = 600;
 
 /// Runs work on other threads to its end, while the simulation stands still. Otherwise the results of a run would
 /// depend on how fast the threads are.
@@ -57,7 +55,8 @@ impl Links {
     }
 
     fn clock(&self) -> Arc<dyn ClockSource> {
-        Arc::new(ClockLinks { links: self.clone(), leader: Mutex::new(None) })
+        let search = OracleSearch::new(self.own.clone(), self.local.clone(), Box::new(self.clone()));
+        Arc::new(CheckedClock { world: self.world.clone(), search })
     }
 
     fn timestamps(&self) -> &Timestamps {
@@ -85,6 +84,7 @@ impl Links {
             }
             let world = self.world.upgrade().ok_or_else(|| gone("the simulation is over"))?;
             let address = world.address(node);
+            world.network.connect(address).await;
             if !world.network.arrives(self.address, address).await {
                 if let Some(delay) = world.network.late() {
                     self.send_again(&world, node, delay, work);
@@ -321,36 +321,33 @@ impl ShardTransport for Links {
     }
 }
 
-struct ClockLinks {
-    links: Links,
-    leader: Mutex<Option<NodeName>>,
+#[async_trait]
+impl OracleMembers for Links {
+    async fn grant(&self, member: &MapNode, count: u32, _: bool) -> Result<Timestamp, TransportError> {
+        let grant = move |replicas: Arc<Replicas>, _: Timestamps| async move { replicas.grant(count).await };
+        self.ask(&member.name, Duration::from_millis(CLOCK_WAIT_MS), grant).await
+    }
+}
+
+/// Checks every timestamp that a node receives against those of all nodes.
+struct CheckedClock {
+    world: Weak<World>,
+    search: Arc<OracleSearch>,
 }
 
 #[async_trait]
-impl ClockSource for ClockLinks {
+impl ClockSource for CheckedClock {
     async fn grant(&self, count: u32) -> Result<Timestamp, String> {
-        let Some(world) = self.links.world.upgrade() else { return Err("the simulation is over".to_owned()) };
-        let Some(map) = world.known_map(&self.links.own) else { return Err("there is no map yet".to_owned()) };
+        let Some(world) = self.world.upgrade() else { return Err("the simulation is over".to_owned()) };
         let begun = world.grants.newest();
-        let hint = self.leader.lock().clone();
-        let mut nodes: Vec<NodeName> = map.shards.clock.iter().map(|replica| replica.node.clone()).collect();
-        nodes.sort_by_key(|node| Some(node) != hint.as_ref());
-        let mut tried = Vec::new();
-        for node in nodes {
-            let limit = Duration::from_millis(GRANT_WAIT_MS);
-            let grant = move |replicas: Arc<Replicas>, _: Timestamps| async move { replicas.grant(count).await };
-            match self.links.ask(&node, limit, grant).await {
-                Ok(first) => {
-                    if let Err(how) = world.grants.record(begun, first.0, count) {
-                        world.history.violation("clock", how);
-                    }
-                    *self.leader.lock() = Some(node);
-                    return Ok(first);
-                }
-                Err(error) => tried.push(format!("{node}: {error}")),
-            }
+        let first = self.search.grant(count).await?;
+        if let Err(how) = world.grants.record(begun, first.0, count) {
+            world.history.violation("clock", how);
         }
-        *self.leader.lock() = None;
-        Err(tried.join("; "))
+        Ok(first)
+    }
+
+    fn wait_limit(&self) -> Duration {
+        self.search.wait_limit()
     }
 }

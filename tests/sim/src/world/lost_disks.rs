@@ -40,17 +40,24 @@ impl World {
         self.lost().any(|node| node.id == id)
     }
 
+    /// Whether the cluster has recovered from every disk that was lost, rolled back, or lost its log.
+    pub(super) fn are_disks_intact(&self) -> bool {
+        let map = self.map();
+        let is_known = |node: &Node| map.nodes.iter().any(|known| known.raft_id.0 == node.id);
+        !self.is_in_doubt.load(Ordering::Relaxed)
+            && !self.is_log_lost.load(Ordering::Relaxed)
+            && !self.lost().any(is_known)
+    }
+
     /// Whether no data is lost with this disk. Every group needs two more copies, and copies that were on another lost disk have
     /// to be made again first.
     fn bears_loss_of(&self, at: usize) -> bool {
         let map = self.map();
-        let is_known = |node: &Node| map.nodes.iter().any(|known| known.raft_id.0 == node.id);
         let votes = map.nodes.iter().filter(|node| node.controller).count();
         let is_first = at + (self.config.nodes as usize) < self.nodes.len();
         is_first
             && self.config.controllers
-            && !self.is_in_doubt.load(Ordering::Relaxed)
-            && !self.lost().any(is_known)
+            && self.are_disks_intact()
             && votes >= VOTES_MIN
             && map.shards.groups().all(|(_, copies)| copies.len() >= VOTES_MIN)
     }

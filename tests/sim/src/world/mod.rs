@@ -17,6 +17,7 @@
 //! | `control_plane` | the coordinators' access to it |
 //! | `disks` | checks of disks, and disks that go back in time |
 //! | `lost_disks` | disks that are lost for good |
+//! | `lost_logs` | write-ahead logs that are deleted or cut short |
 //! | [`links`] | the network between the nodes |
 //! | `map` | how the cluster map changes, and how nodes learn of it |
 //! | `process` | starts and ends nodes |
@@ -30,6 +31,7 @@ mod disks;
 mod index_builds;
 pub mod links;
 mod lost_disks;
+mod lost_logs;
 mod map;
 mod process;
 
@@ -51,9 +53,9 @@ use phoenixmldb_raft::{Groups, Peer, RaftGroup};
 use phoenixmldb_store::MemoryKv;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{ClusterMap, GroupId, MapNode, NodeName, RaftId};
+use phoenixmldb_types::{ClusterMap, GENERATION, GroupId, MapNode, NodeName, RaftId};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -67,6 +69,14 @@ const SLOW_SYNC_MS_MAX: u64 = 30;
 
 /// Longest time until the cluster is formed, in simulated milliseconds.
 const FORMING_MS_MAX: u64 = 30_000;
+
+/// The generation of release 0.2.0, at which some seeds begin.
+const FIRST_GENERATION: u32 = 10;
+
+/// True for a quarter of the seeds, with both isolation levels among them.
+fn is_upgraded_midway(seed: u64) -> bool {
+    matches!(seed % 8, 3 | 6)
+}
 
 /// The process of a node.
 pub struct Running {
@@ -122,9 +132,15 @@ pub struct World {
     installed: AtomicU64,
     /// Held while copies or votes move, and while an old disk catches up. A node that has lost its vote and does not know it yet
     /// could elect a leader together with the old disk.
-    pub(crate) moving: tokio::sync::Mutex<()>,
+    pub(crate) moving: Arc<tokio::sync::Mutex<()>>,
+    /// A node has lost its write-ahead log and has not caught up yet.
+    is_log_lost: AtomicBool,
+    /// Write-ahead logs that were deleted or cut short.
+    pub(crate) lost_logs: AtomicU64,
     /// A disk went back in time, and it is not known that its node has caught up everywhere. Until the end no disk may be lost.
     is_in_doubt: AtomicBool,
+    /// The generation that all nodes understand. In some seeds it rises midway, as in a rolling upgrade.
+    generation: AtomicU32,
     /// The newest cluster map.
     agreed: Mutex<Option<Arc<ClusterMap>>>,
     /// The folder for snapshots that are being received.
@@ -192,8 +208,15 @@ impl World {
             grants: Grants::default(),
             late_requests_until: Mutex::new(Instant::now()),
             installed: AtomicU64::new(0),
-            moving: tokio::sync::Mutex::default(),
+            moving: Arc::default(),
+            is_log_lost: AtomicBool::new(false),
+            lost_logs: AtomicU64::new(0),
             is_in_doubt: AtomicBool::new(false),
+            generation: AtomicU32::new(if config.controllers && is_upgraded_midway(seed) {
+                FIRST_GENERATION
+            } else {
+                GENERATION
+            }),
             agreed: Mutex::new(map),
             folder: tempfile::tempdir().expect("the simulation may write to the folder for temporary files"),
             seed,
@@ -214,6 +237,17 @@ impl World {
     #[must_use]
     pub fn seed(&self) -> u64 {
         self.seed
+    }
+
+    pub(crate) fn generation_of_nodes(&self) -> u32 {
+        self.generation.load(Ordering::Relaxed)
+    }
+
+    /// Ends a rolling upgrade, so that the control leader raises the cluster generation.
+    pub(crate) fn finish_upgrade(&self) {
+        if self.generation.swap(GENERATION, Ordering::Relaxed) < GENERATION {
+            self.history.note("all nodes are upgraded");
+        }
     }
 
     /// Whether a node's process runs.

@@ -11,9 +11,11 @@ use phoenixmldb_raft::testing::{Dice, SimLog};
 use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, Tuning};
 use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::{ClusterMap, Feature};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Time between the fault of a group and the end of its process, in milliseconds.
 const EXIT_MS: u64 = 50;
@@ -49,6 +51,12 @@ impl Kv for SimKv {
 
 fn installed(running: &Running) -> u64 {
     running.groups.all().iter().map(|group| group.metrics().snapshots_installed_total).sum()
+}
+
+async fn use_leases_when_supported(groups: Arc<Groups>, mut map: watch::Receiver<Option<Arc<ClusterMap>>>) {
+    if map.wait_for(|map| map.as_ref().is_some_and(|map| map.supports(Feature::Leases))).await.is_ok() {
+        groups.use_lease_heartbeats();
+    }
 }
 
 impl World {
@@ -101,7 +109,7 @@ impl World {
             on_fatal: Arc::new(move |group, reason| on_fatal(format!("group {group}: {reason}"))),
         };
         let groups = Groups::new(config, Arc::new(node.log.clone()), self.network.transport("sim", node.id));
-        groups.use_lease_heartbeats();
+        let leases = tokio::spawn(use_leases_when_supported(groups.clone(), node.map.subscribe()));
         let cluster_clock = ClusterClock::new(node.clock.clone());
         let comparing = tokio::spawn(groups.compare_clocks(cluster_clock.clone(), node.map.subscribe()));
         self.network.attach(&groups);
@@ -135,7 +143,7 @@ impl World {
                 fail(fault.to_string());
             }
         });
-        let (controller, tasks) = (Mutex::default(), Mutex::new(vec![tending, comparing]));
+        let (controller, tasks) = (Mutex::default(), Mutex::new(vec![tending, comparing, leases]));
         let running = Arc::new(Running { groups, replicas, timestamps, coordinator, controller, tasks, dying });
         *node.running.lock() = Some(running.clone());
         if !self.config.controllers {

@@ -4,6 +4,7 @@
 
 mod clocks;
 mod conflicts;
+mod connectivity;
 mod containers;
 mod idempotent_commits;
 mod locks;

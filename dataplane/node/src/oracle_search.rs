@@ -1,0 +1,198 @@
+//! Finds a way to the leader of the timestamp oracle, and asks it for timestamps.
+//!
+//! ```text
+//!  the way that worked last ─► silent or failed: the other members ─► the leader that they name
+//!                                                                      └─► silent or failed: through a member that names it
+//! ```
+//!
+//! A silent member is not waited for: after [`CLOCK_HEDGE_MS`] the next one is asked as well, and the first timestamp wins.
+//! Any of them is valid, because each was issued after the search began. Asking through another member keeps a node
+//! writing while only its link to the leader is down.
+//!
+//! `timestamps.rs` decides when to ask; `replicas/clock_leader.rs` answers.
+
+use crate::limits::{CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, CONNECT_TIMEOUT_MS};
+use crate::replicas::Replicas;
+use crate::timestamps::ClockSource;
+use async_trait::async_trait;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_types::{GroupId, MapNode, NodeName, Timestamp};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Longest wait for one member.
+const ANSWER_LIMIT: Duration = Duration::from_millis(2 * CONNECT_TIMEOUT_MS);
+
+/// Asks one member of the oracle, which may be this node.
+#[async_trait]
+pub trait OracleMembers: Send + Sync + 'static {
+    /// `is_known_leader`: the member gave out the last timestamps.
+    async fn grant(&self, member: &MapNode, count: u32, is_known_leader: bool) -> Result<Timestamp, TransportError>;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Route<'a> {
+    Direct(&'a MapNode),
+    /// The member passes the request on to its leader.
+    Through(&'a MapNode),
+}
+
+/// The route by which the last timestamps came.
+#[derive(Clone)]
+struct Hint {
+    member: NodeName,
+    /// Set if the member is a relay.
+    relays_until: Option<Instant>,
+}
+
+pub struct OracleSearch {
+    own: NodeName,
+    replicas: Arc<Replicas>,
+    members: Box<dyn OracleMembers>,
+    hint: Mutex<Option<Hint>>,
+    /// Whether a majority of the members has answered although there is no timestamp.
+    has_majority: AtomicBool,
+}
+
+/// The state of one search.
+struct Round<'a> {
+    nodes: Vec<&'a MapNode>,
+    untried: VecDeque<Route<'a>>,
+    /// The members that have answered without a timestamp.
+    answering: BTreeSet<&'a NodeName>,
+    relays: BTreeSet<&'a NodeName>,
+    failures: BTreeMap<&'a NodeName, String>,
+}
+
+impl<'a> Round<'a> {
+    fn record_failure(&mut self, route: Route<'a>, error: &TransportError, own: &NodeName) {
+        let Route::Direct(node) = route else { return };
+        self.failures.insert(&node.name, format!("{}: {error}", node.name));
+        if !matches!(error, TransportError::Unreachable(_) | TransportError::Lost(_)) {
+            self.answering.insert(&node.name);
+        }
+        let TransportError::NotLeader { leader: Some(leader) } = error else { return };
+        let is_leader = |route: &Route<'_>| matches!(route, Route::Direct(node) if node.name == *leader);
+        self.untried.make_contiguous().sort_by_key(|route| !is_leader(route));
+        if node.name != *own && leader != own && self.relays.insert(&node.name) {
+            self.untried.push_back(Route::Through(node));
+        }
+    }
+
+    /// While one member is silent, the others may elect a leader.
+    fn ask_again(&mut self) {
+        let answering = self.nodes.iter().filter(|node| self.answering.contains(&node.name));
+        self.untried.extend(answering.map(|node| Route::Direct(node)));
+    }
+
+    fn has_majority(&self) -> bool {
+        2 * self.answering.len() > self.nodes.len()
+    }
+}
+
+impl OracleSearch {
+    #[must_use]
+    pub fn new(own: NodeName, replicas: Arc<Replicas>, members: Box<dyn OracleMembers>) -> Arc<Self> {
+        Arc::new(Self { own, replicas, members, hint: Mutex::default(), has_majority: AtomicBool::new(false) })
+    }
+
+    async fn ask<'a>(
+        &self,
+        route: Route<'a>,
+        count: u32,
+        hint: Option<&Hint>,
+    ) -> (Route<'a>, Result<Timestamp, TransportError>) {
+        let answer = async {
+            match route {
+                Route::Direct(node) => {
+                    let is_known_leader =
+                        hint.is_some_and(|hint| hint.member == node.name && hint.relays_until.is_none());
+                    self.members.grant(node, count, is_known_leader).await
+                }
+                Route::Through(node) => self.replicas.request_grant_through(node, count).await,
+            }
+        };
+        let late = |_| Err(TransportError::Lost(format!("no response within {} ms", ANSWER_LIMIT.as_millis())));
+        (route, tokio::time::timeout(ANSWER_LIMIT, answer).await.unwrap_or_else(late))
+    }
+
+    fn begin_round<'a>(&self, mut nodes: Vec<&'a MapNode>, hint: Option<&Hint>) -> Round<'a> {
+        nodes.sort_by_key(|node| (hint.is_none_or(|hint| hint.member != node.name), node.name != self.own));
+        let mut untried: VecDeque<Route<'a>> = nodes.iter().copied().map(Route::Direct).collect();
+        let relay = hint.filter(|hint| hint.relays_until.is_some_and(|until| Instant::now() < until));
+        if let Some(node) = nodes.first().filter(|node| relay.is_some_and(|relay| relay.member == node.name)) {
+            untried.push_front(Route::Through(node));
+        }
+        Round { nodes, untried, answering: BTreeSet::new(), relays: BTreeSet::new(), failures: BTreeMap::new() }
+    }
+
+    fn remember(&self, route: Route<'_>) {
+        let now = Instant::now();
+        let mut hint = self.hint.lock();
+        let running = hint.as_ref().and_then(|hint| hint.relays_until).filter(|until| now < *until);
+        *hint = Some(match route {
+            Route::Direct(node) => Hint { member: node.name.clone(), relays_until: None },
+            Route::Through(node) => {
+                let until = running.unwrap_or(now + Duration::from_millis(CLOCK_RELAY_MS));
+                Hint { member: node.name.clone(), relays_until: Some(until) }
+            }
+        });
+    }
+}
+
+#[async_trait]
+impl ClockSource for OracleSearch {
+    fn wait_limit(&self) -> Duration {
+        let is_cut_off = self.replicas.is_cut_off(GroupId::CLOCK);
+        let hears_leader = !is_cut_off && self.replicas.has_copy(GroupId::CLOCK);
+        Duration::from_millis(match hears_leader || self.has_majority.load(Ordering::Relaxed) {
+            true => CLOCK_ELECTIONS_MS_MAX,
+            // The replica here lost touch long ago; waiting would not help.
+            false if is_cut_off => 0,
+            false => CLOCK_WAIT_MS,
+        })
+    }
+
+    async fn grant(&self, count: u32) -> Result<Timestamp, String> {
+        let Some(map) = self.replicas.map() else { return Err("no shard map yet".to_owned()) };
+        let hint = self.hint.lock().clone();
+        let nodes = map.shards.clock.iter().filter_map(|replica| map.node(&replica.node)).collect();
+        let mut round = self.begin_round(nodes, hint.as_ref());
+        let hedge = Duration::from_millis(CLOCK_HEDGE_MS);
+        // Ends before the caller's limit, so that the error can name the members.
+        let end = Instant::now() + Duration::from_millis(CLOCK_WAIT_MS) - hedge / 2;
+        let mut asked = FuturesUnordered::new();
+        while Instant::now() < end {
+            asked.extend(round.untried.pop_front().map(|route| self.ask(route, count, hint.as_ref())));
+            match tokio::time::timeout_at(end.min(Instant::now() + hedge), asked.next()).await {
+                Ok(Some((route, Ok(first)))) => {
+                    self.remember(route);
+                    self.has_majority.store(false, Ordering::Relaxed);
+                    return Ok(first);
+                }
+                Ok(Some((route, Err(error)))) => round.record_failure(route, &error, &self.own),
+                Ok(None) => break,
+                Err(_) if round.untried.is_empty() => round.ask_again(),
+                Err(_) => {}
+            }
+            if round.has_majority() {
+                self.has_majority.store(true, Ordering::Relaxed);
+            }
+        }
+        *self.hint.lock() = None;
+        self.has_majority.store(round.has_majority(), Ordering::Relaxed);
+        if round.nodes.is_empty() {
+            return Err("the timestamp oracle has not been placed yet".to_owned());
+        }
+        let reason = |node: &&MapNode| {
+            round.failures.get(&node.name).cloned().unwrap_or_else(|| format!("{}: no response", node.name))
+        };
+        Err(round.nodes.iter().map(reason).collect::<Vec<_>>().join("; "))
+    }
+}

@@ -1,0 +1,67 @@
+//! Networks that fail between some nodes only, or in one direction only. The timestamp oracle is on the nodes 2 to 4.
+
+use crate::{LIMIT, coordinator, eventually, put, shard_of, with_cluster};
+use phoenixmldb_sim::world::{CONTAINER, World};
+use phoenixmldb_types::{GroupId, ShardId};
+use std::future::ready;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+fn leader(world: &World, group: GroupId) -> Option<u64> {
+    Some(world.leading(group)?.groups.config().own.raft_id)
+}
+
+/// Waits until node 1, which has no other replica, leads shard 0. Returns the name of a document there.
+async fn settle(world: &World) -> String {
+    let outside = coordinator(world, 5);
+    let name = (0..).map(|number| format!("{number}.xml")).find(|name| shard_of(&outside, name) == ShardId(0)).unwrap();
+    eventually(|| async { outside.put_document(put(CONTAINER, &name, "<a/>", true), LIMIT).await.ok() }).await;
+    eventually(|| ready(leader(world, GroupId::shard(ShardId(0))).filter(|leader| *leader == 1))).await;
+    name
+}
+
+/// Writes through node 5 for ten seconds, and returns the longest time that a write took.
+async fn longest_write(world: &World, name: &str) -> Duration {
+    let outside = coordinator(world, 5);
+    let mut longest = Duration::ZERO;
+    for _ in 0..100 {
+        let begun = Instant::now();
+        eventually(|| async { outside.put_document(put(CONTAINER, name, "<b/>", true), LIMIT).await.ok() }).await;
+        longest = longest.max(begun.elapsed());
+        sleep(Duration::from_millis(100)).await;
+    }
+    longest
+}
+
+#[test]
+fn a_shard_whose_leader_cannot_reach_the_oracles_leader_takes_writes() {
+    with_cluster(|world| async move {
+        let name = settle(&world).await;
+        let oracle = leader(&world, GroupId::CLOCK).unwrap();
+        world.network.cut(1, oracle);
+        world.network.cut(oracle, 1);
+        let longest = longest_write(&world, &name).await;
+        assert!(longest < Duration::from_millis(500), "{longest:?}");
+    });
+}
+
+#[test]
+fn a_leader_that_accepts_no_connections_hands_over() {
+    with_cluster(|world| async move {
+        let name = settle(&world).await;
+        world.network.firewall(1);
+        let longest = longest_write(&world, &name).await;
+        assert!(longest < Duration::from_secs(2), "{longest:?}");
+        assert_ne!(leader(&world, GroupId::shard(ShardId(0))), Some(1));
+    });
+}
+
+#[test]
+fn a_node_finds_the_oracles_next_leader_while_the_last_one_is_silent() {
+    with_cluster(|world| async move {
+        let name = settle(&world).await;
+        world.network.isolate(&[leader(&world, GroupId::CLOCK).unwrap()]);
+        let longest = longest_write(&world, &name).await;
+        assert!(longest < Duration::from_millis(550), "{longest:?}");
+    });
+}
