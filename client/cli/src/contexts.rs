@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 /// The contents of the contexts file.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Contexts {
+    #[serde(alias = "Current", alias = "CURRENT")]
     pub current: Option<String>,
     /// The context to which [`Self::leave`] returns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,7 +184,7 @@ pub fn target(flag: &[String], context: Option<&str>) -> Result<Target, CliError
     {
         return Err(CliError::usage(format!("context {name:?} does not exist")).next("phoenixmldb-cluster context ls"));
     }
-    let current = contexts.current.filter(|name| !name.is_empty());
+    let current = contexts.current;
     if let Some(name) = current.as_ref().filter(|name| named.is_none() && !contexts.contexts.contains_key(*name)) {
         let why = format!("context {name:?} does not exist, but is the current one in {}", path()?.display());
         return Err(CliError::usage(why).next("phoenixmldb-cluster context ls, then context use NAME"));

@@ -99,7 +99,8 @@ impl Column {
             ));
         }
         let is_as_written = self.assumes_point && point.as_deref() == Some(cell);
-        let remark = if is_ambiguous && self.borrows_decimal && !is_as_written {
+        let is_guessed = self.borrows_decimal || decimal.is_none();
+        let remark = if is_ambiguous && is_guessed && (!is_as_written || self.has_integers) {
             Some(Remark::Guess("--decimal"))
         } else {
             (plain != cell).then_some(Remark::Guess("--text-column"))

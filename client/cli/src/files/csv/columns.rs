@@ -40,6 +40,8 @@ pub(super) struct Column {
     pub(super) borrows_decimal: bool,
     /// Whether `1.234` has a decimal point if `decimal` does not say.
     pub(super) assumes_point: bool,
+    /// Whether the first rows have integers, beside which `12.500` is more likely to be one too.
+    pub(super) has_integers: bool,
     /// The orders that fit all dates in the first rows.
     pub(super) orders: Vec<Order>,
 }
@@ -146,7 +148,8 @@ fn profile(key: String, is_named: bool, values: &[&str], options: &CsvOptions) -
         Some(order) => vec![order],
         None => Order::ALL.into_iter().filter(|order| dates.iter().all(|date| date.fits(*order))).collect(),
     };
-    let column = Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, orders };
+    let has_integers = numbers.iter().any(|cell| !cell.contains(['.', ',']));
+    let column = Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, has_integers, orders };
     Profile { column, is_convincing: is_convincing(&numbers), dates }
 }
 

@@ -153,6 +153,7 @@ fn weak_evidence_does_not_decide_the_decimal_separator() {
         check_last(file, "", "", "with --decimal comma; add one of them");
     }
     check_last("id\tn\n1\t12.500", "--legacy-types", "12.500", "");
+    check_last(&column("12.500|850"), "", "12.500 850", "--decimal overrides this");
     check_last("id\tn\n0,25\t12.500", "", "12500", "\"12.500\" in column \"n\" was read as 12500; --decimal");
 }
 
