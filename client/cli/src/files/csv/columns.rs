@@ -149,7 +149,8 @@ fn profile(key: String, is_named: bool, values: &[&str], options: &CsvOptions) -
         None => Order::ALL.into_iter().filter(|order| dates.iter().all(|date| date.fits(*order))).collect(),
     };
     let has_integers = numbers.iter().any(|cell| !cell.contains(['.', ',']));
-    let column = Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, has_integers, orders };
+    let column =
+        Column { key, is_named, kind, decimal, borrows_decimal: false, assumes_point: false, has_integers, orders };
     Profile { column, is_convincing: is_convincing(&numbers), dates }
 }
 

@@ -202,7 +202,7 @@ fn a_stray_quote_costs_at_most_its_own_row() {
         assert_eq!(values, r#""1,5" "b" "2,5""#);
         assert!(messages.starts_with("line 2: a quoted") && messages.contains("\nline 5: a quoted"), "{messages}");
     }
-    check_last("id,v\n1,\"a\nb \"c\" d\ne\"\n2,f", "", r#""f""#, "lines 2 to 4 were read as one row");
+    check_last("id,v\n1,\"a\nb\nc \"d\" e\"\n2,f", "", r#""f""#, "lines 2 to 4 were read as one row");
     check_last("id,v\n1,\"\n2,b\n3,\"", "", r#""2,b\n3,""#, "lines 2 to 4 are one row");
     check_last("id,v\n1,\"\n2,b\n3,\"", "--quote none", r#""\"" "b" "\"""#, "");
     check_last("id,v\n1,'a,b'", "--quote '", r#""a,b""#, "");
