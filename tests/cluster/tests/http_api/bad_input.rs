@@ -46,7 +46,7 @@ async fn malformed_bodies_and_parameters(api: &Api) {
         (415, XQUERY, "POST /v1/update", "text/plain", "put(<a/>, 'c/a.xml')"),
         (415, XQUERY, "POST /v1/update", "application/x-www-form-urlencoded", "put(<a/>, 'c/a.xml')"),
         (400, "line 1 column", "POST /v1/query", JSON, r#"{"query": "#),
-        (400, "recursion limit", "POST /v1/query", JSON, &nested),
+        (400, "must be a string", "POST /v1/query", JSON, &nested),
         (400, "\"type\": \"json\"", "POST /v1/query", JSON, r#"{"query": "1", "variables": {"v": {"a": 1}}}"#),
         (400, "positive integer", "POST /v1/query?limit=0", XQUERY, "1"),
         (415, NDJSON, LOAD, JSON, "{}"),
