@@ -4,6 +4,8 @@ use crate::limits::SERVICE_STATUS_MS;
 use crate::readiness::Readiness;
 use parking_lot::Mutex;
 use sd_notify::NotifyState;
+use std::ffi::OsStr;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -15,8 +17,24 @@ pub(crate) struct ServiceManager {
     is_stopping: Arc<Mutex<bool>>,
 }
 
+/// A name that begins with `@` is in the abstract namespace. `sd_notify::notify` would take it for a path.
+fn socket_address(name: &OsStr) -> std::io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {
+        use std::os::linux::net::SocketAddrExt;
+        return SocketAddr::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(name)
+}
+
+fn send_to(socket: &OsStr, states: &[NotifyState<'_>]) -> std::io::Result<()> {
+    let lines: Vec<String> = states.iter().map(|state| format!("{state}\n")).collect();
+    UnixDatagram::unbound()?.send_to_addr(lines.concat().as_bytes(), &socket_address(socket)?).map(drop)
+}
+
 fn send(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    if let Err(error) = send_to(&socket, states) {
         tracing::warn!("cannot notify the service manager: {error}; check NOTIFY_SOCKET, or unset it");
     }
 }
@@ -92,5 +110,21 @@ impl Reloads {
         loop {
             self.next().await;
         }
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::os::linux::net::SocketAddrExt;
+
+    #[test]
+    fn a_socket_in_the_abstract_namespace_is_notified() {
+        let name = format!("phoenixmldb-test-{}", uuid::Uuid::new_v4());
+        let manager = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+        send_to(OsStr::new(&format!("@{name}")), &[NotifyState::Ready, NotifyState::Status("ready")]).unwrap();
+        let mut message = [0; 64];
+        let length = manager.recv(&mut message).unwrap();
+        assert_eq!(&message[..length], b"READY=1\nSTATUS=ready\n");
     }
 }
