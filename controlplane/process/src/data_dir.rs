@@ -14,6 +14,7 @@
 //! | `raftdb.mark` | how long the write-ahead log of `raftdb` has to be |
 
 use crate::error::StartError;
+use crate::predecessor::acquire_when_released;
 use fs_err as fs;
 use fs2::FileExt;
 use phoenixmldb_controller::durable_file::write_durably;
@@ -91,6 +92,12 @@ impl DataDir {
         lock.set_len(0).map_err(io)?;
         lock.write_all(format!("{}\n", std::process::id()).as_bytes()).map_err(io)?;
         Ok(Self { path: path.to_owned(), _lock: lock })
+    }
+
+    /// Like [`DataDir::open`], but waits briefly for a process that still holds the lock.
+    pub(crate) async fn open_when_released(path: &Path) -> Result<Self, StartError> {
+        let is_locked = |error: &StartError| matches!(error, StartError::InUse { .. });
+        acquire_when_released(|| std::future::ready(Self::open(path)), is_locked).await
     }
 
     #[must_use]
@@ -218,6 +225,17 @@ mod tests {
         let older = r#"{"format":1,"nodeId":"node1","raftId":7}"#;
         std::fs::write(path.join("node.json"), older).unwrap();
         assert!(!DataDir::open(&path).unwrap().identity(&name("node1")).unwrap().answers_near_only);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lock_that_is_about_to_be_released_is_waited_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let predecessor = DataDir::open(folder.path()).unwrap();
+        assert!(matches!(DataDir::open_when_released(folder.path()).await, Err(StartError::InUse { .. })));
+        let mut opening = Box::pin(DataDir::open_when_released(folder.path()));
+        assert!(futures::poll!(&mut opening).is_pending());
+        drop(predecessor);
+        opening.await.unwrap();
     }
 
     #[test]

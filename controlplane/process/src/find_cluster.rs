@@ -178,8 +178,9 @@ impl Process {
         Ok(joined_as_one || (self.config.controller && !self.config.data_role))
     }
 
-    /// Adds the cluster to the greeting of this node, so that others learn of it.
+    /// Adds the cluster to the greeting of this node and to its responses to clients, so that others learn of it.
     fn publish_membership(&self, membership: &Membership) {
+        self.client_port.set_incarnation(&membership.incarnation);
         let mut own = self.greeting_state.lock();
         own.cluster_id = Some(membership.cluster_id.clone());
         own.incarnation = Some(membership.incarnation.clone());

@@ -14,6 +14,7 @@
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
+//! | `predecessor` | waits for the lock and the ports of a process that was just killed |
 //! | [`ports`] | both ports: connections, addresses, HTTP pages, health |
 //! | `audit` | the log of who has done what |
 //! | `gate` | who sends a request, and whether the caller may |
@@ -54,6 +55,7 @@ pub mod limits;
 pub mod log_database;
 pub mod metrics;
 pub mod ports;
+mod predecessor;
 pub mod process;
 pub mod program;
 mod raft_settings;

@@ -25,6 +25,13 @@ pub const CHECK_ATTEMPTS: u32 = 20;
 /// Time between two updates of a node's view of the cluster, in milliseconds: its greatest age when the leader is lost.
 pub const VIEW_REFRESH_MS: u64 = 2_000;
 
+/// Longest wait at startup for the lock of the data directory, and for each port, in milliseconds: the kernel frees the
+/// memory of a killed process before it closes its files, and a real conflict is still reported promptly.
+pub const RELEASE_WAIT_MS_MAX: u64 = 3_000;
+
+/// Time between two attempts during that wait, in milliseconds: too short to delay a restart noticeably.
+pub const RELEASE_POLL_MS: u64 = 20;
+
 /// Connections that the system keeps until a port accepts them, in connections: the runtime's own default.
 pub const WAITING_CONNECTIONS_MAX: i32 = 1_024;
 

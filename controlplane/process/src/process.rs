@@ -97,7 +97,7 @@ pub struct Process {
     /// This node, as others know it.
     pub(crate) own: Member,
     client_address: String,
-    client_port: Port,
+    pub(crate) client_port: Port,
     peer_port: Port,
     pub(crate) greeting_state: GreetingState,
     rejections: Rejections,
@@ -122,7 +122,7 @@ impl Process {
         umask(Mode::RWXG | Mode::RWXO);
         let descriptors = Descriptors::raised();
         disk_monitor::make_room_to_start(&config.data);
-        let dir = Arc::new(DataDir::open(&config.data)?);
+        let dir = Arc::new(DataDir::open_when_released(&config.data).await?);
         check_complete(dir.path())?;
         let identity = dir.identity(&config.node_id)?;
         let clock = ClusterClock::new(config.clock.clone());

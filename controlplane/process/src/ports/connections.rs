@@ -4,6 +4,7 @@
 //! A port that stops accepts no new connections, waits for calls that end by themselves, and then closes all
 //! connections.
 
+use super::cluster_header::{self, CLUSTER_HEADER};
 use super::encryption::{Encryption, Users};
 use super::http::is_api_path;
 use crate::limits::{
@@ -13,7 +14,7 @@ use crate::limits::{
 };
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::http::{Request, Response};
+use axum::http::{HeaderValue, Request, Response};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -122,6 +123,7 @@ struct Server {
     http: auto::Builder<TokioExecutor>,
     router: watch::Receiver<Router>,
     encryption: watch::Receiver<Encryption>,
+    incarnation: watch::Receiver<Option<HeaderValue>>,
     calls: Arc<Calls>,
     stopping: watch::Receiver<bool>,
 }
@@ -130,6 +132,7 @@ struct Server {
 pub(crate) struct Follows {
     pub(crate) router: watch::Receiver<Router>,
     pub(crate) encryption: watch::Receiver<Encryption>,
+    pub(crate) incarnation: watch::Receiver<Option<HeaderValue>>,
     pub(crate) stopping: watch::Receiver<bool>,
 }
 
@@ -213,8 +216,8 @@ impl Server {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(ms(PING_INTERVAL_MS))
             .keep_alive_timeout(ms(PING_ANSWER_MS_MAX));
-        let Follows { router, encryption, stopping } = follows;
-        Self { users, http, router, encryption, calls: Arc::default(), stopping }
+        let Follows { router, encryption, incarnation, stopping } = follows;
+        Self { users, http, router, encryption, incarnation, calls: Arc::default(), stopping }
     }
 
     fn answer(
@@ -225,14 +228,19 @@ impl Server {
         // Services ask for it with `remote_addr()`.
         request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
         request.extensions_mut().insert(connection.clone());
-        let refused = self.encryption.borrow().refuse(self.users, connection, &request);
+        let incarnation = self.incarnation.borrow().clone();
+        let refused = incarnation.as_ref().and_then(|own| cluster_header::refuse(own, &request));
+        let refused = refused.or_else(|| self.encryption.borrow().refuse(self.users, connection, &request));
         let call = ends_by_itself(request.uri().path()).then(|| Call::begin(&self.calls));
         let router = self.router.borrow().clone();
         async move {
-            let answer = match refused {
+            let mut answer = match refused {
                 Some(refused) => refused,
                 None => router.oneshot(request).await?,
             };
+            if let Some(incarnation) = incarnation {
+                answer.headers_mut().insert(CLUSTER_HEADER, incarnation);
+            }
             Ok(answer.map(|body| Answer { body, _call: call }))
         }
     }

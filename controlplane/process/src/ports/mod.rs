@@ -2,6 +2,7 @@
 
 pub mod advertise;
 pub(crate) mod browsers;
+mod cluster_header;
 mod connections;
 pub mod dispatch;
 pub mod encryption;

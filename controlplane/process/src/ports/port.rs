@@ -7,7 +7,9 @@ use super::encryption::Encryption;
 pub use super::encryption::Users;
 use crate::error::StartError;
 use crate::limits::WAITING_CONNECTIONS_MAX;
+use crate::predecessor::acquire_when_released;
 use axum::Router;
+use axum::http::HeaderValue;
 use socket2::{Domain, Socket, Type};
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -19,6 +21,7 @@ pub struct Port {
     address: SocketAddr,
     router: watch::Sender<Router>,
     encryption: Arc<watch::Sender<Encryption>>,
+    incarnation: watch::Sender<Option<HeaderValue>>,
     stop: watch::Sender<bool>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -56,7 +59,7 @@ async fn listen(host: &str, port: u16) -> Result<std::net::TcpListener, Error> {
 
 impl Port {
     /// Opens a port on a host, where `::` stands for all addresses, and serves `router` there. Port 0 takes a free one. Errors:
-    /// the port is in use, or not allowed.
+    /// the port stays in use, or is not allowed.
     pub async fn open(
         users: Users,
         (host, port): (&str, u16),
@@ -71,19 +74,25 @@ impl Port {
             };
             StartError::Port { port, reason }
         };
-        let listener = listen(host, port).await.map_err(fault)?;
+        let is_taken = |error: &Error| error.kind() == ErrorKind::AddrInUse;
+        let listener = acquire_when_released(|| listen(host, port), is_taken).await.map_err(fault)?;
         let address = listener.local_addr().map_err(fault)?;
         let router = watch::Sender::new(router);
         let (encryption, stop) = (Arc::new(watch::Sender::default()), watch::Sender::new(false));
-        let follows =
-            Follows { router: router.subscribe(), encryption: encryption.subscribe(), stopping: stop.subscribe() };
+        let incarnation = watch::Sender::new(None);
+        let follows = Follows {
+            router: router.subscribe(),
+            encryption: encryption.subscribe(),
+            incarnation: incarnation.subscribe(),
+            stopping: stop.subscribe(),
+        };
         let task = runtime.spawn(async move {
             match TcpListener::from_std(listener) {
                 Ok(listener) => connections::serve(listener, users, connections_max, follows).await,
                 Err(error) => tracing::error!(%error, "cannot serve a port"),
             }
         });
-        Ok(Self { address, router, encryption, stop, task })
+        Ok(Self { address, router, encryption, incarnation, stop, task })
     }
 
     #[must_use]
@@ -93,6 +102,11 @@ impl Port {
 
     pub fn serve(&self, router: Router) {
         drop(self.router.send_replace(router));
+    }
+
+    /// From now on, responses name this incarnation of the cluster, and requests for another one are refused.
+    pub(crate) fn set_incarnation(&self, incarnation: &str) {
+        drop(self.incarnation.send_replace(HeaderValue::from_str(incarnation).ok()));
     }
 
     /// Which certificate the port shows, and whether callers need encryption. New connections and requests follow a change.
@@ -135,10 +149,22 @@ mod tests {
         if std::net::TcpListener::bind("[::1]:0").is_ok() {
             assert!(answers(&format!("[::1]:{number}")).await);
         }
+        tokio::time::pause();
         for host in ["::", "0.0.0.0", "127.0.0.1"] {
             let taken = Port::open(Users::Clients, (host, number), router(), 8, &here).await.err().unwrap();
             assert_eq!(taken.to_string(), format!("port {number} is already in use"), "{host}");
         }
         port.stop(tokio::time::Instant::now()).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_port_that_is_about_to_be_released_is_waited_for() {
+        let predecessor = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = predecessor.local_addr().unwrap();
+        let here = tokio::runtime::Handle::current();
+        let mut opening = Box::pin(Port::open(Users::Clients, ("127.0.0.1", address.port()), Router::new(), 8, &here));
+        assert!(futures::poll!(&mut opening).is_pending());
+        drop(predecessor);
+        assert_eq!(opening.await.unwrap().address(), address);
     }
 }

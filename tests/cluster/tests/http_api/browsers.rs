@@ -2,7 +2,7 @@
 
 use super::{Api, expect, problem};
 
-const FRIEND: &str = "https://app.example";
+pub(super) const FRIEND: &str = "https://app.example";
 
 pub(super) const FLAGS: &[&str] =
     &["--http-hosts", "db.example", "--http-cors-origins", FRIEND, "--http-app-hosts", "pages.example"];

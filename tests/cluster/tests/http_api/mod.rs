@@ -3,6 +3,7 @@
 mod bad_input;
 mod binary;
 mod browsers;
+mod cluster_header;
 mod completeness;
 mod documents;
 mod endpoints;
@@ -102,6 +103,7 @@ async fn bad_and_cross_site_requests_are_rejected_and_store_nothing() {
     let api = Api(node.client.clone());
     bad_input::check(&api).await;
     browsers::check(&api).await;
+    cluster_header::check(&api).await;
     Box::pin(binary::check(&api)).await;
 }
 
