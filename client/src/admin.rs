@@ -65,7 +65,7 @@ impl Client {
     /// [`ClusterSnapshot::quorum`] is false if the node cannot reach a majority of the controllers. Use
     /// [`Client::get_confirmed_cluster`] to fall back to other nodes in that case.
     pub async fn get_cluster(&self) -> Result<ClusterSnapshot, ClientError> {
-        self.run(None, |channel| {
+        self.run_report(|channel| {
             let request = self.request(GetClusterRequest {});
             async move { Ok(cluster(channel).get_cluster(request).await?.into_inner().cluster.unwrap_or_default()) }
         })
@@ -76,7 +76,7 @@ impl Client {
     /// `interval_ms` milliseconds. The stream has no deadline. If it ends or fails, call this method again to fail over
     /// to another node.
     pub async fn watch_cluster(&self, interval_ms: u32) -> Result<Streaming<WatchClusterResponse>, ClientError> {
-        self.run(None, |channel| {
+        self.run_report(|channel| {
             let request = tonic::Request::new(WatchClusterRequest { interval_ms });
             async move { Ok(cluster(channel).watch_cluster(request).await?.into_inner()) }
         })
@@ -86,7 +86,7 @@ impl Client {
     /// Returns whether a node is ready to serve documents, like its `/ready` endpoint. To check a specific node, use a
     /// client configured with only that node and [`crate::ClusterClientOptions::no_discovery`].
     pub async fn is_ready(&self) -> Result<bool, ClientError> {
-        let status = self.run(None, |channel| {
+        let status = self.run_report(|channel| {
             let request = self.request(HealthCheckRequest::default());
             async move { Ok(HealthClient::new(channel).check(request).await?.into_inner().status()) }
         });
@@ -96,9 +96,9 @@ impl Client {
     /// Returns the cluster's nodes, shards and shard leaders. Unless [`crate::ClusterClientOptions::no_discovery`] is
     /// set, the client also adds these nodes to its connection pool.
     pub async fn get_topology(&self) -> Result<Topology, ClientError> {
-        let topology = self.run(None, topology).await?;
-        if !self.options().no_discovery {
-            self.learn(&topology);
+        let (topology, address) = self.run_on(topology).await?;
+        if let Some(node) = self.inner.pool.connection(&address).filter(|_| !self.options().no_discovery) {
+            self.inner.pool.learn_topology(&node, &topology).await;
         }
         Ok(topology)
     }

@@ -8,10 +8,13 @@
 //! A node that answers the health check is working on the call, and is waited for.
 //!
 //! A silent node may have received a write. So another node's rejection of that write is definite only if the connection to the
-//! silent node turns out never to have opened.
+//! silent node turns out never to have opened. To keep that case rare, a write goes to one of several nodes only after the node has
+//! answered a check or a call.
 
+use crate::connection::Connection;
 use crate::error::is_transport;
-use crate::pool::{Picked, Pool};
+use crate::incarnation::is_wrong_cluster;
+use crate::pool::Pool;
 use crate::retry;
 use crate::sign_in::Channel;
 use futures::StreamExt;
@@ -22,6 +25,8 @@ use phoenixmldb_proto::call_outcome::{may_have_happened, never_sent};
 use phoenixmldb_types::Code;
 use std::future::Future;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
@@ -40,12 +45,12 @@ const REPLY_LIMIT: Duration = Duration::from_millis(200);
 /// The end of an attempt.
 pub(crate) struct Answer<T> {
     /// The node that has answered, or that was the last to fail.
-    pub(crate) node: Picked,
+    pub(crate) node: Arc<Connection>,
     pub(crate) result: Result<T, Status>,
     /// The node accepted the call and was silent, as opposed to a refused connection.
     pub(crate) is_mute: bool,
-    /// The call was also sent to another node, which may have carried it out or may still do so.
-    pub(crate) is_open_elsewhere: bool,
+    /// This node, or another one that a write was also sent to, may have carried out the call or may still do so.
+    pub(crate) is_open: bool,
 }
 
 /// Whether a call is also sent to other nodes while the first one is silent.
@@ -67,23 +72,18 @@ fn claims_rejection(status: &Status) -> bool {
 impl Pool {
     /// Returns when a node has fallen silent and does not answer a health check. A node may answer other calls first, and stand
     /// still after that. So it is looked at again, less and less often.
-    pub(crate) async fn silence(&self, node: &str, channel: Channel) {
-        let (mut health, mut pause) = (HealthClient::new(channel), SILENCE);
+    pub(crate) async fn silence(&self, node: &Connection) {
+        let (mut health, mut pause) = (HealthClient::new(node.anonymous.clone()), SILENCE);
         loop {
             let since = Instant::now();
             tokio::time::sleep(pause).await;
-            if !self.heard_since(node, since) {
+            if !self.heard_since(&node.address, since) {
                 // The connection of the call may be congested, and the second one may have to be opened first.
                 let second = async {
-                    if let Some(channel) = self.probe_channel(node)
-                        && !HealthClient::new(channel)
-                            .check(HealthCheckRequest::default())
-                            .await
-                            .is_err_and(|status| is_transport(&status))
-                    {
-                        return;
+                    let mut health = HealthClient::new(node.probe_channel.clone());
+                    if health.check(HealthCheckRequest::default()).await.is_err_and(|status| is_transport(&status)) {
+                        std::future::pending::<()>().await;
                     }
-                    std::future::pending::<()>().await;
                 };
                 let either = select(Box::pin(health.check(HealthCheckRequest::default())), Box::pin(second));
                 if tokio::time::timeout(REPLY_LIMIT, either).await.is_err() {
@@ -94,26 +94,74 @@ impl Pool {
         }
     }
 
-    /// Sends a call to a node. While the node is silent, the call is also sent to others as `hedging` allows.
-    pub(crate) async fn ask<T, F, Fut>(&self, node: Picked, hedging: Hedging, call: &F) -> Answer<T>
+    /// Whether a call has to wait for a check of the node.
+    fn needs_check(&self, node: &Connection, hedging: Hedging) -> bool {
+        !node.is_confirmed() && (!node.is_seed || (hedging == Hedging::Write && self.has_several_nodes()))
+    }
+
+    /// Returns when the call should go to another node as well. A write that still waits for the check of its node has
+    /// not been sent, so it can move on sooner.
+    async fn overdue(&self, node: &Connection, hedging: Hedging) {
+        if hedging == Hedging::Write && self.needs_check(node, hedging) {
+            tokio::time::sleep(SILENCE).await;
+            if !node.is_confirmed() {
+                return;
+            }
+        }
+        self.silence(node).await;
+    }
+
+    /// Sends a call to one node, after its check if it needs one. `in_flight` counts the call while it is sent and has no
+    /// answer.
+    async fn send<T, F, Fut>(
+        &self,
+        node: Arc<Connection>,
+        hedging: Hedging,
+        call: &F,
+        in_flight: &AtomicUsize,
+    ) -> Answer<T>
     where
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<T, Status>>,
     {
-        let send = |node: Picked| {
-            let answer = call(node.channel.clone());
-            async move { (node, answer.await) }
+        let confirmed = if self.needs_check(&node, hedging) { node.confirm().await } else { Ok(()) };
+        let was_sent = confirmed.is_ok();
+        let status = match confirmed {
+            Ok(()) => {
+                in_flight.fetch_add(1, Ordering::Relaxed);
+                let result = call(node.channel.clone()).await;
+                in_flight.fetch_sub(1, Ordering::Relaxed);
+                match result {
+                    Ok(value) => return Answer { node, result: Ok(value), is_mute: false, is_open: false },
+                    Err(status) => status,
+                }
+            }
+            Err(status) => status,
         };
+        if is_wrong_cluster(&status) {
+            self.found_other_cluster(&node).await;
+        }
+        Answer { node, is_open: was_sent && may_have_happened(&status), result: Err(status), is_mute: false }
+    }
+
+    /// Sends a call to a node. While the node is silent, the call is also sent to others as `hedging` allows.
+    pub(crate) async fn ask<T, F, Fut>(&self, node: Arc<Connection>, hedging: Hedging, call: &F) -> Answer<T>
+    where
+        F: Fn(Channel) -> Fut,
+        Fut: Future<Output = Result<T, Status>>,
+    {
+        let in_flight = AtomicUsize::new(0);
+        let is_write_in_flight = || hedging == Hedging::Write && in_flight.load(Ordering::Relaxed) > 0;
         // The nodes that were asked, in the form that `pick` takes.
         let mut asked = vec![(node.address.clone(), String::new())];
-        let (mut mute, mut newest) = (Vec::new(), Some((node.address.clone(), node.channel.clone())));
-        let mut answers = FuturesUnordered::from_iter([send(node)]);
+        let (mut mute, mut newest) = (Vec::new(), Some(node.clone()));
+        let mut answers = FuturesUnordered::from_iter([self.send(node, hedging, call, &in_flight)]);
         let mut is_open_elsewhere = false;
         loop {
             let answer = {
                 let silence = pin!(async {
                     match &newest {
-                        Some((address, channel)) => self.silence(address, channel.clone()).await,
+                        Some(node) => self.overdue(node, hedging).await,
                         None => std::future::pending().await,
                     }
                 });
@@ -124,47 +172,53 @@ impl Pool {
                 }
             };
             let mut hint = None;
-            if let Some((node, result)) = answer {
+            if let Some(Answer { node, result, is_open, .. }) = answer {
                 let lost = result.as_ref().err().filter(|status| is_transport(status));
+                let is_unusable = lost.is_some() || result.as_ref().is_err_and(is_wrong_cluster);
                 let elsewhere =
                     result.as_ref().err().map(PublicError::from).filter(|error| error.code == Code::NotLeader);
-                if answers.is_empty() || (lost.is_none() && elsewhere.is_none()) {
+                if answers.is_empty() || (!is_unusable && elsewhere.is_none()) {
                     let is_mute = mute.contains(&node.address) && lost.is_some_and(|status| !never_sent(status));
-                    if hedging == Hedging::Write && !answers.is_empty() && result.as_ref().is_err_and(claims_rejection)
-                    {
+                    if is_write_in_flight() && result.as_ref().is_err_and(claims_rejection) {
                         // A connection that is still being opened fails within this time, and proves that nothing was sent.
                         let until = Instant::now() + self.connect_timeout();
-                        while let Ok(Some((other, late))) = tokio::time::timeout_at(until, answers.next()).await {
-                            let Err(status) = &late else {
-                                return Answer { node: other, result: late, is_mute: false, is_open_elsewhere };
-                            };
-                            is_open_elsewhere |= may_have_happened(status);
+                        while is_write_in_flight()
+                            && let Ok(Some(late)) = tokio::time::timeout_at(until, answers.next()).await
+                        {
+                            let Err(status) = &late.result else { return late };
+                            is_open_elsewhere |= late.is_open;
                             if is_transport(status) {
-                                self.failed(&other.address);
+                                self.failed(&late.node.address);
                             }
                         }
                     }
-                    is_open_elsewhere |= hedging == Hedging::Write && !answers.is_empty();
-                    return Answer { node, result, is_mute, is_open_elsewhere };
+                    return Answer {
+                        node,
+                        result,
+                        is_mute,
+                        is_open: is_open || is_open_elsewhere || is_write_in_flight(),
+                    };
                 }
-                is_open_elsewhere |= hedging == Hedging::Write && result.as_ref().is_err_and(may_have_happened);
+                is_open_elsewhere |= hedging == Hedging::Write && is_open;
                 // This node cannot answer, but another one that was asked still may, such as the node of a transaction.
                 if lost.is_some() {
                     self.failed(&node.address);
                 }
                 hint = elsewhere.and_then(|error| error.get("leader_address").map(str::to_owned));
-                if hint.is_none() {
+                // The earlier nodes are silent, so the next one takes the place of a newest node that is of no use.
+                let was_newest = newest.take_if(|newest| is_unusable && Arc::ptr_eq(newest, &node)).is_some();
+                if hint.is_none() && !was_newest {
                     continue;
                 }
-            } else if let Some((address, _)) = newest.take() {
-                self.hangs(&address);
-                mute.push(address);
+            } else if let Some(node) = newest.take() {
+                self.hangs(&node.address);
+                mute.push(node.address.clone());
             }
             let other = self.pick(hint.as_deref(), &asked);
             if hedging != Hedging::Never && !asked.iter().any(|(address, _)| *address == other.address) {
                 asked.push((other.address.clone(), String::new()));
-                newest = Some((other.address.clone(), other.channel.clone()));
-                answers.push(send(other));
+                newest = Some(other.clone());
+                answers.push(self.send(other, hedging, call, &in_flight));
             }
         }
     }

@@ -2,10 +2,12 @@
 //! tells them.
 
 use crate::documents::ReadOptions;
+use crate::sign_in::Channel;
 use crate::{Client, ClientError, ClusterClientOptions, Code, LoadBalancing, PublicError, RetryPolicy};
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::{Topology, TopologyNode, TopologyShard};
 use phoenixmldb_proto::v1::container_service_server::{ContainerService, ContainerServiceServer};
+use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::document_service_server::{DocumentService, DocumentServiceServer};
 use phoenixmldb_proto::v1::query_service_server::{QueryService, QueryServiceServer};
 use phoenixmldb_proto::v1::{
@@ -302,6 +304,8 @@ async fn a_remembered_leader_that_has_gone_costs_no_wait() {
         let options = client(&[gone, other], LoadBalancing::RoundRobin).options().clone();
         let retry_policy = RetryPolicy { max_retries, ..options.retry_policy };
         let of = Client::new(ClusterClientOptions { retry_policy, ..options }).unwrap();
+        of.inner.pool.succeeded(gone);
+        of.inner.pool.succeeded(other);
         let (begun, attempts) = (tokio::time::Instant::now(), Mutex::new(Vec::new()));
         let attempt = |_| {
             attempts.lock().push(begun.elapsed() > Duration::ZERO);
@@ -359,8 +363,69 @@ async fn a_write_that_a_silent_node_may_have_received_is_not_rejected() {
     let options = client(&[&hangs, &rejects], LoadBalancing::RoundRobin).options().clone();
     let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
     let of = Client::new(ClusterClientOptions { retry_policy, ..options }).unwrap();
-    let error = of.put_document("c", "d", "<a/>").await.unwrap_err();
+    of.inner.pool.succeeded(&hangs);
+    let error = of.run_write(Some(&hangs), put).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown), "{error}");
+}
+
+async fn put(channel: Channel) -> Result<(), Status> {
+    DocumentServiceClient::new(channel).put_document(PutDocumentRequest::default()).await.map(drop)
+}
+
+fn cut_off(node: &str, silent: &str) -> PublicError {
+    refusal(Code::NoQuorum).with("answering", node).with("silent", silent)
+}
+
+#[tokio::test]
+async fn a_write_that_a_minority_has_refused_is_not_handed_to_frozen_nodes() {
+    let (frozen, _listener) = mute().await;
+    for (is_seed, is_first) in [(false, false), (true, false), (true, true)] {
+        for (gives_up, attempts) in [(true, 1), (false, 4)] {
+            let (address, node) = Node::start(vec![cut_off("a", "b,c"); 9]).await;
+            let mut seeds = vec![address.as_str()];
+            if is_seed {
+                seeds.insert(usize::from(!is_first), &frozen);
+            }
+            let of = client(&seeds, LoadBalancing::RoundRobin);
+            let of = if gives_up { of.without_quorum_retries() } else { of };
+            of.inner.pool.learn(std::iter::once(frozen.clone()));
+            let error = of.run_write(None, put).await.unwrap_err();
+            assert_eq!((error.code(), node.asked().len()), (Some(Code::NoQuorum), attempts), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_write_that_a_minority_has_refused_reaches_the_majority() {
+    let (frozen, _listener) = mute().await;
+    let (minority, _) = Node::start(vec![cut_off("a", "b,c"); 9]).await;
+    let (majority, node) = Node::start([]).await;
+    let of = client(&[&minority, &frozen], LoadBalancing::Leader).without_quorum_retries();
+    of.inner.pool.learn(std::iter::once(majority));
+    of.run_write(None, put).await.unwrap();
+    assert_eq!(node.asked().len(), 1);
+}
+
+#[tokio::test]
+async fn nodes_that_make_a_majority_together_are_given_time_to_find_each_other() {
+    let (first, _) = Node::start([cut_off("a", "b,c")]).await;
+    let (second, _) = Node::start([cut_off("b", "a,c")]).await;
+    client(&[&first, &second], LoadBalancing::Leader).without_quorum_retries().run_write(None, put).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_starting_node_is_waited_for_while_another_is_down() {
+    let (down, listener) = mute().await;
+    drop(listener);
+    let starting = [refusal(Code::Forming), refusal(Code::Forming), cut_off("a", "b,c"), refusal(Code::Forming)];
+    let (address, node) = Node::start(starting).await;
+    let retry_policy = RetryPolicy { max_retries: 1, retry_delay: Duration::ZERO, exponential_backoff: false };
+    let of = client(&[&address, &down], LoadBalancing::Leader).with_retry_policy(retry_policy).without_quorum_retries();
+    of.run_write(None, put).await.unwrap();
+    assert_eq!(node.asked().len(), 5);
+    node.refusals.lock().extend(vec![refusal(Code::Forming); 9]);
+    let of = client(&[&address], LoadBalancing::Leader);
+    assert_eq!(of.run_report(put).await.unwrap_err().code(), Some(Code::Forming), "a report does not wait");
 }
 
 #[tokio::test]
@@ -411,7 +476,8 @@ async fn a_node_that_stands_still_after_an_answer_is_noticed() {
     let (hangs, _listener) = mute().await;
     let of = client(&[&hangs], LoadBalancing::RoundRobin);
     let pool = &of.inner.pool;
-    let silence = pool.silence(&hangs, pool.pick(None, &[]).channel);
+    let node = pool.pick(None, &[]);
+    let silence = pool.silence(&node);
     // Another call is answered while this one waits.
     let answer = async {
         tokio::time::sleep(Duration::from_millis(50)).await;

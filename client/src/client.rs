@@ -1,26 +1,26 @@
 //! The client itself: what it holds, and how a call becomes attempts on one node after another.
 
 use crate::attempt::{Answer, Hedging};
+use crate::connection::Connection;
+use crate::discovery::Discovery;
 use crate::encryption::connector;
-use crate::error::{self, ClientError};
-use crate::leader_cache::{LeaderCache, topology};
-use crate::options::ClusterClientOptions;
+use crate::error::ClientError;
+use crate::history::{Effect, Failure, History};
+use crate::incarnation::is_wrong_cluster;
+use crate::leader_cache::LeaderCache;
+use crate::options::{ClusterClientOptions, RetryPolicy};
 use crate::pool::Pool;
-use crate::retry::{self, Backoff};
+use crate::retry::{self, Backoff, Minority};
 use crate::session::Session;
 use crate::sign_in::Channel;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::Topology;
-use phoenixmldb_proto::call_outcome::{leaves_open, may_have_happened};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use std::any::Any;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use tonic::Request;
 
@@ -28,6 +28,9 @@ use tonic::Request;
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
+    options: Arc<ClusterClientOptions>,
+    /// See [`Client::without_quorum_retries`].
+    pub(crate) retries_without_quorum: bool,
 }
 
 impl std::fmt::Debug for Client {
@@ -37,32 +40,14 @@ impl std::fmt::Debug for Client {
 }
 
 pub(crate) struct Inner {
-    options: ClusterClientOptions,
-    pub(crate) pool: Pool,
+    pub(crate) pool: Arc<Pool>,
     pub(crate) session: Session,
     pub(crate) leaders: LeaderCache,
-    /// Set when the first attempt to discover the other nodes has ended.
-    first_discovery: OnceCell<()>,
+    discovery: Discovery,
 }
 
 type AnyAnswer = Box<dyn Any + Send>;
 type AnyCall<'a> = dyn Fn(Channel) -> BoxFuture<'a, Result<AnyAnswer, tonic::Status>> + Sync + 'a;
-
-/// Whether a call can be repeated after its answer was lost.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Effect {
-    /// The call changes nothing. It is repeated, and the last answer counts.
-    None,
-    /// A write with a number. It is repeated, and the cluster applies it once.
-    Once,
-    /// The same for a call that creates or deletes a container. Here `CONTAINER_NOT_FOUND` is an answer of the cluster,
-    /// and not of a single node that has not heard of the container yet.
-    OnceToContainer,
-    /// The same for a write that comes as a stream. It may take minutes, and keeps its node too busy to be asked how it is.
-    OnceAsStream,
-    /// The cluster could not tell a repetition from a new call. It is not repeated.
-    Unknown,
-}
 
 impl Client {
     /// Validates the options and reads the files they refer to. The client connects on the first request.
@@ -83,17 +68,33 @@ impl Client {
         let connector = options.tls.as_ref().map(connector).transpose().map_err(ClientError::Options)?;
         let (pool, session, leaders) =
             (Pool::new(&options, connector, multiplexes), Session::random(), LeaderCache::default());
-        Ok(Self { inner: Arc::new(Inner { options, pool, session, leaders, first_discovery: OnceCell::new() }) })
+        let inner = Arc::new(Inner { pool: Arc::new(pool), session, leaders, discovery: Discovery::default() });
+        Ok(Self { inner, options: Arc::new(options), retries_without_quorum: true })
+    }
+
+    /// Returns a client that shares the connections and discovered nodes of this one, and follows `retry_policy` after
+    /// every failure.
+    #[must_use]
+    pub fn with_retry_policy(&self, retry_policy: RetryPolicy) -> Self {
+        let options = Arc::new(ClusterClientOptions { retry_policy, ..self.options().clone() });
+        Self { inner: self.inner.clone(), options, retries_without_quorum: true }
+    }
+
+    /// Makes the client return `NO_QUORUM` without further retries once every node that it can reach has reported that
+    /// it is cut off from the majority. This suits interactive programs.
+    #[must_use]
+    pub fn without_quorum_retries(self) -> Self {
+        Self { retries_without_quorum: false, ..self }
     }
 
     /// Returns the options that the client was created with.
     #[must_use]
     pub fn options(&self) -> &ClusterClientOptions {
-        &self.inner.options
+        &self.options
     }
 
     /// Returns the client addresses (`host:port`) of all known nodes: the configured ones first, then the discovered
-    /// ones.
+    /// ones, except those that have turned out to lead to another cluster.
     #[must_use]
     pub fn nodes(&self) -> Vec<String> {
         self.inner.pool.addresses()
@@ -111,6 +112,16 @@ impl Client {
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
         Ok(self.attempt_erased(preferred, Effect::None, call).await?.0)
+    }
+
+    /// Like [`Client::run`], for a call that reports the state of a node.
+    pub(crate) async fn run_report<T, F, Fut>(&self, call: F) -> Result<T, ClientError>
+    where
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
+    {
+        Ok(self.attempt_erased(None, Effect::Report, call).await?.0)
     }
 
     /// Like [`Client::run`]. Also returns the address of the node that has answered.
@@ -210,152 +221,101 @@ impl Client {
         let pool = &self.inner.pool;
         let begun = Instant::now();
         let timeout =
-            if effect == Effect::OnceAsStream { Self::stream_timeout() } else { self.inner.options.request_timeout };
+            if effect == Effect::OnceAsStream { Self::stream_timeout() } else { self.options.request_timeout };
         let deadline = begun + timeout;
-        let hedging = match effect {
-            Effect::None => Hedging::Read,
-            Effect::Once | Effect::OnceToContainer => Hedging::Write,
-            Effect::Unknown | Effect::OnceAsStream => Hedging::Never,
-        };
-        let mut backoff = Backoff::new(&self.inner.options.retry_policy);
-        let mut tried: Vec<(String, String)> = Vec::new();
+        let repeats = self.options.retry_policy.max_retries > 0;
+        let mut backoff = Backoff::new(&self.options.retry_policy);
+        let mut history = History::new(effect);
+        let mut minority = Minority::default();
+        let mut foreign: Vec<String> = Vec::new();
         let mut hint = preferred.map(str::to_owned);
-        let (mut open, mut mute) = (false, false);
-        // What a node has said of the cluster. That tells more than a node after it that is down.
-        let mut outage: Option<(PublicError, String)> = None;
+        let mut last_pause = begun;
         loop {
-            let node = pool.pick(hint.take().as_deref(), &tried);
-            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, hedging, &call)).await;
-            let Ok(Answer { node, result, is_mute, is_open_elsewhere }) = attempt else {
-                return Err(ClientError::Timeout { after: timeout, tried });
+            let node = pool.pick(hint.take().as_deref(), &history.tried);
+            let attempt = tokio::time::timeout_at(deadline, pool.ask(node, effect.hedging(), &call)).await;
+            let Ok(Answer { node, result, is_mute, is_open }) = attempt else {
+                return Err(ClientError::Timeout { after: timeout, tried: history.tried });
             };
             let status = match result {
                 Ok(value) => {
                     pool.succeeded(&node.address);
-                    self.discover(node.channel).await;
-                    return Ok((value, node.address));
+                    self.discover(&node).await;
+                    return Ok((value, node.address.clone()));
                 }
                 Err(status) => status,
             };
-            mute |= is_mute;
-            open |= is_open_elsewhere || may_have_happened(&status);
-            let error = PublicError::from(&status);
-            let unreachable = error::is_transport(&status);
-            if unreachable {
+            history.is_mute |= is_mute;
+            history.is_open |= is_open;
+            // The pool has dropped the address or followed the seeds to their new cluster, and nothing was done.
+            if is_wrong_cluster(&status) && !foreign.contains(&node.address) {
+                foreign.push(node.address.clone());
+                continue;
+            }
+            let failure = history.add(&node.address, &status);
+            let Failure { ref error, is_unreachable, is_first, mut is_retryable, passes, .. } = failure;
+            if is_unreachable {
                 pool.failed(&node.address);
             } else {
                 pool.succeeded(&node.address);
+                // A second call with the same credentials would only count as another failed login.
+                if error.code != Code::Unauthenticated {
+                    self.discover(&node).await;
+                }
             }
-            let is_first = tried.iter().all(|(address, _)| *address != node.address);
-            tried.push((node.address.clone(), if unreachable { error::root(&status) } else { error.message.clone() }));
             hint = error.get("leader_address").map(str::to_owned);
-            if !unreachable && !status.details().is_empty() && retry::is_outage(error.code) {
-                outage = Some((error.clone(), node.address.clone()));
-            }
             // A node that names the leader has not failed: the leader is asked at once. Each node may do so once, or
             // two nodes that name each other would be asked without a pause.
             if error.code == Code::NotLeader && hint.is_some() && is_first {
                 continue;
             }
             // A node that is shutting down has done nothing, and another node can serve the call without a delay.
-            if error.code == Code::ShuttingDown
-                && is_first
-                && effect == Effect::None
-                && self.inner.options.retry_policy.max_retries > 0
-            {
+            if error.code == Code::ShuttingDown && is_first && effect.hedging() == Hedging::Read && repeats {
                 continue;
             }
-            let again = match effect {
-                Effect::None | Effect::Once | Effect::OnceAsStream | Effect::OnceToContainer => {
-                    unreachable || retry::is_retryable(&error)
-                }
-                Effect::Unknown => error.code == Code::NotLeader,
-            };
-            // A status without details is not from a node, but from a proxy, or from a broken connection.
-            let passes = !unreachable && !status.details().is_empty() && retry::passes(&error);
-            if again && preferred == Some(node.address.as_str()) {
+            if is_retryable && preferred == Some(node.address.as_str()) {
                 self.inner.leaders.forget(&node.address);
                 // A node that stops has handed over what it led before it closes its port, so another one can answer now.
-                if unreachable && is_first && self.inner.options.retry_policy.max_retries > 0 {
+                if is_unreachable && is_first && repeats {
                     continue;
                 }
             }
-            let wait = match (again, passes) {
+            // The nodes that this one misses may be frozen, so the call goes only to a node that answers a check.
+            if is_retryable && repeats && retry::is_from_minority(error) {
+                let is_new = minority.add(&node.address, error);
+                hint = pool.responsive_node(&minority.addresses, last_pause).await;
+                if hint.is_some() && is_new && Instant::now() < deadline {
+                    continue;
+                }
+                if hint.is_none() {
+                    is_retryable = self.retries_without_quorum || passes || minority.adds_up_to_majority();
+                    hint = Some(minority.addresses[history.tried.len() % minority.addresses.len()].clone());
+                }
+            }
+            let wait = match (is_retryable, passes) {
                 (true, true) => backoff.wait_out().filter(|wait| Instant::now() + *wait < deadline),
                 (true, false) => backoff.next_wait(),
                 (false, _) => None,
             };
-            let Some(wait) = wait else {
-                if unreachable && mute {
-                    return Err(ClientError::Timeout { after: begun.elapsed(), tried });
-                }
-                if unreachable {
-                    return Err(match outage.filter(|_| !open) {
-                        Some((error, node)) => {
-                            ClientError::Refused { error: Box::new(error), node, attempts: tried.len() }
-                        }
-                        None => ClientError::Unreachable { tried },
-                    });
-                }
-                let settles = retry::settles(error.code) || leaves_open(error.code);
-                let is_told = match effect {
-                    Effect::None | Effect::Unknown => true,
-                    Effect::Once | Effect::OnceAsStream => settles,
-                    Effect::OnceToContainer => settles || error.code == Code::ContainerNotFound,
-                };
-                let error = if open && !is_told { error::unknown(&tried) } else { error };
-                return Err(ClientError::Refused { error: Box::new(error), node: node.address, attempts: tried.len() });
-            };
-            let wait = wait.max(retry::server_wait(&error).min(wait * 4));
+            let Some(wait) = wait else { return Err(history.into_error(failure, begun.elapsed())) };
+            let wait = wait.max(retry::server_wait(error).min(wait * 4));
             if Instant::now() + wait >= deadline {
-                // A timeout would hide both the reason and the fact that nothing was applied.
-                return Err(match outage.filter(|_| !open) {
-                    Some((error, node)) => ClientError::Refused { error: Box::new(error), node, attempts: tried.len() },
-                    None => ClientError::Timeout { after: timeout, tried },
-                });
+                return Err(history.into_late_error(timeout));
             }
             tokio::time::sleep(wait).await;
+            last_pause = Instant::now();
         }
     }
 
-    /// Learns the other nodes from one that answers: after the first answer, and after the loss of a node. If the node
-    /// does not answer in time, the client asks again after the next loss.
-    async fn discover(&self, channel: Channel) {
-        if self.inner.options.no_discovery {
-            return;
+    async fn discover(&self, node: &Connection) {
+        if !self.options.no_discovery {
+            self.inner.discovery.after_response(&self.inner.pool, node).await;
         }
-        if self.inner.first_discovery.initialized() {
-            if self.inner.pool.wants_discovery() {
-                self.ask_for_nodes(channel).await;
-            }
-            return;
-        }
-        // Every call waits for the first discovery, whichever call or background refresh started it, and takes it over
-        // if that one is cancelled. Otherwise a caller could have its answer and lose the only known node.
-        let first = || {
-            self.inner.pool.wants_discovery();
-            self.ask_for_nodes(channel)
-        };
-        self.inner.first_discovery.get_or_init(first).await;
-    }
-
-    async fn ask_for_nodes(&self, channel: Channel) {
-        let asked = tokio::time::timeout(self.inner.options.connect_timeout, topology(channel));
-        if let Ok(Ok(topology)) = asked.await {
-            self.learn(&topology);
-        }
-    }
-
-    /// Adds the data nodes of a topology to the nodes that are called.
-    pub(crate) fn learn(&self, topology: &Topology) {
-        let data = topology.nodes.iter().filter(|node| node.data && !node.client_address.is_empty());
-        self.inner.pool.learn(data.map(|node| node.client_address.clone()));
     }
 
     /// A request that tells the server how long the caller will wait.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
-        request.set_timeout(self.inner.options.request_timeout);
+        request.set_timeout(self.options.request_timeout);
         request
     }
 }

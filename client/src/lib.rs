@@ -31,10 +31,14 @@
 //! | [`error`] | error types |
 //! | `client` | the client and its retry loop |
 //! | `attempt` | a single attempt, hedged to another node if the first is unresponsive |
+//! | `history` | the failed attempts of a call, and the error that results |
 //! | [`retry`] | retry classification and backoff |
 //! | `encryption` | TLS connections |
 //! | `packed_items` | decoding of packed result items |
 //! | `pool` | the connection pool and load balancing |
+//! | `connection` | the connection to one address, and the check of who answers there |
+//! | `discovery` | learning the other nodes |
+//! | `incarnation` | the header that restricts requests to the seeds' cluster |
 //! | `multiplex` | the stream that small calls share |
 //! | `leader_cache` | the cache of shard leaders |
 //! | `session` | sequence numbers for idempotent writes |
@@ -52,10 +56,14 @@ mod attempt;
 pub mod binary;
 mod client;
 mod confirmed;
+mod connection;
 mod connection_string;
+mod discovery;
 pub mod documents;
 mod encryption;
 pub mod error;
+mod history;
+mod incarnation;
 pub mod indexes;
 mod leader_cache;
 mod limits;
@@ -77,6 +85,8 @@ pub mod transfer;
 
 #[cfg(test)]
 mod attempts_test;
+#[cfg(test)]
+mod discovery_test;
 
 pub use client::Client;
 pub use error::ClientError;

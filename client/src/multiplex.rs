@@ -4,6 +4,7 @@
 //! and older nodes are always those of unary calls. The stream is opened in the background once a client has made several
 //! calls, and closed when it is idle.
 
+use crate::incarnation::ClusterChannel;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
@@ -22,7 +23,6 @@ use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response, header};
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 use tonic::{Extensions, Status, Streaming};
 use tower::{BoxError, Service, ServiceExt};
 
@@ -45,7 +45,7 @@ const CALLS_WAITING_MAX: usize = 4_096;
 /// The connection to a node.
 #[derive(Clone)]
 pub(crate) struct Multiplexed {
-    channel: Channel,
+    channel: ClusterChannel,
     /// `None`: all calls are unary.
     state: Option<Arc<Mutex<State>>>,
 }
@@ -70,7 +70,7 @@ struct OpenStream {
 type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Outcome>>>>;
 
 impl Multiplexed {
-    pub(crate) fn new(channel: Channel, is_enabled: bool) -> Self {
+    pub(crate) fn new(channel: ClusterChannel, is_enabled: bool) -> Self {
         Self { channel, state: is_enabled.then(Arc::default) }
     }
 }
@@ -113,7 +113,7 @@ impl State {
 }
 
 /// Opens a stream and passes its responses on until it ends. Holds no client, which can therefore be dropped.
-async fn run_stream(channel: Channel, authorization: Option<HeaderValue>, state: Weak<Mutex<State>>) {
+async fn run_stream(channel: ClusterChannel, authorization: Option<HeaderValue>, state: Weak<Mutex<State>>) {
     let (requests, calls) = mpsc::unbounded();
     let headers: HeaderMap = authorization.map(|value| (header::AUTHORIZATION, value)).into_iter().collect();
     let request = tonic::Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), calls);
@@ -168,14 +168,14 @@ async fn deliver(mut responses: Streaming<MultiplexResponse>, waiting: &Waiting,
     }
 }
 
-fn response_with(message: &[u8]) -> Response<Body> {
+pub(crate) fn response_with(message: &[u8]) -> Response<Body> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
     Response::new(Body::new(Full::new(with_prefix(message)).with_trailers(std::future::ready(Some(Ok(trailers))))))
 }
 
 async fn call(
-    channel: Channel,
+    channel: ClusterChannel,
     state: Arc<Mutex<State>>,
     method: MultiplexedMethod,
     request: Request<Body>,

@@ -29,13 +29,16 @@ fn failure(address: &str, status: &Status) -> ClientError {
 
 impl Client {
     /// A client for one node only, because a staged backup belongs to the node that received it.
-    fn restore_client_of(&self, address: &str) -> Result<RestoreServiceClient<Channel>, ClientError> {
+    async fn restore_client_of(&self, address: &str) -> Result<RestoreServiceClient<Channel>, ClientError> {
         let picked = self.inner.pool.pick(Some(address), &[]);
         if picked.address != address {
             let reason = "it recently failed, or credentials cannot be sent to it".to_owned();
             return Err(ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] });
         }
-        Ok(restore_client(picked.channel))
+        if !picked.is_seed {
+            picked.confirm().await.map_err(|status| failure(address, &status))?;
+        }
+        Ok(restore_client(picked.channel.clone()))
     }
 
     /// Postpones the re-replication of a node's lost disk for up to one minute. Call it again to extend the
@@ -57,13 +60,13 @@ impl Client {
         address: &str,
         messages: impl Stream<Item = StageBackupRequest> + Send + 'static,
     ) -> Result<u64, ClientError> {
-        let staged = self.restore_client_of(address)?.stage_backup(messages).await;
+        let staged = self.restore_client_of(address).await?.stage_backup(messages).await;
         Ok(staged.map_err(|status| failure(address, &status))?.into_inner().documents)
     }
 
     /// Discards the backup that is staged on the node at `address`, and reports where its replicas came from.
     pub async fn end_restore(&self, address: &str) -> Result<EndRestoreResponse, ClientError> {
-        let ended = self.restore_client_of(address)?.end_restore(self.request(EndRestoreRequest {})).await;
+        let ended = self.restore_client_of(address).await?.end_restore(self.request(EndRestoreRequest {})).await;
         Ok(ended.map_err(|status| failure(address, &status))?.into_inner())
     }
 

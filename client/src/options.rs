@@ -39,7 +39,7 @@ impl std::str::FromStr for LoadBalancing {
 
 /// The number and timing of retries. The default is three retries, after 100, 200 and 400 ms.
 ///
-/// Leader elections and a busy cluster do not count as failures: unless [`RetryPolicy::max_retries`] is 0, the client
+/// Leader elections, a starting node and a busy cluster do not count as failures: unless [`RetryPolicy::max_retries`] is 0, the client
 /// waits for them until [`ClusterClientOptions::request_timeout`] elapses. An attempt on a cached shard leader that is
 /// no longer available does not count either, and is retried immediately.
 #[derive(Clone, PartialEq, Debug)]
@@ -78,7 +78,7 @@ pub struct Tls {
 #[derive(Clone, PartialEq, Debug)]
 pub struct ClusterClientOptions {
     /// Client addresses of the seed nodes, as `host:port`. The client discovers the other nodes from the first that
-    /// responds.
+    /// responds, and calls only nodes of that node's cluster.
     pub nodes: Vec<String>,
     /// The strategy for choosing a node for each request.
     pub load_balancing: LoadBalancing,

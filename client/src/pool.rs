@@ -3,18 +3,22 @@
 //! A node that could not be reached is left out for [`REST_MS`]. When all nodes are left out, the one that failed
 //! longest ago is tried: the next call finds a cluster that has come back. A node that another node has named, and that
 //! has never answered, is left out longer after each failure: behind a port mapping its address does not work here.
+//!
+//! An address that leads to another cluster gets no calls. The seeds define the cluster: when they answer as a new one,
+//! the pool starts over with them.
 
-use crate::encryption;
-use crate::multiplex::Multiplexed;
+use crate::connection::{Check, Connection, Settings, Verdict};
+use crate::incarnation::Incarnation;
 use crate::options::{ClusterClientOptions, LoadBalancing};
-use crate::sign_in::{Channel, Credentials, Login};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_tls::Connector;
 use rand::RngExt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::transport::Endpoint;
 
 /// How long an unreachable node is left out, in milliseconds: 2 s after its restart a node gets calls again.
 const REST_MS: u64 = 1500;
@@ -22,25 +26,17 @@ const REST_MS: u64 = 1500;
 /// How often [`REST_MS`] doubles for a node that has never answered: up to 48 s.
 const REST_DOUBLINGS_MAX: u32 = 5;
 
-/// How much of one answer a node may send before the caller reads it, in bytes: several messages of a result. A frame
-/// may be as long, because each takes a system call.
-const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+/// Time that the other nodes have to answer a check after one node has reported a lost quorum: a connection and a round
+/// trip to a distant site. Together with that report it stays below a second.
+const ALTERNATIVE_LIMIT: Duration = Duration::from_millis(400);
 
-/// The same for all answers on a connection together, in bytes: 256 results that the caller does not read yet leave
-/// room for the answer to the next call.
-const CONNECTION_WINDOW_BYTES: u32 = 256 * STREAM_WINDOW_BYTES;
-
-/// The node for the next attempt.
-pub(crate) struct Picked {
-    pub(crate) address: String,
-    pub(crate) channel: Channel,
-}
+/// Time that the other seeds have to show that the cluster still exists, after one seed has answered as another.
+const SEEDS_LIMIT: Duration = Duration::from_secs(2);
 
 struct Node {
-    address: String,
-    channel: Channel,
-    /// A second connection, for health checks that must not queue behind uploads. It opens at its first use.
-    probe_channel: Channel,
+    connection: Arc<Connection>,
+    /// The address has last answered as another cluster.
+    is_foreign: bool,
     failed_at: Option<Instant>,
     /// Failures of a node that has never answered. `None`: it has, or it stands in the options.
     never_answered: Option<u32>,
@@ -55,41 +51,56 @@ struct Node {
 }
 
 impl Node {
+    fn new(connection: Arc<Connection>) -> Self {
+        Self {
+            is_foreign: false,
+            failed_at: None,
+            never_answered: (!connection.is_seed).then_some(0),
+            picked_at: None,
+            heard_at: None,
+            hung_at: None,
+            latency_us: 0.0,
+            connection,
+        }
+    }
+
+    fn address(&self) -> &str {
+        &self.connection.address
+    }
+
     fn hangs(&self, now: Instant) -> bool {
         self.hung_at.is_some_and(|at| now.duration_since(at) < Duration::from_millis(REST_MS))
+    }
+
+    /// A discovered address of another cluster. It is only checked now and then, in case a member has taken it over.
+    fn is_dropped(&self) -> bool {
+        self.is_foreign && !self.connection.is_seed
     }
 }
 
 pub(crate) struct Pool {
+    /// The seeds come first.
     nodes: Mutex<Vec<Node>>,
     /// Counts the picks, for `RoundRobin`.
     picks: AtomicUsize,
     /// Whether the list of nodes may be out of date: it was never asked for, or a node has failed since.
     is_outdated: AtomicBool,
     strategy: LoadBalancing,
-    connect_timeout: Duration,
-    /// Encrypts connections, if they are to be.
-    connector: Option<Connector>,
-    credentials: Option<Credentials>,
-    allows_plain_passwords: bool,
-    multiplexes: bool,
+    seeds: Vec<String>,
+    settings: Settings,
 }
 
 impl Pool {
     pub(crate) fn new(options: &ClusterClientOptions, connector: Option<Connector>, multiplexes: bool) -> Self {
         let pool = Self {
-            multiplexes,
             nodes: Mutex::new(Vec::new()),
             picks: AtomicUsize::new(0),
             is_outdated: AtomicBool::new(true),
             strategy: options.load_balancing,
-            connect_timeout: options.connect_timeout,
-            connector,
-            credentials: options.credentials.clone(),
-            allows_plain_passwords: options.allow_plain_passwords,
+            seeds: options.nodes.clone(),
+            settings: Settings::new(options, connector, multiplexes),
         };
-        pool.add(options.nodes.iter().cloned(), true);
-        pool.nodes.lock().iter_mut().for_each(|node| node.never_answered = None);
+        pool.add(&mut pool.nodes.lock(), pool.seeds.iter().cloned(), true);
         pool
     }
 
@@ -100,96 +111,124 @@ impl Pool {
 
     /// Adds nodes that are not known yet, except those to which the client could not send its login.
     pub(crate) fn learn(&self, addresses: impl Iterator<Item = String>) {
-        self.add(addresses, false);
+        self.add(&mut self.nodes.lock(), addresses, false);
     }
 
-    /// Adds nodes. One that the caller has given says why it cannot be used; one that was only heard of is left out.
-    fn add(&self, addresses: impl Iterator<Item = String>, are_given: bool) {
-        let mut nodes = self.nodes.lock();
+    fn add(&self, nodes: &mut Vec<Node>, addresses: impl Iterator<Item = String>, are_seeds: bool) {
+        let incarnation = nodes.first().map_or_else(Incarnation::default, |node| node.connection.incarnation.clone());
         for address in addresses {
-            if nodes.iter().any(|node| node.address == address) {
-                continue;
+            if nodes.iter().all(|node| node.address() != address) {
+                nodes.extend(Connection::new(&address, are_seeds, &incarnation, &self.settings).map(Node::new));
             }
-            // An address that was only heard of has proven nothing, and gets no plain password.
-            let may_send = self.connector.is_some() || (self.allows_plain_passwords && are_given);
-            let login = Login::new(self.credentials.as_ref(), &address, may_send);
-            if login.is_withheld() && !are_given {
-                continue;
-            }
-            let Ok(endpoint) = Endpoint::from_shared(format!("http://{address}")) else { continue };
-            let endpoint = endpoint
-                .connect_timeout(self.connect_timeout)
-                .tcp_nodelay(true)
-                .http2_keep_alive_interval(Duration::from_secs(2))
-                .keep_alive_timeout(Duration::from_secs(2))
-                .keep_alive_while_idle(true)
-                .max_frame_size(STREAM_WINDOW_BYTES)
-                .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-            let channel = Multiplexed::new(encryption::channel(&endpoint, self.connector.as_ref()), self.multiplexes);
-            let probe_channel = Multiplexed::new(encryption::channel(&endpoint, self.connector.as_ref()), false);
-            let probe_channel = Login::new(self.credentials.as_ref(), &address, may_send).on(probe_channel);
-            nodes.push(Node {
-                address,
-                channel: login.on(channel),
-                probe_channel,
-                failed_at: None,
-                never_answered: Some(0),
-                picked_at: None,
-                heard_at: None,
-                hung_at: None,
-                latency_us: 0.0,
-            });
         }
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.nodes.lock().iter().map(|node| node.address.clone()).collect()
+        self.nodes.lock().iter().filter(|node| !node.is_dropped()).map(|node| node.address().to_owned()).collect()
     }
 
-    pub(crate) fn probe_channel(&self, address: &str) -> Option<Channel> {
-        self.nodes.lock().iter().find(|node| node.address == address).map(|node| node.probe_channel.clone())
+    pub(crate) fn connection(&self, address: &str) -> Option<Arc<Connection>> {
+        self.nodes.lock().iter().find(|node| node.address() == address).map(|node| node.connection.clone())
+    }
+
+    pub(crate) fn has_several_nodes(&self) -> bool {
+        self.nodes.lock().len() > 1
     }
 
     pub(crate) fn connect_timeout(&self) -> Duration {
-        self.connect_timeout
+        self.settings.connect_timeout
+    }
+
+    /// Checks the nodes that are `wanted` concurrently, and returns the first whose verdict is `good`. A check that has
+    /// begun after `since` is not repeated, and each has `limit` from its beginning.
+    async fn first_checked(
+        &self,
+        wanted: impl Fn(&Node) -> bool,
+        good: fn(&Connection, Verdict) -> bool,
+        since: Instant,
+        limit: Duration,
+    ) -> Option<Arc<Connection>> {
+        let check = |node: &Node| {
+            let connection = node.connection.clone();
+            let Check { begun, verdict } = connection.check(since);
+            async move {
+                let verdict = tokio::time::timeout_at(begun + limit, verdict).await.ok()?;
+                good(&connection, verdict).then_some(connection)
+            }
+        };
+        let mut checks: FuturesUnordered<_> = self.nodes.lock().iter().filter(|node| wanted(node)).map(check).collect();
+        while let Some(checked) = checks.next().await {
+            if checked.is_some() {
+                return checked;
+            }
+        }
+        None
+    }
+
+    /// Returns a node, other than those in `except`, that has answered a check since `since`.
+    pub(crate) async fn responsive_node(&self, except: &[String], since: Instant) -> Option<String> {
+        let wanted = |node: &Node| !node.is_foreign && !except.contains(&node.connection.address);
+        let is_admitted = |connection: &Connection, verdict| connection.admit(verdict).is_ok();
+        let found = self.first_checked(wanted, is_admitted, since, ALTERNATIVE_LIMIT).await?;
+        self.with(&found.address, |node| node.failed_at = None);
+        Some(found.address.clone())
+    }
+
+    /// Records that `connection` leads to another cluster. If it is a seed, and no other seed still answers as the
+    /// client's cluster, that cluster was replaced, and the pool starts over.
+    pub(crate) async fn found_other_cluster(&self, connection: &Connection) {
+        let is_it = |node: &Node| std::ptr::eq(&*node.connection, connection);
+        // A seed that has only ever answered as another cluster is a mistake in the options, and no successor.
+        let is_mistake = |node: &Node| node.is_foreign && node.heard_at.is_none();
+        let may_follow = connection.is_seed && self.nodes.lock().iter().any(|node| is_it(node) && !is_mistake(node));
+        let other_seeds = |node: &Node| node.connection.is_seed && !is_it(node);
+        let is_member = |_: &Connection, verdict| matches!(verdict, Verdict::Member);
+        let follows =
+            may_follow && self.first_checked(other_seeds, is_member, Instant::now(), SEEDS_LIMIT).await.is_none();
+        let mut nodes = self.nodes.lock();
+        // A concurrent call may have started over already.
+        let Some(node) = nodes.iter_mut().find(|node| is_it(node)) else { return };
+        if follows {
+            nodes.clear();
+            self.add(&mut nodes, self.seeds.iter().cloned(), true);
+            self.is_outdated.store(true, Ordering::Relaxed);
+            return;
+        }
+        connection.set_confirmed(false);
+        node.is_foreign = true;
+        node.failed_at = Some(Instant::now());
+        node.never_answered = (!connection.is_seed).then_some(REST_DOUBLINGS_MAX + 1);
     }
 
     /// Whether the node stands in the options or has answered before, and does not hang.
     pub(crate) fn trusts(&self, address: &str) -> bool {
-        let is_good = |node: &Node| node.never_answered.is_none() && !node.hangs(Instant::now());
-        self.nodes.lock().iter().any(|node| node.address == address && is_good(node))
+        let is_good = |node: &Node| node.never_answered.is_none() && !node.is_foreign && !node.hangs(Instant::now());
+        self.nodes.lock().iter().any(|node| node.address() == address && is_good(node))
     }
 
     /// Whether the node has answered any call since `begun`.
     pub(crate) fn heard_since(&self, address: &str, begun: Instant) -> bool {
-        self.nodes.lock().iter().any(|node| node.address == address && node.heard_at.is_some_and(|at| at >= begun))
+        self.nodes.lock().iter().any(|node| node.address() == address && node.heard_at.is_some_and(|at| at >= begun))
     }
 
     /// Picks the node for the next attempt: `preferred`, if it is healthy. Otherwise the strategy picks one of the
     /// healthy nodes that were not tried yet, or of all healthy nodes. If no node is healthy, it is the one that failed
     /// longest ago.
-    pub(crate) fn pick(&self, preferred: Option<&str>, tried: &[(String, String)]) -> Picked {
+    pub(crate) fn pick(&self, preferred: Option<&str>, tried: &[(String, String)]) -> Arc<Connection> {
         let mut nodes = self.nodes.lock();
         let now = Instant::now();
-        if let Some(address) = preferred
-            && !nodes.iter().any(|node| node.address == address)
-        {
-            drop(nodes);
-            self.learn(std::iter::once(address.to_owned()));
-            nodes = self.nodes.lock();
-        }
+        self.add(&mut nodes, preferred.map(str::to_owned).into_iter(), false);
         let rest = |node: &Node| {
             let doublings = node.never_answered.unwrap_or(0).saturating_sub(1).min(REST_DOUBLINGS_MAX);
             Duration::from_millis(REST_MS << doublings)
         };
         let healthy = |node: &Node| node.failed_at.is_none_or(|at| now.duration_since(at) >= rest(node));
-        let fresh = |node: &Node| !tried.iter().any(|(address, _)| *address == node.address);
+        let fresh = |node: &Node| !tried.iter().any(|(address, _)| *address == node.address());
         let all: Vec<usize> = (0..nodes.len()).collect();
         let pick_from = |good: &dyn Fn(&Node) -> bool| -> Vec<usize> {
             all.iter().copied().filter(|&index| good(&nodes[index])).collect()
         };
-        let wanted = preferred.and_then(|address| nodes.iter().position(|n| n.address == address && healthy(n)));
+        let wanted = preferred.and_then(|address| nodes.iter().position(|n| n.address() == address && healthy(n)));
         let chosen = wanted.unwrap_or_else(|| {
             let mut candidates = pick_from(&|node| healthy(node) && fresh(node) && !node.hangs(now));
             if candidates.is_empty() {
@@ -199,7 +238,8 @@ impl Pool {
                 candidates = pick_from(&healthy);
             }
             if candidates.is_empty() {
-                let longest_ago = all.iter().copied().min_by_key(|&index| nodes[index].failed_at);
+                let longest_ago =
+                    pick_from(&|node| !node.is_dropped()).into_iter().min_by_key(|&index| nodes[index].failed_at);
                 return longest_ago.expect("options are checked: at least one node");
             }
             match self.strategy {
@@ -215,7 +255,7 @@ impl Pool {
             }
         });
         nodes[chosen].picked_at = Some(now);
-        Picked { address: nodes[chosen].address.clone(), channel: nodes[chosen].channel.clone() }
+        nodes[chosen].connection.clone()
     }
 
     pub(crate) fn failed(&self, address: &str) {
@@ -223,17 +263,28 @@ impl Pool {
         self.with(address, |node| {
             node.failed_at = Some(Instant::now());
             node.never_answered = node.never_answered.map(|failures| failures + 1);
+            // Whoever listens at a discovered address next may belong to another cluster.
+            if !node.connection.is_seed {
+                node.connection.set_confirmed(false);
+            }
         });
     }
 
     /// Records that a node accepts calls and is silent.
     pub(crate) fn hangs(&self, address: &str) {
         self.is_outdated.store(true, Ordering::Relaxed);
-        self.with(address, |node| node.hung_at = Some(Instant::now()));
+        self.with(address, |node| {
+            node.hung_at = Some(Instant::now());
+            node.connection.set_confirmed(false);
+        });
     }
 
     pub(crate) fn succeeded(&self, address: &str) {
         self.with(address, |node| {
+            if node.connection.is_seed {
+                node.connection.set_confirmed(true);
+            }
+            node.is_foreign = false;
             node.failed_at = None;
             node.never_answered = None;
             node.heard_at = Some(Instant::now());
@@ -246,7 +297,7 @@ impl Pool {
     }
 
     fn with(&self, address: &str, change: impl FnOnce(&mut Node)) {
-        if let Some(node) = self.nodes.lock().iter_mut().find(|node| node.address == address) {
+        if let Some(node) = self.nodes.lock().iter_mut().find(|node| node.address() == address) {
             change(node);
         }
     }
@@ -256,7 +307,7 @@ impl Pool {
     fn counts(&self, picks: usize) -> std::collections::BTreeMap<String, usize> {
         let mut counts = std::collections::BTreeMap::new();
         for _ in 0..picks {
-            *counts.entry(self.pick(None, &[]).address).or_default() += 1;
+            *counts.entry(self.pick(None, &[]).address.clone()).or_default() += 1;
         }
         counts
     }

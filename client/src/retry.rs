@@ -3,13 +3,14 @@
 //! | Cause | Retries |
 //! |---|---|
 //! | a failure | according to the [`RetryPolicy`]: by default 100, 200 and 400 ms |
-//! | a leader election or a busy cluster | until the request deadline; not counted against the policy |
+//! | a leader election, a starting node or a busy cluster | until the request deadline; not counted against the policy |
 //! | a conflict with another transaction | after short delays, 20 times by default |
 
 use crate::options::RetryPolicy;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{Code, Retry};
 use rand::RngExt;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How much a wait varies in each direction, in percent, so that clients that fail together do not return together.
@@ -80,20 +81,63 @@ fn with_jitter(wait: Duration) -> Duration {
     wait.saturating_mul(percent) / 100
 }
 
-/// Whether a refusal has a reason that goes away by itself: an election, or a busy cluster. A lost quorum does not:
-/// then more nodes are silent than answer.
-pub(crate) fn passes(error: &PublicError) -> bool {
-    let count = |names: &str| error.get(names).map(|names| names.split(',').filter(|name| !name.is_empty()).count());
-    let elects = error.code == Code::NoQuorum && count("answering").unwrap_or(0) > count("silent").unwrap_or(0);
-    elects
-        || matches!(error.code, Code::ShardUnavailable | Code::ClockUnavailable | Code::Overloaded | Code::ShuttingDown)
+/// The replicas that a `NO_QUORUM` error lists as "answering" or "silent".
+fn replicas<'a>(error: &'a PublicError, list: &str) -> Vec<&'a str> {
+    error.get(list).unwrap_or_default().split(',').filter(|name| !name.is_empty()).collect()
 }
 
-/// Whether a refusal is about a part of the cluster that does not work, and not about the node that was asked.
+/// Whether a refusal has a reason that goes away by itself: an election, a starting node, or a busy cluster. A lost
+/// quorum does not: then more nodes are silent than answer.
+pub(crate) fn passes(error: &PublicError) -> bool {
+    let elects = error.code == Code::NoQuorum && replicas(error, "answering").len() > replicas(error, "silent").len();
+    elects
+        || matches!(
+            error.code,
+            Code::ShardUnavailable | Code::ClockUnavailable | Code::Overloaded | Code::ShuttingDown | Code::Forming
+        )
+}
+
+/// Whether a node reports that it is cut off from the majority of a shard's replicas.
+pub(crate) fn is_from_minority(error: &PublicError) -> bool {
+    error.code == Code::NoQuorum && !replicas(error, "silent").is_empty() && !passes(error)
+}
+
+/// What the nodes that are cut off from a majority have reported during one call.
+#[derive(Default)]
+pub(crate) struct Minority {
+    pub(crate) addresses: Vec<String>,
+    answering: BTreeSet<String>,
+    silent: BTreeSet<String>,
+}
+
+impl Minority {
+    /// Adds the refusal of the node at `address`. Returns whether it is the first from that node.
+    pub(crate) fn add(&mut self, address: &str, error: &PublicError) -> bool {
+        self.answering.extend(replicas(error, "answering").into_iter().map(str::to_owned));
+        self.silent.extend(replicas(error, "silent").into_iter().map(str::to_owned));
+        let is_first = self.addresses.iter().all(|known| known != address);
+        if is_first {
+            self.addresses.push(address.to_owned());
+        }
+        is_first
+    }
+
+    /// Whether the reports together account for a majority of running replicas, which only have to find each other.
+    pub(crate) fn adds_up_to_majority(&self) -> bool {
+        self.answering.len() > self.silent.difference(&self.answering).count()
+    }
+}
+
+/// Whether a refusal says which part of the cluster does not work, or does not work yet.
 pub(crate) const fn is_outage(code: Code) -> bool {
     matches!(
         code,
-        Code::NoQuorum | Code::ShardUnavailable | Code::ClockUnavailable | Code::ControlUnavailable | Code::ReadOnly
+        Code::NoQuorum
+            | Code::ShardUnavailable
+            | Code::ClockUnavailable
+            | Code::ControlUnavailable
+            | Code::ReadOnly
+            | Code::Forming
     )
 }
 

@@ -7,15 +7,32 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::facts::lag_entries;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Time between two looks at the cluster while a command waits for it to change.
 pub(crate) const POLL: Duration = Duration::from_millis(100);
 
-/// The cluster as a majority of its controllers has it, if one of the given nodes can reach a majority.
-///
-/// A node that is still forming refuses the call, and says in its refusal how far it is: that becomes a snapshot, too.
+/// The cluster as a majority of its controllers has it, if one of the given nodes can reach a majority. Waits for a
+/// starting node until the timeout.
 pub(crate) async fn snapshot(client: &Client) -> Result<ClusterSnapshot, CliError> {
-    match client.get_confirmed_cluster().await {
+    let deadline = Instant::now() + client.options().request_timeout;
+    loop {
+        let view = client.get_confirmed_cluster().await;
+        if !view.as_ref().is_err_and(|error| error.code() == Some(Code::Forming)) || Instant::now() + POLL >= deadline {
+            return as_snapshot(view);
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Like [`snapshot`], for commands that report a starting node instead of waiting for it.
+pub(crate) async fn current_snapshot(client: &Client) -> Result<ClusterSnapshot, CliError> {
+    as_snapshot(client.get_confirmed_cluster().await)
+}
+
+/// A node that is still forming refuses the call, and says in its refusal how far it is: that becomes a snapshot, too.
+fn as_snapshot(view: Result<ClusterSnapshot, ClientError>) -> Result<ClusterSnapshot, CliError> {
+    match view {
         Err(ClientError::Refused { error, .. }) if error.code == Code::Forming => Ok(ClusterSnapshot {
             cluster_id: error.get("cluster_id").unwrap_or_default().to_owned(),
             formation: error.message.clone(),

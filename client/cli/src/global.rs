@@ -107,7 +107,7 @@ impl Global {
 
     /// A client of the cluster. It connects with the first call.
     pub(crate) fn client(&self) -> Result<Client, CliError> {
-        Ok(Client::new(self.options()?)?)
+        Ok(Client::new(self.options()?)?.without_quorum_retries())
     }
 
     /// Bounds a command that makes several calls: `--timeout` is the time of each call, and here of all of them

@@ -184,7 +184,10 @@ impl Client {
             };
             let lost = error.code() == Some(Code::TxnConflict);
             let backoff = if lost { &mut after_conflicts } else { &mut after_failures };
-            let wait = if begins_again(&error) { backoff.next_wait() } else { None };
+            let lacks_quorum =
+                matches!(&error, ClientError::Refused { error, .. } if crate::retry::is_from_minority(error));
+            let again = begins_again(&error) && (self.retries_without_quorum || !lacks_quorum);
+            let wait = if again { backoff.next_wait() } else { None };
             let Some(wait) = wait else { return Err(error) };
             tokio::time::sleep(wait).await;
         }

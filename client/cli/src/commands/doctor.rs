@@ -2,7 +2,7 @@
 //!
 //! What is wrong is decided in `status/findings.rs`. Here the nodes are asked for their metrics.
 
-use crate::cluster::snapshot;
+use crate::cluster::current_snapshot;
 use crate::command::Command;
 use crate::commands::secure::expiry::expiring;
 use crate::error::CliError;
@@ -53,7 +53,7 @@ impl Command for Doctor {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         let check = async {
-            let cluster = snapshot(&client).await?;
+            let cluster = current_snapshot(&client).await?;
             let mut nodes = BTreeMap::new();
             let mut texts = Vec::new();
             for (name, answer) in ask_all(&client, &cluster).await {

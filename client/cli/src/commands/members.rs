@@ -1,6 +1,6 @@
 //! `members`: the nodes of the cluster.
 
-use crate::cluster::{node_table, snapshot};
+use crate::cluster::{current_snapshot, node_table};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -47,7 +47,7 @@ impl Command for Members {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
-        let cluster = snapshot(&client).await?;
+        let cluster = current_snapshot(&client).await?;
         if !self.absent.is_empty() {
             check_absent(&cluster, &self.absent)?;
         }

@@ -1,6 +1,6 @@
 //! `shards`: all shards, or one.
 
-use crate::cluster::{shard_table, snapshot};
+use crate::cluster::{current_snapshot, shard_table};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -25,7 +25,7 @@ impl Command for Shards {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
-        let cluster = snapshot(&client).await?;
+        let cluster = current_snapshot(&client).await?;
         let is_shown = |shard: &&ShardView| self.shard.is_none_or(|only| only == shard.id);
         let shown: Vec<&ShardView> = cluster.shards.iter().filter(is_shown).collect();
         if let Some(only) = self.shard

@@ -1,6 +1,6 @@
 //! `status`: whether the cluster is well, once, again and again, or as soon as it is.
 
-use crate::cluster::{POLL, node_table, shard_table, snapshot};
+use crate::cluster::{POLL, current_snapshot, node_table, shard_table};
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -78,7 +78,7 @@ impl Status {
     /// Ends only with the terminal's Ctrl-C: a cluster that does not answer now may answer the next time.
     async fn watch(&self, out: &Out, client: &Client, every: Duration) -> Result<Exit, CliError> {
         loop {
-            match snapshot(client).await {
+            match current_snapshot(client).await {
                 Ok(cluster) => {
                     out.restart()?;
                     self.show(out, &cluster)?;
@@ -102,7 +102,7 @@ impl Status {
             format!("the cluster was not {state} within {} ms", limit.as_millis())
         };
         loop {
-            let seen = snapshot(client).await;
+            let seen = current_snapshot(client).await;
             let is_late = Instant::now() + POLL >= deadline;
             match seen {
                 Ok(cluster) if goal.is_none_or(|goal| goal.is_reached(&cluster)) => {

@@ -20,7 +20,7 @@ use crate::global::Global;
 use crate::output::{Out, quoted};
 use crate::values::now;
 use numbering::Numbering;
-use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy};
+use phoenixmldb_client::{Client, ClientError, Code, RetryPolicy};
 use progress::Progress;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -194,13 +194,14 @@ impl Import {
 /// cluster that is restarted node by node, does not end the work half-way. Error: no node can be reached now.
 pub(crate) async fn patient(client: &Client) -> Result<Client, CliError> {
     match client.get_topology().await {
+        // The call has already waited for the node until the timeout.
+        Err(error) if error.code() == Some(Code::Forming) => return Err(error.into()),
         Ok(_) | Err(ClientError::Refused { .. }) => {}
         Err(error) => return Err(error.into()),
     }
     let retry_policy =
         RetryPolicy { max_retries: u32::MAX, retry_delay: Duration::from_millis(100), exponential_backoff: true };
-    let nodes = client.nodes();
-    Ok(Client::new(ClusterClientOptions { nodes, retry_policy, ..client.options().clone() })?)
+    Ok(client.with_retry_policy(retry_policy))
 }
 
 /// Creates the container with the settings of the exported one, if there is none yet.

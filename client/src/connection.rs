@@ -1,0 +1,223 @@
+//! The connection to one address, and the check of who answers there.
+//!
+//! An address that a node advertises can lead to another cluster, for example from behind a tunnel. The check is a health
+//! check without credentials, whose response names the node's incarnation. It also shows that the node is running: a
+//! frozen process still accepts connections, and the outcome of a write that was sent to it stays unknown.
+
+use crate::encryption;
+use crate::error::is_transport;
+use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, wrong_cluster};
+use crate::leader_cache::topology;
+use crate::multiplex::Multiplexed;
+use crate::options::ClusterClientOptions;
+use crate::sign_in::{Channel, Credentials, Login};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_tls::Connector;
+use phoenixmldb_types::Code;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::transport::Endpoint;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
+
+/// How much of one answer a node may send before the caller reads it, in bytes: several messages of a result. A frame
+/// may be as long, because each takes a system call.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+
+/// The same for all answers on a connection together, in bytes: 256 results that the caller does not read yet leave
+/// room for the answer to the next call.
+const CONNECTION_WINDOW_BYTES: u32 = 256 * STREAM_WINDOW_BYTES;
+
+/// Longest time that a check may take: longer than the keepalive needs to notice a dead peer.
+const CHECK_LIMIT: Duration = Duration::from_secs(5);
+
+/// What all connections of a client have in common.
+pub(crate) struct Settings {
+    pub(crate) connect_timeout: Duration,
+    /// Encrypts connections, if they are to be.
+    connector: Option<Connector>,
+    credentials: Option<Credentials>,
+    allows_plain_passwords: bool,
+    multiplexes: bool,
+}
+
+impl Settings {
+    pub(crate) fn new(options: &ClusterClientOptions, connector: Option<Connector>, multiplexes: bool) -> Self {
+        Self {
+            connect_timeout: options.connect_timeout,
+            connector,
+            credentials: options.credentials.clone(),
+            allows_plain_passwords: options.allow_plain_passwords,
+            multiplexes,
+        }
+    }
+}
+
+/// The result of a check.
+#[derive(Clone)]
+pub(crate) enum Verdict {
+    /// A node of the client's cluster has answered, or any node while the client does not know its cluster.
+    Member,
+    /// A node of the cluster with this incarnation has answered.
+    Foreign(String),
+    /// The response does not identify a cluster, for this reason.
+    Unidentified(String),
+    /// The connection has failed.
+    Unreachable(Status),
+}
+
+/// A check that is running or has ended. Concurrent calls share it.
+#[derive(Clone)]
+pub(crate) struct Check {
+    pub(crate) begun: Instant,
+    pub(crate) verdict: Shared<BoxFuture<'static, Verdict>>,
+}
+
+pub(crate) struct Connection {
+    pub(crate) address: String,
+    /// The address is in the options, as opposed to a discovered one.
+    pub(crate) is_seed: bool,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) channel: Channel,
+    /// The same connection without credentials.
+    pub(crate) anonymous: Multiplexed,
+    /// A second connection, for health checks that must not queue behind uploads. It opens at its first use.
+    pub(crate) probe_channel: Multiplexed,
+    /// The node has passed a check, and nothing has put that in doubt since.
+    is_confirmed: AtomicBool,
+    last_check: Mutex<Option<Check>>,
+}
+
+impl Connection {
+    /// Connects at the first use. `None`: the address is malformed, or it is a discovered one to which the client could
+    /// not send its credentials. A seed reports that with each call instead.
+    pub(crate) fn new(
+        address: &str,
+        is_seed: bool,
+        incarnation: &Incarnation,
+        settings: &Settings,
+    ) -> Option<Arc<Self>> {
+        // An address that was only heard of has proven nothing, and gets no plain password.
+        let may_send = settings.connector.is_some() || (settings.allows_plain_passwords && is_seed);
+        let login = Login::new(settings.credentials.as_ref(), address, may_send);
+        if login.is_withheld() && !is_seed {
+            return None;
+        }
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .ok()?
+            .connect_timeout(settings.connect_timeout)
+            .tcp_nodelay(true)
+            .http2_keep_alive_interval(Duration::from_secs(2))
+            .keep_alive_timeout(Duration::from_secs(2))
+            .keep_alive_while_idle(true)
+            .max_frame_size(STREAM_WINDOW_BYTES)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let connect = |multiplexes| {
+            let channel = encryption::channel(&endpoint, settings.connector.as_ref());
+            Multiplexed::new(ClusterChannel { channel, incarnation: incarnation.clone(), is_seed }, multiplexes)
+        };
+        let anonymous = connect(settings.multiplexes);
+        Some(Arc::new(Self {
+            address: address.to_owned(),
+            is_seed,
+            incarnation: incarnation.clone(),
+            channel: login.on(anonymous.clone()),
+            anonymous,
+            probe_channel: connect(false),
+            is_confirmed: AtomicBool::new(false),
+            last_check: Mutex::new(None),
+        }))
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_confirmed(&self, is_confirmed: bool) {
+        self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
+    }
+
+    /// Returns the check that is running or has begun after `since`, or else starts one. It runs to its end even if the
+    /// caller turns to another node, so that a distant node is confirmed too.
+    pub(crate) fn check(self: &Arc<Self>, since: Instant) -> Check {
+        let mut last_check = self.last_check.lock();
+        if let Some(check) = last_check.as_ref().filter(|check| check.begun > since || check.verdict.peek().is_none()) {
+            return check.clone();
+        }
+        self.set_confirmed(false);
+        let connection = self.clone();
+        let verdict = async move {
+            let late = |_| {
+                let error = std::io::Error::new(std::io::ErrorKind::TimedOut, "no response to a health check");
+                Verdict::Unreachable(Status::from_error(Box::new(error)))
+            };
+            let verdict = tokio::time::timeout(CHECK_LIMIT, connection.identify()).await.unwrap_or_else(late);
+            connection.set_confirmed(connection.admit(verdict.clone()).is_ok());
+            verdict
+        };
+        let check = Check { begun: Instant::now(), verdict: verdict.boxed().shared() };
+        tokio::spawn(check.verdict.clone());
+        last_check.insert(check).clone()
+    }
+
+    /// Returns when the node may be called. After an error, nothing has been sent to it.
+    pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), Status> {
+        if self.is_confirmed() { Ok(()) } else { self.admit(self.check(Instant::now()).verdict.await) }
+    }
+
+    /// Whether a node with this verdict may be called.
+    pub(crate) fn admit(&self, verdict: Verdict) -> Result<(), Status> {
+        match verdict {
+            Verdict::Member => Ok(()),
+            Verdict::Unidentified(_) if self.is_seed => Ok(()),
+            Verdict::Unidentified(reason) => Err(Status::from_error(Box::new(tonic::ConnectError(reason.into())))),
+            Verdict::Foreign(incarnation) => Err(wrong_cluster(&incarnation)),
+            Verdict::Unreachable(status) => Err(status),
+        }
+    }
+
+    fn verdict_on(&self, incarnation: &str) -> Verdict {
+        if self.incarnation.differs_from(incarnation) {
+            Verdict::Foreign(incarnation.to_owned())
+        } else {
+            Verdict::Member
+        }
+    }
+
+    async fn identify(&self) -> Verdict {
+        let health = HealthClient::new(self.anonymous.clone()).check(HealthCheckRequest::default()).await;
+        let headers = match &health {
+            Ok(response) => response.metadata(),
+            Err(status) if is_transport(status) => return Verdict::Unreachable(status.clone()),
+            Err(status) => status.metadata(),
+        };
+        match headers.get(CLUSTER_HEADER).and_then(|name| name.to_str().ok()) {
+            Some(incarnation) => self.verdict_on(incarnation),
+            None if self.incarnation.is_known() => self.identify_by_topology().await,
+            None => Verdict::Member,
+        }
+    }
+
+    /// An earlier release names its incarnation only in the topology, for which a secured cluster requires credentials.
+    async fn identify_by_topology(&self) -> Verdict {
+        let first = if self.is_seed { self.channel.clone() } else { Login::Nobody.on(self.anonymous.clone()) };
+        let mut response = topology(first).await;
+        if !self.is_seed
+            && response.as_ref().is_err_and(|status| PublicError::from(status).code == Code::Unauthenticated)
+        {
+            response = topology(self.channel.clone()).await;
+        }
+        match response {
+            Ok(topology) => self.verdict_on(&topology.incarnation),
+            Err(status) if is_transport(&status) => Verdict::Unreachable(status),
+            Err(status) => Verdict::Unidentified(PublicError::from(&status).message),
+        }
+    }
+}

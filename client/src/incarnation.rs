@@ -1,0 +1,86 @@
+//! Ties a client to one cluster. The client learns the incarnation from a seed and names it in every request, and nodes
+//! of another cluster refuse such requests.
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_types::Code;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderValue, Request, Response};
+use tonic::transport::{Channel, Error};
+use tower::Service;
+
+/// The header of requests and responses. Releases before 0.4.0 neither send nor check it.
+pub(crate) const CLUSTER_HEADER: &str = "phoenixml-cluster";
+
+/// The incarnation of the seeds' cluster, shared by the connections to it. It is set once: a client that follows its
+/// seeds to a new cluster replaces it together with the connections.
+#[derive(Clone, Default)]
+pub(crate) struct Incarnation(Arc<OnceLock<HeaderValue>>);
+
+impl Incarnation {
+    pub(crate) fn is_known(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Sets the incarnation, unless it is known.
+    pub(crate) fn learn(&self, name: &str) {
+        if let Some(name) = HeaderValue::from_str(name).ok().filter(|name| !name.is_empty()) {
+            self.0.get_or_init(|| name);
+        }
+    }
+
+    /// Whether a node that reports the incarnation `name` belongs to another cluster.
+    pub(crate) fn differs_from(&self, name: &str) -> bool {
+        !name.is_empty() && self.0.get().is_some_and(|own| own != name)
+    }
+}
+
+/// The status for a node that has reported another incarnation, in the form in which the node itself would refuse a call.
+pub(crate) fn wrong_cluster(incarnation: &str) -> Status {
+    let message = format!("the node belongs to another cluster, with incarnation {incarnation}");
+    PublicError::new(Code::WrongCluster, message).with("incarnation", incarnation).into()
+}
+
+/// Whether the node that was called belongs to another cluster. Without the incarnation, the same code is about a call
+/// between two nodes.
+pub(crate) fn is_wrong_cluster(status: &Status) -> bool {
+    let error = PublicError::from(status);
+    error.code == Code::WrongCluster && error.get("incarnation").is_some()
+}
+
+/// A channel whose requests name the incarnation.
+#[derive(Clone)]
+pub(crate) struct ClusterChannel {
+    pub(crate) channel: Channel,
+    pub(crate) incarnation: Incarnation,
+    /// Only a seed can tell the client which cluster is meant.
+    pub(crate) is_seed: bool,
+}
+
+impl Service<Request<Body>> for ClusterChannel {
+    type Response = Response<Body>;
+    type Error = Error;
+    type Future = BoxFuture<'static, Result<Response<Body>, Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        self.channel.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let known = self.incarnation.0.get();
+        if let Some(name) = known {
+            request.headers_mut().insert(CLUSTER_HEADER, name.clone());
+        }
+        let to_learn = (self.is_seed && known.is_none()).then(|| self.incarnation.clone());
+        let learn = move |response: &Response<Body>| {
+            if let Some((incarnation, name)) = to_learn.zip(response.headers().get(CLUSTER_HEADER)) {
+                incarnation.learn(name.to_str().unwrap_or_default());
+            }
+        };
+        self.channel.call(request).inspect_ok(learn).boxed()
+    }
+}
