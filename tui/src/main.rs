@@ -4,6 +4,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use phoenixmldb_client::{Client, ClusterClientOptions};
 use phoenixmldb_tui::{Options, Start, Surroundings, TuiError};
 use phoenixmldb_types::clock::SystemClock;
+use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -32,7 +33,6 @@ async fn run(cli: Cli) -> Result<(), TuiError> {
     phoenixmldb_tui::run(start, &mut std::io::stdout()).await
 }
 
-#[allow(clippy::print_stderr)] // errors go to stderr, after the terminal was restored
 fn main() -> ExitCode {
     let matches = phoenixmldb_usage::parse_args(Cli::command());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -41,7 +41,9 @@ fn main() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprint!("{}", phoenixmldb_usage::error_text("show the dashboard", &error.to_string(), error.next()));
+            let text = phoenixmldb_usage::error_text("show the dashboard", &error.to_string(), error.next());
+            // If standard error cannot be written, there is nowhere to report that.
+            drop(std::io::stderr().lock().write_all(text.as_bytes()));
             ExitCode::FAILURE
         }
     }

@@ -8,7 +8,8 @@ use crate::exit::Exit;
 use phoenixmldb_status::format::is_obeyed;
 use serde_json::{Value, json};
 use std::borrow::Cow;
-use std::io::{IsTerminal, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Version of the JSON format.
 const API_VERSION: &str = "phoenixmldb.io/v1";
@@ -44,6 +45,46 @@ pub enum Color {
     Always,
     /// Never
     Never,
+}
+
+/// Set once the reader of standard output has closed its end of the pipe.
+static IS_READER_GONE: AtomicBool = AtomicBool::new(false);
+
+/// Standard output that discards what is written after its reader has gone. The command then still finishes its work
+/// and ends with its own exit status.
+pub(crate) struct Stdout;
+
+impl Stdout {
+    /// Whether anybody still reads the output. A command that does nothing but print may stop otherwise.
+    pub(crate) fn has_reader() -> bool {
+        !IS_READER_GONE.load(Ordering::Relaxed)
+    }
+
+    fn unless_closed(write: impl FnOnce(&mut std::io::Stdout) -> std::io::Result<()>) -> std::io::Result<()> {
+        if !Self::has_reader() {
+            return Ok(());
+        }
+        match write(&mut std::io::stdout()) {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => IS_READER_GONE.store(true, Ordering::Relaxed),
+            other => other?,
+        }
+        Ok(())
+    }
+
+    /// Writes at once, without escaping.
+    pub(crate) fn print(bytes: &[u8]) -> Result<(), CliError> {
+        Self.write_all(bytes).and_then(|()| Self.flush()).map_err(|error| CliError::io(&error))
+    }
+}
+
+impl Write for Stdout {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        Self::unless_closed(|out| out.write_all(bytes)).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Self::unless_closed(Write::flush)
+    }
 }
 
 /// Writes results and notes.
@@ -103,24 +144,15 @@ impl Out {
 
     /// Prints a binary document unchanged. A terminal gets it as text, with control characters escaped.
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), CliError> {
-        if self.is_terminal { self.text(&String::from_utf8_lossy(bytes)) } else { Self::write_bytes(bytes) }
+        if self.is_terminal { self.text(&String::from_utf8_lossy(bytes)) } else { Stdout::print(bytes) }
     }
 
     fn shown<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.is_terminal { shown_result(text) } else { Cow::from(text) }
     }
 
-    /// Writes without escaping. When the reader has closed its end of the pipe, the program ends with code 0.
     fn write(text: &str) -> Result<(), CliError> {
-        Self::write_bytes(text.as_bytes())
-    }
-
-    fn write_bytes(bytes: &[u8]) -> Result<(), CliError> {
-        let mut out = std::io::stdout().lock();
-        match out.write_all(bytes).and_then(|()| out.flush()) {
-            Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
-            other => other.map_err(|error| CliError::io(&error)),
-        }
+        Stdout::print(text.as_bytes())
     }
 
     pub fn line(&self, line: &str) -> Result<(), CliError> {

@@ -37,6 +37,15 @@ fn folder() -> tempfile::TempDir {
     folder
 }
 
+#[test]
+fn a_closed_pipe_does_not_hide_a_late_error() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_phoenixmldb-cluster"));
+    let output = command.args(["query", "--local", "--max-results", "9999", "1 to 10000"]).stdout(writer).output();
+    assert_eq!(output.unwrap().status.code(), Some(3));
+}
+
 fn ok(command: &mut Command) -> String {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -4,7 +4,7 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, Stdout};
 use crate::table::table;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::Event;
@@ -61,10 +61,10 @@ fn rows(events: &[Event]) -> String {
     table(&events.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Ends only when it is interrupted. While the cluster cannot be reached the reason is noted, once for each reason.
+/// Ends when it is interrupted or its reader has gone. While the cluster cannot be reached the reason is noted, once for each reason.
 async fn follow(out: &Out, client: &Client, mut after: u64) -> Result<Exit, CliError> {
     let mut noted = String::new();
-    loop {
+    while Stdout::has_reader() {
         match client.list_events(after, 0).await {
             Ok(events) => {
                 noted.clear();
@@ -85,4 +85,5 @@ async fn follow(out: &Out, client: &Client, mut after: u64) -> Result<Exit, CliE
         }
         tokio::time::sleep(POLL).await;
     }
+    Ok(Exit::Ok)
 }

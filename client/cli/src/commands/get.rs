@@ -5,6 +5,7 @@ use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::output::Stdout;
 use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use base64::Engine;
@@ -83,7 +84,9 @@ impl Command for Get {
         let mut document = client.read_document(&self.container, &self.name, options).await?;
         if !out.json() {
             tell_age(&out, &document.head().read.unwrap_or_default());
-            while let Some(piece) = document.next().await? {
+            while Stdout::has_reader()
+                && let Some(piece) = document.next().await?
+            {
                 out.bytes(&piece)?;
             }
             if document.head().format() != DocumentFormat::Binary {

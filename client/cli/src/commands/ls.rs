@@ -6,7 +6,7 @@ use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, Stdout};
 use crate::table::table;
 use crate::time_of_day::check_clocks;
 use crate::values::moment;
@@ -75,7 +75,7 @@ async fn list_documents(
         if options.page_token.is_empty() {
             tell_age(out, &page.read.unwrap_or_default());
         }
-        if page.next_page_token.is_empty() {
+        if page.next_page_token.is_empty() || !Stdout::has_reader() {
             return Ok(Exit::Ok);
         }
         options.page_token = page.next_page_token;

@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, Stdout};
 use crate::values::duration;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
@@ -75,13 +75,16 @@ impl Status {
         Ok(())
     }
 
-    /// Ends only with the terminal's Ctrl-C: a cluster that does not answer now may answer the next time.
+    /// Ends only with Ctrl-C, or when its reader has gone: a cluster that does not answer now may answer the next time.
     async fn watch(&self, out: &Out, client: &Client, every: Duration) -> Result<Exit, CliError> {
         loop {
             match current_snapshot(client).await {
                 Ok(cluster) => {
                     out.restart()?;
                     self.show(out, &cluster)?;
+                    if !Stdout::has_reader() {
+                        return Ok(Exit::Ok);
+                    }
                 }
                 Err(error) => out.note(&error.why),
             }

@@ -148,9 +148,9 @@ pub(crate) fn folders() -> Vec<PathBuf> {
     Home::all()
 }
 
-#[allow(clippy::print_stderr)] // progress goes to stderr, so that stdout holds the result alone
+/// Progress goes to stderr, so that stdout holds the result alone.
 fn say(what: &str, text: &str) {
-    eprintln!("  {what:<10} {text}");
+    crate::output::report(&format!("  {what:<10} {text}"));
 }
 
 async fn store_orders(client: &Client, documents: u32) -> Result<Duration, CliError> {

@@ -14,13 +14,13 @@ use crate::diagnostic::{Problem, hint};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::{Out, Output, report};
+use crate::output::{Out, Output, Stdout, report};
 use crate::time_of_day::check_clocks;
 use flags::Source;
 use phoenixmldb_client::ClientError;
 use phoenixmldb_client::query::QueryStream;
 use phoenixmldb_client::v1::{Consistency, QueryOptions, QuerySummary};
-use printer::{Printer, write};
+use printer::Printer;
 use serde_json::json;
 
 pub(crate) use flags::Query;
@@ -89,7 +89,7 @@ impl Command for Query {
                         let mut bytes: Vec<u8> =
                             result.items.iter().flat_map(|item| printer.item(&item.text)).collect();
                         bytes.extend(printer.end());
-                        write(&bytes)?;
+                        Stdout::print(&bytes)?;
                         tell_changed(&out, result.summary.documents_changed);
                         self.tell_cost(&result.summary);
                         Ok(Exit::Ok)
@@ -123,16 +123,14 @@ impl Query {
                 }
                 Ok(Some(item)) => {
                     let printer = printer.get_or_insert_with(|| Printer::of_cluster(item.form.as_ref()));
-                    if !write(&printer.item(&item.text))? {
-                        return Ok(Exit::Ok);
-                    }
+                    Stdout::print(&printer.item(&item.text))?;
                 }
                 Ok(None) => break,
                 Err(error) => return refused(error, source),
             }
         }
         if let Some(printer) = printer {
-            write(&printer.end())?;
+            Stdout::print(&printer.end())?;
         }
         let Some(summary) = stream.summary() else { return Ok(Exit::Ok) };
         tell_age(out, &summary.read.clone().unwrap_or_default());

@@ -1,12 +1,11 @@
 //! Writes the items of a result one after the other. What the query declares about the result as a whole holds here, and
 //! it holds in the same way for a cluster and for this machine: what stands between two items, and which bytes come out.
 
-use crate::error::CliError;
 use crate::output::{shown, shown_result};
 use phoenixmldb_client::v1::OutputForm;
 use phoenixmldb_xdm::serialize::Parameters;
 use std::borrow::Cow;
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::IsTerminal;
 
 pub(super) struct Printer {
     /// Encoding and byte order mark.
@@ -59,16 +58,6 @@ impl Printer {
     pub(super) fn end(&self) -> Vec<u8> {
         let is_open = self.separator.is_some() && !self.is_first;
         self.parameters.encode(if is_open { "\n".to_owned() } else { String::new() }, false)
-    }
-}
-
-/// Writes to standard output at once. Returns false when nobody reads it any more.
-pub(super) fn write(bytes: &[u8]) -> Result<bool, CliError> {
-    let mut out = std::io::stdout().lock();
-    match out.write_all(bytes).and_then(|()| out.flush()) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
-        Err(error) => Err(CliError::io(&error)),
     }
 }
 

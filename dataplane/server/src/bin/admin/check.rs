@@ -1,6 +1,6 @@
 //! `check`: verifies a data directory. It takes the directory's lock and changes nothing else.
 
-use crate::failure::{Exit, Failure};
+use crate::failure::{Exit, Failure, print};
 use phoenixmldb_node::verify::{Fault, ShardReport, verify_checksums, verify_documents};
 use phoenixmldb_process::data_dir::DataDir;
 use phoenixmldb_process::verify::{
@@ -9,7 +9,6 @@ use phoenixmldb_process::verify::{
 use phoenixmldb_types::{ContainerId, ShardId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -27,7 +26,7 @@ impl Check {
         let dir = DataDir::open(&self.data).map_err(Failure::locking)?;
         let report = Report::of(&dir);
         let text = if as_json { report.json().to_string() } else { report.text() };
-        writeln!(std::io::stdout().lock(), "{text}").map_err(Failure::io)?;
+        print(format!("{text}\n").as_bytes())?;
         match report.fault_count() {
             0 => Ok(()),
             1 => Err(Failure::new(Exit::Damaged, "the data directory is damaged: 1 fault", report.remedy())),

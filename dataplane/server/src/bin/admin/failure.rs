@@ -1,6 +1,7 @@
 //! Why a command failed, what to do next, and its exit status.
 
 use phoenixmldb_process::StartError;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 /// The numbers mean what they do for `phoenixmldb-cluster`.
@@ -35,6 +36,14 @@ impl Failure {
             }
             _ => Self::new(Exit::Failed, error.to_string(), error.help()),
         }
+    }
+}
+
+/// Prints a result. A reader that has closed its end of the pipe does not change the exit status.
+pub(crate) fn print(bytes: &[u8]) -> Result<(), Failure> {
+    match std::io::stdout().lock().write_all(bytes) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(Failure::io(error)),
+        Ok(()) | Err(_) => Ok(()),
     }
 }
 

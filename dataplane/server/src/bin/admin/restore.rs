@@ -4,7 +4,7 @@
 //! The server works in a staging directory inside the target, and its files are moved up only when the restore is
 //! complete. A restore that fails therefore never leaves a database that opens with part of its documents.
 
-use crate::failure::{Exit, Failure, shell_word};
+use crate::failure::{Exit, Failure, print, shell_word};
 use fs_err as fs;
 use phoenixmldb_process::data_dir::DataDir;
 use phoenixmldb_process::signals::Signals;
@@ -70,10 +70,9 @@ impl Restore {
             }
         })?;
         staging.publish(&self.data).map_err(Failure::io)?;
-        let mut out = std::io::stdout().lock();
-        out.write_all(&summary).map_err(Failure::io)?;
+        print(&summary)?;
         if !as_json {
-            writeln!(out, "Next:\n  phoenixmldb-server --data {}", shell_word(&self.data)).map_err(Failure::io)?;
+            print(format!("Next:\n  phoenixmldb-server --data {}\n", shell_word(&self.data)).as_bytes())?;
         }
         Ok(())
     }

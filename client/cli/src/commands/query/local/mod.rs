@@ -17,7 +17,7 @@ use crate::diagnostic::{Problem, hint};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::read_input;
-use crate::output::{Output, report};
+use crate::output::{Output, Stdout, report};
 use files::{Files, file_uri};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_xdm::error::Error;
@@ -45,8 +45,6 @@ const STACK_BYTES: usize = 16 * 1024 * 1024;
 enum Failure {
     Problem(Box<Problem>, Exit),
     Other(CliError),
-    /// The reader of the result has closed its end of the pipe. The command ends with code 0.
-    ReaderGone,
 }
 
 struct Done {
@@ -109,7 +107,6 @@ pub(super) fn run(flags: Flags, output: Option<Output>, timeout: Duration) -> Re
             }
             Ok(Exit::Ok)
         }
-        Err(Failure::ReaderGone) => Ok(Exit::Ok),
         Err(Failure::Other(error)) => Err(error),
         Err(Failure::Problem(problem, exit)) => {
             problem.report();
@@ -143,7 +140,7 @@ impl Job {
         if self.flags.explain {
             let plan = query.explain();
             let compiled = Instant::now();
-            wrote(std::io::stdout().lock().write_all(&Printer::of_cluster(None).item(plan.trim_end())))?;
+            wrote(Stdout.write_all(&Printer::of_cluster(None).item(plan.trim_end())))?;
             return Ok(Done {
                 parse: parsed - started,
                 compile: compiled - parsed,
@@ -233,7 +230,7 @@ impl Job {
 
     /// Writes the items. Returns their number, and whether the result was truncated.
     fn print(&self, result: &Sequence, parameters: &Parameters) -> Result<(u64, bool), Failure> {
-        let mut out = std::io::BufWriter::new(std::io::stdout().lock());
+        let mut out = std::io::BufWriter::new(Stdout);
         let (max, bytes_max) = (self.flags.max_results.unwrap_or(u64::MAX), self.flags.local.limit_output);
         let (mut items, mut written) = (0_u64, 0_u64);
         let as_item = Parameters { item_separator: None, ..parameters.clone() };
@@ -310,10 +307,7 @@ impl Job {
 }
 
 fn wrote(done: std::io::Result<()>) -> Result<(), Failure> {
-    done.map_err(|error| match error.kind() {
-        std::io::ErrorKind::BrokenPipe => Failure::ReaderGone,
-        _ => Failure::Other(CliError::io(&error)),
-    })
+    done.map_err(|error| Failure::Other(CliError::io(&error)))
 }
 
 /// The code of a W3C error without its namespace: `XPST0003`. Codes of `fn:error` keep theirs.
