@@ -3,12 +3,15 @@
 //! `released/<commit>` has the data folders of three nodes as the programs of that commit left them, and the checksums
 //! of their exported documents. One node was killed. The data of 9d9188e has XML with indexes, a container with a shard key, JSON,
 //! metadata, a deleted container, and transactions that were open at the end. That of dd45701 adds typed and full-text
-//! indexes, shared blocks, a stored module, a user, and a full and an incremental backup.
+//! indexes, shared blocks, a stored module, a user, and a full and an incremental backup. That of bd79c76 adds a binary
+//! document, imported CSV rows, a renamed container and a stored endpoint.
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, single, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, single, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
+use phoenixmldb_types::GENERATION;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -49,26 +52,27 @@ async fn data_of_the_first_release_opens_whole() {
     assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
 }
 
-/// Exports the containers of dd45701, and compares them with what that release exported.
+/// Exports the containers that a release has exported, and compares the files.
 fn check_export(at: &[String], released: &Path, into: &Path) {
-    for container in ["orders", "customers", "products", "books"] {
+    let sums = released.join("exported.sha256");
+    let listed = std::fs::read_to_string(&sums).unwrap();
+    for container in listed.lines().map(|line| line.split('/').nth(1).unwrap()).collect::<BTreeSet<_>>() {
         drop(ok(&cli(at, &["export", container, into.join(container).to_str().unwrap()])));
     }
     let compare = ["--check", "--strict", "--quiet"];
-    let sums = released.join("exported.sha256");
     drop(ok(&Command::new("sha256sum").args(compare).arg(sums).current_dir(into).output().unwrap()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn data_and_backups_of_the_second_release_open_whole() {
+/// Opens the data directories of a release, and then restores its backups into a new node.
+async fn check_data_and_backups(commit: &str) {
     let _turn = turn().await;
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(commit);
     let folder = tempfile::tempdir().unwrap();
     let archive = released.join("data.tar.gz");
     drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
-    formed(&mut cluster).await;
+    let client = formed(&mut cluster).await;
     let at = cluster.endpoints();
     check_export(&at, &released, &folder.path().join("exported"));
     for line in std::fs::read_to_string(released.join("queries.tsv")).unwrap().lines() {
@@ -77,9 +81,12 @@ async fn data_and_backups_of_the_second_release_open_whole() {
     }
     until("every data directory is marked as upgraded", || async {
         let identity = |node| std::fs::read_to_string(folder.path().join(node).join("node.json")).unwrap();
-        ["node1", "node2", "node3"].into_iter().all(|node| identity(node).contains(r#""format": 2"#))
+        let marks = [r#""format": 2"#.to_owned(), format!(r#""generation": {GENERATION}"#)];
+        ["node1", "node2", "node3"].into_iter().all(|node| marks.iter().all(|mark| identity(node).contains(mark)))
     })
     .await;
+    client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
+    until_copies_are_equal(&at).await;
     drop(cluster);
 
     let fresh = tempfile::tempdir().unwrap();
@@ -88,6 +95,16 @@ async fn data_and_backups_of_the_second_release_open_whole() {
     let [since, full] = ["since.tar", "full.tar"].map(|file| released.join(file).display().to_string());
     drop(ok(&cli(&at, &["restore", "--from", &since, "--base", &full])));
     check_export(&at, &released, &fresh.path().join("exported"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_and_backups_of_the_second_release_open_whole() {
+    check_data_and_backups("dd45701").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_and_backups_of_the_third_release_open_whole() {
+    check_data_and_backups("bd79c76").await;
 }
 
 /// Searches `books/large.xml`, which takes dozens of blocks. Its 12,000 paragraphs read "The runner number N was running
