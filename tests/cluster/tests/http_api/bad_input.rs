@@ -74,7 +74,7 @@ async fn malformed_headers(api: &Api) {
         (400, "1 to 255 bytes", "Idempotency-Key", &"k".repeat(256)),
         (400, "expected *", "If-None-Match", "\"1\""),
         (400, "not valid gzip", "Content-Encoding", "gzip"),
-        (415, "compress it with gzip", "Content-Encoding", "br"),
+        (415, "Content-Encoding: gzip", "Content-Encoding", "br"),
     ] {
         problem(status, cause, api.request(DOCUMENT).header(name, value).body("", "<a>uncompressed</a>").send().await);
     }

@@ -5,9 +5,9 @@ use serde_json::Value;
 
 const CSV_LINES: &str = "application/vnd.phoenixmldb.csv+ndjson";
 
-/// About 900 KB, in which the last row has a column that the header lacks.
+/// More rows than decide the header; the last row has a column that the header lacks.
 const LATE_COLUMN: &str =
-    "for $i in 1 to 9000 return map { (if ($i lt 9000) then 'note' else 'late'): string-join((1 to 100) ! 'x') }";
+    "for $i in 1 to 12000 return map { (if ($i lt 12000) then 'note' else 'late'): string-join((1 to 100) ! 'x') }";
 
 pub(super) async fn check(api: &Api) {
     a_late_error_reaches_every_client(api).await;
@@ -18,10 +18,10 @@ pub(super) async fn check(api: &Api) {
 async fn a_late_error_reaches_every_client(api: &Api) {
     let csv =
         |parameters: &str| api.request(&format!("POST /v1/query?method=csv{parameters}")).body(XQUERY, LATE_COLUMN);
-    problem(422, "QUERY_DYNAMIC", csv("").over_http_1_0().send().await);
-    let whole = expect(200, csv("&limit=8999").over_http_1_0().send().await);
+    problem(422, "QUERY_DYNAMIC", csv("&limit=12000").over_http_1_0().send().await);
+    let whole = expect(200, csv("&limit=11999").over_http_1_0().send().await);
     assert_eq!(whole.headers["content-length"], whole.body.len().to_string());
-    assert_eq!(whole.body.lines().count(), 9000);
+    assert_eq!(whole.body.lines().count(), 12000);
     assert!(whole.headers.contains_key("phoenixml-read-timestamp"));
 
     let lines = async |parameters: &str| {
@@ -29,9 +29,9 @@ async fn a_late_error_reaches_every_client(api: &Api) {
         assert_eq!(page.headers["content-type"], CSV_LINES);
         page.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect::<Vec<Value>>()
     };
-    assert_eq!(lines("").await.last().unwrap()["error"]["code"], "QUERY_DYNAMIC");
-    let fragments = lines("&limit=8999").await;
-    assert_eq!(fragments.last().unwrap()["summary"]["items"], 8999);
+    assert_eq!(lines("&limit=12000").await.last().unwrap()["error"]["code"], "QUERY_DYNAMIC");
+    let fragments = lines("&limit=11999").await;
+    assert_eq!(fragments.last().unwrap()["summary"]["items"], 11999);
     assert!(fragments.iter().filter_map(|line| line["text"].as_str()).collect::<String>() == whole.body);
 }
 
