@@ -41,7 +41,7 @@ impl Reservation {
         self.budget.bytes_max_for_long_bodies() / BODY_MEMORY_FACTOR
     }
 
-    /// Grows or shrinks the reservation to `bytes`. After an error, it is unchanged.
+    /// Grows or shrinks the reservation to `bytes`. After an error, the request must end.
     pub(crate) fn resize(&mut self, bytes: usize) -> Result<(), Problem> {
         let budget = &self.budget;
         let is_short = bytes <= SHORT_BODY_MEMORY_BYTES_MAX;
@@ -50,8 +50,12 @@ impl Reservation {
             let message = format!("the request needs more than this node's {} MiB of memory for bodies", max >> 20);
             return Err(Problem::new(Code::TooLarge, message).help("split the request, or give the node more memory"));
         }
-        let resized = |used: usize| Some(used - self.bytes + bytes).filter(|all| bytes <= self.bytes || *all <= max);
-        if budget.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_err() {
+        let held = self.bytes;
+        let fits = |used: usize| bytes <= held || used - held + bytes <= max;
+        // The loser of a race releases its share in the same step, so that the winner is not refused as well.
+        let resized = |used: usize| Some(used - held + if fits(used) { bytes } else { 0 });
+        if !budget.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok_and(fits) {
+            self.bytes = 0;
             let message = format!("other requests are using this node's {} MiB of memory for bodies", max >> 20);
             return Err(
                 Problem::new(Code::Overloaded, message).help("retry shortly, or send fewer large requests at once")
@@ -84,5 +88,10 @@ mod tests {
         first.resize((7 << 20) - 1).unwrap();
         drop(first);
         second.resize(7 << 20).unwrap();
+        second.resize(3 << 20).unwrap();
+        let mut third = budget.reservation();
+        third.resize(3 << 20).unwrap();
+        third.resize(5 << 20).unwrap_err();
+        second.resize(5 << 20).unwrap();
     }
 }
