@@ -60,8 +60,19 @@ fn a_leader_that_accepts_no_connections_hands_over() {
 fn a_node_finds_the_oracles_next_leader_while_the_last_one_is_silent() {
     with_cluster(|world| async move {
         let name = settle(&world).await;
-        world.network.isolate(&[leader(&world, GroupId::CLOCK).unwrap()]);
-        let longest = longest_write(&world, &name).await;
-        assert!(longest < Duration::from_millis(550), "{longest:?}");
+        let silent = leader(&world, GroupId::CLOCK).unwrap();
+        world.network.isolate(&[silent]);
+        let elected = async {
+            while leader(&world, GroupId::CLOCK) == Some(silent) {
+                sleep(Duration::from_millis(1)).await;
+            }
+            Instant::now()
+        };
+        let written = async {
+            coordinator(&world, 5).put_document(put(CONTAINER, &name, "<b/>", true), LIMIT).await.unwrap();
+            Instant::now()
+        };
+        let (elected, written) = tokio::join!(elected, written);
+        assert!(written - elected < Duration::from_millis(150), "{:?}", written - elected);
     });
 }
