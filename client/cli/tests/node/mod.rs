@@ -206,6 +206,10 @@ impl DocumentService for DocumentNode {
             let why = format!("{}/{} is not well-formed XML: it ends too soon", put.container, put.name);
             return Err(PublicError::new(Code::MalformedDocument, why).into());
         }
+        // No module has been stored, so `module put` has to create its container.
+        if put.container == "xquery-modules" {
+            return Err(PublicError::new(Code::ContainerNotFound, "container xquery-modules does not exist").into());
+        }
         if put.overwrite == Some(false) && put.name == "o1.xml" {
             return Err(PublicError::new(Code::DocumentExists, "document orders/o1.xml exists").into());
         }
