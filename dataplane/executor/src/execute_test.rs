@@ -160,7 +160,7 @@ fn both_sides_of_a_join_within_the_shard_are_the_same_nodes() {
 }
 
 #[test]
-fn a_shard_with_another_spelling_of_a_json_number_declines_to_join_its_own_documents() {
+fn a_shard_with_a_key_like_1_point_0_declines_a_self_join() {
     let joined = phoenixmldb_xquery::distribute::joined_variable(0);
     let mut replica = Replica::with_indexes(&["k"], false).with_documents(50, |number| format!(r#"{{"k": {number}}}"#));
     let join = |key: &str| {

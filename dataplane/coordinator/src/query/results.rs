@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_json_number_and_a_string_with_its_text_are_both_kept_as_distinct_values() {
+    async fn a_json_number_and_a_string_with_its_text_are_distinct_values() {
         let values = [Atomic::Untyped("1.0".into()), Atomic::JsonNumber("1.0".into()), Atomic::Untyped("1.0".into())];
         let tuples = values.map(|value| Tuple { keys: vec![vec![value]], ..Tuple::default() }).into();
         let memory = MemoryPool::new("queries", 20_000).reservation();

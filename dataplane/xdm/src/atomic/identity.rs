@@ -36,7 +36,7 @@ mod tests {
     use crate::QName;
 
     #[test]
-    fn values_that_look_alike_but_compare_differently_have_different_identities() {
+    fn values_that_only_look_alike_have_different_identities() {
         let values = [
             Atomic::Untyped("1".into()),
             Atomic::JsonNumber("1".into()),
