@@ -134,7 +134,7 @@ fn of_two_prepared_attempts_only_the_first_decision_commits() {
     assert_eq!(shard.apply(&decide(11, 20)), committed(20), "the decision is repeated after a lost response");
     assert_eq!(shard.recall(1), Outcome::Committed(commit_at(20)));
     assert_eq!(shard.recall(2), REUSED);
-    assert_eq!(decide(10, 21).feature(), Some(Feature::IdempotentCommits));
+    assert_eq!(decide(10, 21).feature(), Some(Feature::StoredResults));
 }
 
 #[test]
