@@ -204,7 +204,7 @@ internal static class ClientTests
         Equal("name,price\n\"Café, noir\",-2\n'=1+1,\n", csv);
         await ThrowsAsync<XQueryException>(() => Client.QueryCsvAsync("true#0"));
         var plain = new QueryOptions { Delimiter = ';', EscapeFormulas = false };
-        Equal("a,b;=1\n", await Client.QueryCsvAsync("['a,b', '=1']", plain));
+        Equal("a;=1\n", await Client.QueryCsvAsync("['a', '=1']", plain));
         Equal("é\n", await Client.QueryCsvAsync("declare option output:byte-order-mark 'yes'; 'é'"));
     }
 

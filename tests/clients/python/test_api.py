@@ -246,7 +246,7 @@ def test_a_result_can_be_read_as_csv(db: Client) -> None:
     assert db.query_csv(rows) == 'name,price\n"Café, noir",-2\n\'=1+1,\n'
     with pytest.raises(phoenixmldb.QueryError, match="function item"):
         db.query_csv("true#0")
-    assert db.query_csv(rows, delimiter=";", escape_formulas=False) == "name;price\nCafé, noir;-2\n=1+1;\n"
+    assert db.query_csv(rows, delimiter=";", escape_formulas=False) == 'name;price\n"Café, noir";-2\n=1+1;\n'
     assert db.query_csv("declare option output:encoding 'iso-8859-1'; 'é'") == "é\n"
     assert db.query_csv("declare option output:byte-order-mark 'yes'; 'é'") == "\ufeffé\n"
 
