@@ -112,6 +112,10 @@ async fn wait(mut process: Child, row: &Row, calls: &Calls) {
 async fn assert_calls(row: &'static Row) {
     let folder = tempfile::tempdir().unwrap();
     prepare(folder.path());
+    if row.name == "backup" {
+        // Its examples write this file, and must not replace the backup of another cluster.
+        std::fs::remove_file(folder.path().join("backup.tar")).unwrap();
+    }
     let calls = Calls::default();
     let address = recording(calls.clone()).await;
     let mut examples = common::examples(grammar().find_subcommand(row.name).unwrap());
