@@ -107,7 +107,7 @@ async fn write_often(client: &Client) {
 }
 
 #[tokio::test]
-async fn a_discovered_address_of_another_cluster_gets_no_call_and_no_credentials() {
+async fn a_discovered_address_of_another_cluster_gets_no_call_or_credentials() {
     for is_earlier_release in [false, true] {
         let other = Node::start("other", &[]).await;
         let member = Node::start("own", &[]).await;
@@ -150,7 +150,7 @@ async fn a_client_follows_its_seed_to_a_new_cluster() {
 }
 
 #[tokio::test]
-async fn a_seed_of_another_cluster_is_not_followed_while_the_first_cluster_answers() {
+async fn a_seed_of_another_cluster_is_not_followed_while_the_first_answers() {
     let first = Node::start("own", &[]).await;
     let second = Node::start("other", &[]).await;
     let client = client(&[&first, &second]);
