@@ -154,10 +154,20 @@ mod tests {
         group.initialize([(1, own)].into()).await.unwrap();
         group.wait_leader(std::time::Duration::from_secs(30)).await.unwrap();
         group.propose(form().to_bytes().into()).await.unwrap();
-        assert!(!file.exists(), "no snapshot is due");
+        let saved = || ControlMachine::open(file.clone()).unwrap().0.state;
+        assert_eq!(saved().identity.unwrap().1, "life", "a change of the map is saved at once");
+        let event = Command::Record {
+            level: phoenixmldb_state::Level::Warn,
+            subject: "node1".to_owned(),
+            text: "an event".to_owned(),
+            by: "control".to_owned(),
+            now_ms: 2,
+        };
+        group.propose(event.to_bytes().into()).await.unwrap();
+        let has_event = || saved().events.iter().any(|event| event.text == "an event");
+        assert!(!has_event(), "no snapshot is due");
         groups.shutdown().await;
-        let (_, published) = ControlMachine::open(file).unwrap();
-        assert_eq!(published.borrow().identity.as_ref().unwrap().1, "life");
+        assert!(has_event());
     }
 
     #[test]
