@@ -116,6 +116,10 @@ pub const DATABASE_AHEAD_MS: u64 = 60_000;
 /// Latest heartbeats that a node's clock is judged by: at least one of them arrived without delay.
 pub const CLOCK_SAMPLES_MAX: usize = 10;
 
+/// Difference between two heartbeats' clock offsets beyond which the clock was set in between, in milliseconds: more than
+/// a heartbeat can be delayed.
+pub const CLOCK_SAMPLE_SPREAD_MS_MAX: u64 = 10_000;
+
 /// Fewest heartbeats that a node's clock is judged by: a single one may have been late.
 pub const CLOCK_SAMPLES_MIN: usize = 4;
 

@@ -7,7 +7,8 @@
 use crate::disk_space::is_read_only;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{
-    BEHIND_AFTER_MS, CLOCK_SAMPLES_MAX, CLOCK_SAMPLES_MIN, DATABASE_AHEAD_MS, HEARTBEAT_INTERVAL_MS, JOINT_AFTER_MS,
+    BEHIND_AFTER_MS, CLOCK_SAMPLE_SPREAD_MS_MAX, CLOCK_SAMPLES_MAX, CLOCK_SAMPLES_MIN, DATABASE_AHEAD_MS,
+    HEARTBEAT_INTERVAL_MS, JOINT_AFTER_MS,
 };
 use crate::log_ages::LogAges;
 use phoenixmldb_raft::GroupStatus;
@@ -165,7 +166,10 @@ impl Trends {
             }
             let arrived_ms = signed(wall_ms) - signed(ms(now.saturating_sub(heartbeat.at)));
             samples.last = heartbeat.at;
-            samples.offsets_ms.push_back(signed(heartbeat.load.wall_ms) - arrived_ms);
+            let offset_ms = signed(heartbeat.load.wall_ms) - arrived_ms;
+            // Otherwise a corrected clock would still count as ahead, and could outvote a clock that is right.
+            samples.offsets_ms.retain(|earlier_ms| earlier_ms.abs_diff(offset_ms) <= CLOCK_SAMPLE_SPREAD_MS_MAX);
+            samples.offsets_ms.push_back(offset_ms);
             if samples.offsets_ms.len() > CLOCK_SAMPLES_MAX {
                 samples.offsets_ms.pop_front();
             }
@@ -332,6 +336,13 @@ mod tests {
         let ahead_ms = |node| if node == 2 { -3_600_000 } else { 0 };
         let trends = after(20, |node, _| Beat { is_silent: node == 3, ahead_ms: ahead_ms(node), ..Beat::default() });
         assert_eq!([1, 2].map(|node| trends.clock_offset_ms(&name(node))), [0, -3_600_000]);
+    }
+
+    #[test]
+    fn a_corrected_clock_no_longer_counts_as_ahead() {
+        let ahead_ms = |node: u64, second: u64| if node == 2 && second <= 10 { 3_600_000 } else { 0 };
+        let trends = after(15, |node, second| Beat { ahead_ms: ahead_ms(node, second), ..Beat::default() });
+        assert_eq!(trends.clock_offset_ms(&name(2)), 0);
     }
 
     #[test]

@@ -119,6 +119,12 @@ pub enum CoordinatorError {
     WrongEpoch { shard: ShardId, epoch: Epoch },
     #[error("the deadline of {} ms was exceeded", limit.as_millis())]
     Deadline { limit: Duration },
+    /// The timestamp was computed from a time of day, and may select the state of another time.
+    #[error("cannot find the state at {}: a clock was wrong, and has displaced the time of the database", utc_text(*ms))]
+    DistortedTime {
+        /// In milliseconds since 1970.
+        ms: u64,
+    },
     /// The versions that were visible at the timestamp have been removed.
     #[error(
         "the timestamp is too old: the oldest retained timestamp is {safe_point} ({})",
@@ -306,7 +312,7 @@ impl CoordinatorError {
     pub fn code(&self) -> Code {
         match self {
             Self::Name(_) | Self::KeyPath(_) | Self::Field { .. } => Code::InvalidArgument,
-            Self::BinaryDocument { .. } => Code::InvalidArgument,
+            Self::BinaryDocument { .. } | Self::DistortedTime { .. } => Code::InvalidArgument,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
             Self::Malformed { .. } => Code::MalformedDocument,
@@ -419,6 +425,7 @@ impl CoordinatorError {
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
             Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",
+            Self::DistortedTime { .. } => "read at a version instead of a time of day",
             Self::TooOld { .. } => "omit the timestamp, or use a later one",
             Self::TooManyResults { .. } => "raise max_results (--max-results), or truncate the result (--truncate)",
             Self::QueryKilled { documents_changed: 0 } => {

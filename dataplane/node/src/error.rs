@@ -98,6 +98,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::Forming { .. }
         | CoordinatorError::ClockUnavailable { .. }
         | CoordinatorError::Deadline { .. }
+        | CoordinatorError::DistortedTime { .. }
         | CoordinatorError::TooOld { .. }
         | CoordinatorError::TooManyResults { .. }
         | CoordinatorError::QueryLimit { .. }

@@ -79,10 +79,7 @@ impl Coordinator {
             },
         };
         if Timestamp(at).is_time_of_day() && Timestamp(at) < self.transport().distorted_below().await {
-            return refused(format!(
-                "{at} stands for a time of day, but a clock was wrong, and timestamps did not match the time of day \
-                 then or since; read at a version instead"
-            ));
+            return Err(CoordinatorError::DistortedTime { ms: Timestamp(at).ms() });
         }
         Ok(consistency)
     }
