@@ -16,11 +16,10 @@ use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::is_question;
-use crate::log_loss::LOG_LOST;
 use crate::network::MUST_CATCH_UP;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
-use crate::transport::Kind;
+use crate::transport::{Kind, LOG_LOST};
 use crate::type_config::{C, Snapshot, SnapshotMeta, Vote, command_bytes, decode, decode_more, encode};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
@@ -51,6 +50,9 @@ impl Groups {
         if kind == Kind::Request {
             let handler = self.request_handler().ok_or("this node handles no requests")?;
             return handler(group, body).await;
+        }
+        if kind == Kind::Readmit {
+            return self.receive_readmission(group, body).await;
         }
         if kind == Kind::TransferLeader && self.disk().is_unfit() {
             return Err("the node's disk is full or was recently slow".to_owned());
@@ -92,11 +94,10 @@ impl RaftGroup {
     pub(crate) async fn receive(&self, kind: Kind, body: &[u8]) -> Result<Bytes, String> {
         let raft = self.raft();
         let text = |error: &dyn std::fmt::Display| error.to_string();
-        if self.has_lost_log() && kind != Kind::Readmit {
+        if self.has_lost_log() {
             return Err(LOG_LOST.to_owned());
         }
         match kind {
-            Kind::Readmit => self.receive_readmission(body).await.map_err(|error| text(&error)),
             Kind::HasApplied => self.answer_has_applied(body).await.map_err(|error| text(&error)),
             Kind::Append => {
                 let (request, acked): (AppendEntriesRequest<C>, _) =
@@ -153,7 +154,7 @@ impl RaftGroup {
                 }
                 Ok(encode(&reply))
             }
-            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::Request => {
+            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::Request | Kind::Readmit => {
                 Err("this frame must be addressed to a node, not to a group".to_owned())
             }
             Kind::TransferLeader => {

@@ -4,10 +4,9 @@
 //! All times are of the runtime clock, which stands still while this process cannot run: `runtime_clock.rs`.
 
 use crate::disk_health::{DiskState, is_disk_full_reason};
-use crate::log_loss::LOG_LOST;
 use crate::quorum::is_majority;
 use crate::runtime_clock::RuntimeClock;
-use crate::transport::TransportError;
+use crate::transport::{LOG_LOST, TransportError};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

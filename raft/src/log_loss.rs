@@ -29,13 +29,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The reason with which a replica rejects requests until it is readmitted.
-pub(crate) const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
-
 /// Why a node does not open the only replica of a group.
 const ONLY_REPLICA: &str = "acknowledged writes are missing from the write-ahead log (raftdb/*.log in the data directory), \
-    and there is no other replica. Restore a backup into a new data directory; or continue without those writes by \
-    running phoenixmldb-admin accept-log-loss DATA-DIRECTORY";
+    and there is no other replica";
 
 /// What becomes of a replica that has lost writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,6 +62,23 @@ impl Groups {
             log.repair(applied).await?;
         }
         if is_accepted { log.recover(None).await } else { Ok(()) }
+    }
+
+    pub(crate) async fn receive_readmission(&self, id: GroupId, body: &[u8]) -> Result<Bytes, String> {
+        let upto: Option<LogId> = decode("readmission", body).map_err(|error| error.to_string())?;
+        let group = self.open_group(id)?;
+        // Excludes appends and a second readmission, which would erase a newer commit index.
+        let _exclusive = group.snapshot_lock().write().await;
+        if group.has_lost_log() {
+            if let Err(error) = group.log().recover(upto).await {
+                // openraft writes nothing until the replica is readmitted, so it would not notice the failed disk.
+                (self.config().on_fatal)(id, error.to_string());
+                return Err(error.to_string());
+            }
+            let index = upto.map_or(0, |upto| upto.index);
+            tracing::info!(group = %id, "the replica will vote once it has caught up to entry {index}");
+        }
+        Ok(Bytes::new())
     }
 }
 
@@ -100,17 +113,5 @@ impl RaftGroup {
         let Some(peer) = self.member(member).filter(|_| is_current && !self.is_abstaining()) else { return };
         let call = self.transport().call(&peer, Lane::Urgent, self.id(), Kind::Readmit, encode(&self.log().last()));
         drop(tokio::time::timeout(Duration::from_millis(EMPTY_APPEND_MS_MAX), call).await);
-    }
-
-    pub(crate) async fn receive_readmission(&self, body: &[u8]) -> io::Result<Bytes> {
-        let upto: Option<LogId> = decode("readmission", body)?;
-        // Excludes appends and a second readmission, which would erase a newer commit index.
-        let _exclusive = self.snapshot_lock().write().await;
-        if self.has_lost_log() {
-            self.log().recover(upto).await?;
-            let index = upto.map_or(0, |upto| upto.index);
-            tracing::info!(group = %self.id(), "the replica will vote once it has caught up to entry {index}");
-        }
-        Ok(Bytes::new())
     }
 }

@@ -13,6 +13,9 @@ use phoenixmldb_types::GroupId;
 /// How the reason begins with which a node rejects a [`Kind`] of a later release.
 pub(crate) const UNKNOWN_KIND: &str = "unknown frame kind";
 
+/// The reason with which a replica rejects requests until it is readmitted.
+pub(crate) const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
+
 /// What a request is about. The numbers are those on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u32)]

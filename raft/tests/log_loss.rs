@@ -64,5 +64,5 @@ async fn the_only_replica_does_not_open_without_its_log() {
     sim.crash(0).await;
     sim.lose_log(0, Some(1));
     let refusal = sim.try_restart(0).await.unwrap_err().to_string();
-    assert!(refusal.contains("Restore a backup") && refusal.contains("accept-log-loss"), "{refusal}");
+    assert!(refusal.contains("missing from the write-ahead log"), "{refusal}");
 }

@@ -10,8 +10,13 @@ pub(crate) const REPLACE_DATA: &str = "check the disk and move the data director
     server and run: phoenixmldb-cluster rebuild-node NODE; without other replicas, restore a backup: phoenixmldb-admin \
     restore NEW-DIRECTORY --from backup.tar";
 
-/// Parts of the messages of storage errors that leave the data intact, each with its remedy. RocksDB reports them as text.
-const NOT_DAMAGE: [(&str, &str); 7] = [
+/// Parts of the messages of storage errors that do not call for [`REPLACE_DATA`], each with its remedy. RocksDB reports them as text.
+const NOT_DAMAGE: [(&str, &str); 8] = [
+    (
+        "missing from the write-ahead log",
+        "restore a backup: phoenixmldb-admin restore NEW-DIRECTORY --from backup.tar; or continue without those writes: \
+         phoenixmldb-admin accept-log-loss DATA-DIRECTORY",
+    ),
     ("Permission denied", "check the ownership and permissions of the files in --data"),
     ("Read-only file system", "mount the disk that holds --data for writing"),
     ("No space left", "free up space on the disk that holds --data"),
@@ -70,7 +75,6 @@ pub enum StartError {
     /// The peers belong to another cluster, or to another incarnation of it.
     #[error("{0}")]
     WrongCluster(String),
-    /// Any other failure.
     #[error("{0}")]
     Fault(String),
 }

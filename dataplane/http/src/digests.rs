@@ -1,10 +1,11 @@
-//! Verifies a request body against the digests in its headers (RFC 9530, and the older RFC 3230).
+//! Verifies a request body against the digests in its headers (RFC 9530, and the older RFCs 3230 and 1864).
 
-use crate::headers::{DIGEST_HEADERS, list};
+use crate::headers::{CONTENT_MD5, DIGEST_HEADERS, list};
 use crate::parameters::wrong_value;
 use axum::http::HeaderMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use md5::Md5;
 use phoenixmldb_proto::problem::Problem;
 use sha2::{Digest, Sha256, Sha512};
 
@@ -30,6 +31,7 @@ impl<D: Digest> Expected<D> {
 
 #[derive(Default)]
 pub(crate) struct Digests {
+    md5: Expected<Md5>,
     sha256: Expected<Sha256>,
     sha512: Expected<Sha512>,
 }
@@ -41,11 +43,13 @@ impl Digests {
         for name in DIGEST_HEADERS.into_iter().filter(|name| headers.contains_key(*name)) {
             let digests = digests.get_or_insert_default();
             let entries = list(headers, name);
-            let invalid = || wrong_value(name, &entries.join(", "), "a sha-256 or sha-512 digest in Base64");
+            let invalid = || wrong_value(name, &entries.join(", "), "a sha-256, sha-512 or md5 digest in Base64");
             let mut is_verifiable = false;
             for entry in &entries {
-                let (algorithm, value) = entry.split_once('=').ok_or_else(invalid)?;
+                let named = if name == CONTENT_MD5 { Some(("md5", entry.as_str())) } else { entry.split_once('=') };
+                let (algorithm, value) = named.ok_or_else(invalid)?;
                 let values = match algorithm.trim().to_ascii_lowercase().as_str() {
+                    "md5" => &mut digests.md5.values,
                     "sha-256" => &mut digests.sha256.values,
                     "sha-512" => &mut digests.sha512.values,
                     _ => continue,
@@ -62,12 +66,13 @@ impl Digests {
     }
 
     pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.md5.update(bytes);
         self.sha256.update(bytes);
         self.sha512.update(bytes);
     }
 
     pub(crate) fn verify(self) -> Result<(), Problem> {
-        if self.sha256.matches() && self.sha512.matches() {
+        if self.md5.matches() && self.sha256.matches() && self.sha512.matches() {
             return Ok(());
         }
         Err(Problem::invalid("the request body does not match its digest")
@@ -89,9 +94,12 @@ mod tests {
             digests.verify().is_ok()
         };
         let right = STANDARD.encode(Sha256::digest(b"abc"));
-        assert!(is_accepted("Content-Digest", format!("md5=:AAAA:, sha-256=:{right}:")));
+        assert!(is_accepted("Content-Digest", format!("crc32c=:AAAA:, sha-256=:{right}:")));
         assert!(is_accepted("Digest", format!("SHA-512={}", STANDARD.encode(Sha512::digest(b"abc")))));
         assert!(!is_accepted("Repr-Digest", format!("sha-256=:{right}:, sha-512=:{right}:")));
         assert!(!is_accepted("Digest", "MD5=AAAA".to_owned()));
+        assert!(!is_accepted("Digest", "crc32c=AAAA".to_owned()));
+        assert!(is_accepted("Content-MD5", "kAFQmDzST7DWlj99KOF/cg==".to_owned()));
+        assert!(!is_accepted("Content-MD5", "AAFQmDzST7DWlj99KOF/cg==".to_owned()));
     }
 }

@@ -7,14 +7,16 @@ use axum::http::{HeaderMap, StatusCode, header};
 use phoenixmldb_proto::problem::Problem;
 
 /// For a whole body, all of these cover the same bytes: those that were sent, before decompression.
-pub(crate) const DIGEST_HEADERS: [&str; 3] = ["Content-Digest", "Repr-Digest", "Digest"];
+pub(crate) const DIGEST_HEADERS: [&str; 4] = ["Content-Digest", "Repr-Digest", "Digest", CONTENT_MD5];
+
+pub(crate) const CONTENT_MD5: &str = "Content-MD5";
 
 const WHOLE_BODY: &str = "send the whole body in one request";
 const OTHER_DIGEST: &str = "send Content-Digest with sha-256 or sha-512";
 const REAL_METHOD: &str = "send the request with that method";
 
 /// The headers that no write supports, each with its advice.
-const UNSUPPORTED: [(&str, &str); 12] = [
+const UNSUPPORTED: [(&str, &str); 11] = [
     ("Range", WHOLE_BODY),
     ("If-Range", WHOLE_BODY),
     ("X-Update-Range", WHOLE_BODY),
@@ -22,7 +24,6 @@ const UNSUPPORTED: [(&str, &str); 12] = [
     ("Upload-Complete", WHOLE_BODY),
     ("Upload-Incomplete", WHOLE_BODY),
     ("If", "use If-Match with an ETag"),
-    ("Content-MD5", OTHER_DIGEST),
     ("Unencoded-Digest", OTHER_DIGEST),
     ("X-HTTP-Method-Override", REAL_METHOD),
     ("X-HTTP-Method", REAL_METHOD),
@@ -97,8 +98,7 @@ pub(crate) fn check_write(head: &Parts, body_bytes: Option<u64>, supported: &[St
     if headers.contains_key(header::IF_UNMODIFIED_SINCE) && !headers.contains_key(header::IF_MATCH) {
         return Err(refusal("If-Unmodified-Since").help("use If-Match with an ETag"));
     }
-    let is_checksum =
-        |name: &String| DIGEST_HEADERS.iter().chain(&["Content-MD5"]).any(|it| it.eq_ignore_ascii_case(name));
+    let is_checksum = |name: &String| DIGEST_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name));
     if list(headers, "Trailer").iter().any(is_checksum) {
         return Err(Problem::invalid("a digest in a trailer is not supported").help("send it as a header"));
     }
@@ -141,7 +141,7 @@ mod tests {
             ("If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT", 400),
             ("If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT\nIf-Match: *", 200),
             ("If-None-Match: *", 400),
-            ("Content-MD5: AAAA", 400),
+            ("Unencoded-Digest: sha-256=:AAAA:", 400),
             ("Trailer: content-digest", 400),
             ("X-HTTP-Method-Override: PATCH", 400),
             ("Content-Type: image/png\nContent-Type: application/xml", 400),

@@ -1,5 +1,7 @@
 //! Servers whose write-ahead log was deleted. The protocol is tested in the simulation.
 
+#![allow(clippy::unwrap_used)] // a step that fails is a failed test
+
 use phoenixmldb_cluster_tests::{
     cli, formed, healthy, ok, refused, single_with, stored, turn, until, until_copies_are_equal,
 };
@@ -19,18 +21,18 @@ fn admin(verb: &str, data: &Path) -> Output {
 }
 
 #[tokio::test]
-async fn a_standalone_server_starts_without_its_log_only_after_the_loss_is_accepted() {
+async fn a_standalone_server_needs_its_log_until_the_loss_is_accepted() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("local");
     let (mut node, client) = single_with(folder.path(), &["--shards", "2"]).await;
-    ok(&cli(&[node.client.clone()], &["container", "create", "c"])).clear();
+    ok(&cli(std::slice::from_ref(&node.client), &["container", "create", "c"])).clear();
     client.put_document("c", "flushed.xml", "<a/>").await.unwrap();
     node.stop().unwrap();
     assert_eq!(refused(&admin("accept-log-loss", &data)).0, 8, "nothing is lost yet");
     node.start().unwrap();
     healthy(&client).await;
-    ok(&cli(&[node.client.clone()], &["container", "create", "later"])).clear();
+    ok(&cli(std::slice::from_ref(&node.client), &["container", "create", "later"])).clear();
     client.put_document("later", "logged.xml", "<a/>").await.unwrap();
     node.kill().unwrap();
     delete_logs(&data);
@@ -41,7 +43,7 @@ async fn a_standalone_server_starts_without_its_log_only_after_the_loss_is_accep
         until("the server exits", || std::future::ready(node.ended().is_some())).await;
     }
     let log = std::fs::read_to_string(folder.path().join("local.log")).unwrap();
-    assert!(log.contains("Restore a backup") && log.contains("accept-log-loss"), "{log}");
+    assert!(log.contains("restore a backup") && log.contains("accept-log-loss"), "{log}");
 
     ok(&admin("accept-log-loss", &data)).clear();
     node.start().unwrap();

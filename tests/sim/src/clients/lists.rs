@@ -36,7 +36,7 @@ const APPENDS_PER_LIST: u64 = 25;
 pub(crate) struct Lists {
     /// Each transaction with its id, in case the outcome has to be asked for.
     seen: Mutex<Vec<(TxnHandle, Txn)>>,
-    /// Reads outside transactions.
+    /// The gets and the reads at a timestamp, which have no id.
     reads: Mutex<Vec<Txn>>,
     /// The number of values so far. Each value is appended once.
     values: AtomicU64,

@@ -78,7 +78,6 @@ struct Inputs<'a> {
     existing: Option<Existing<'a>>,
 }
 
-/// A finished archive.
 struct Written {
     manifest: Manifest,
     /// The cluster as it was when the last pass began.
