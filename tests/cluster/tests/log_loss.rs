@@ -56,7 +56,7 @@ async fn a_standalone_server_needs_its_log_until_the_loss_is_accepted() {
 async fn a_node_without_its_log_catches_up_from_the_others() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &["--shards", "2"]).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[]).unwrap();
     let client = formed(&mut cluster).await;
     ok(&cli(&cluster.endpoints(), &["container", "create", "c"])).clear();
     client.put_document("c", "a.xml", "<a/>").await.unwrap();
