@@ -29,7 +29,11 @@ impl RaftGroup {
 
     pub(crate) async fn answer_has_applied(&self, body: &[u8]) -> io::Result<Bytes> {
         let index: u64 = decode("index to apply", body)?;
-        Ok(encode(&self.wait_applied(index, Duration::from_millis(APPLY_WAIT_MS_MAX)).await.is_ok()))
+        let has_applied = self.wait_applied(index, Duration::from_millis(APPLY_WAIT_MS_MAX)).await.is_ok();
+        if self.has_ended() {
+            return Err(io::Error::other("the replica has stopped"));
+        }
+        Ok(encode(&has_applied))
     }
 
     /// Whether entries that are known to be committed are waiting to be applied.

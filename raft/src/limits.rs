@@ -222,6 +222,10 @@ pub const LOG_COPY_REST_PERCENT: u32 = 100;
 /// The same for a piece of a snapshot, of which several may be on their way.
 pub const SNAPSHOT_COPY_REST_PERCENT: u32 = 500;
 
+/// Longest wait until a new replica has applied one piece of the log, in milliseconds: far longer than a megabyte takes,
+/// and one slow receiver must not hold up the others.
+pub const COPY_APPLY_WAIT_MS_MAX: u64 = 2_000;
+
 /// Longest silence of the receiver of a new copy after which it still takes turns with others, in milliseconds: some heartbeats.
 pub const COPY_TURN_AFTER_MS_MAX: u64 = 500;
 

@@ -18,7 +18,10 @@ use crate::error::StateFault;
 use crate::last_contact::LastContact;
 use crate::lease::Lease;
 use crate::lease_policy::LeasePolicy;
-use crate::limits::{APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN};
+use crate::limits::{
+    APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COPY_APPLY_WAIT_MS_MAX, COPY_TURN_AFTER_MS_MAX,
+    LINK_BYTES_PER_MS_MIN,
+};
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
 use crate::pace::{NewCopies, Pace, rest_after_chunk, rest_after_entries};
@@ -228,6 +231,15 @@ impl Link {
         Ok(matches!(answer, AppendEntriesResponse::Success))
     }
 
+    /// Waits until a new replica has applied a piece of the log. Receiving is much faster than applying, and a node that
+    /// applies the backlogs of many replicas at once stalls those that already vote.
+    async fn wait_applied(&self, index: u64) {
+        let ttl = Duration::from_millis(COPY_APPLY_WAIT_MS_MAX);
+        let ask = || self.call::<bool>(Lane::Urgent, Kind::HasApplied, RPCTypes::AppendEntries, encode(&index), ttl);
+        // The replica delays each answer until it has applied the entry, or for a moment.
+        drop(tokio::time::timeout(ttl, async { while matches!(ask().await, Ok(false)) {} }).await);
+    }
+
     /// Sends one append. openraft's time limit is that of a heartbeat. A large append needs more, and would be repeated
     /// for ever.
     async fn append(
@@ -239,6 +251,7 @@ impl Link {
         let (follower, term) = (self.peer.raft_id, request.vote.leader_id.term);
         let request_is_empty = request.entries.is_empty();
         let upto = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let has_more_committed = upto < request.leader_commit;
         // If the follower's disk went back in time, it learns by this what it had confirmed.
         let body = encode(&(request, log.acked_by(follower, term)));
         // A new copy gets the log instead of a snapshot as long as the log goes back to its beginning.
@@ -273,6 +286,9 @@ impl Link {
             log.record_acked(follower, term, upto);
         }
         if is_copied {
+            if let (AppendEntriesResponse::Success, Some(upto), true) = (&answer, upto, has_more_committed) {
+                self.wait_applied(upto.index).await;
+            }
             tokio::time::sleep(rest_after_entries(begun.elapsed())).await;
         }
         Ok(answer)

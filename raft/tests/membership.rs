@@ -1,7 +1,8 @@
 //! Interrupted changes of members: the group finishes them, whoever began them.
 
 use crate::common::sim::{Shape, Sim, pass, peer};
-use phoenixmldb_raft::testing::Weather;
+use phoenixmldb_raft::limits::APPEND_ENTRIES_MAX;
+use phoenixmldb_raft::testing::{Weather, set_apply_delay};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -95,4 +96,24 @@ async fn agreed_voters_bear_the_loss_of_the_leader_at_once() {
     sim.crash(leads).await;
     assert_ne!(sim.leader().await, leads);
     sim.assert_no_faults();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_learner_receives_the_log_no_faster_than_it_applies_it() {
+    let (mut sim, leads) = three_of_four(44).await;
+    sim.net.set_weather(Weather::default());
+    let new = (leads + 3) % 4;
+    sim.replace_copy(new).await;
+    let leader = sim.group(leads);
+    let writes = (0..6 * APPEND_ENTRIES_MAX).map(|number| leader.propose(number.to_string().into()));
+    futures::future::try_join_all(writes).await.unwrap();
+    let learner = sim.group(new);
+    set_apply_delay(&learner, Duration::from_millis(2));
+    with_the_fourth(&sim, leads).await;
+    for _ in 0..6_000 {
+        let status = learner.status();
+        assert!(status.last_index.saturating_sub(status.applied) <= 3 * APPEND_ENTRIES_MAX, "{status:?}");
+        pass(10).await;
+    }
+    assert_eq!(learner.applied(), leader.applied());
 }
