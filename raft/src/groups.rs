@@ -359,6 +359,16 @@ impl Groups {
         drop(self.close(id).await);
     }
 
+    /// As [`RaftGroup::initialize`], for a replica that has voted but never received an entry, which openraft does not
+    /// initialize. That is necessary if the first leader has lost its log. Stops the group; the caller opens it again.
+    #[boxed]
+    pub async fn initialize_after_vote(&self, id: GroupId, members: BTreeMap<u64, Peer>) -> Result<(), StateFault> {
+        let _one_at_a_time = self.opening.lock().await;
+        let Some(group) = self.close(id).await else { return Ok(()) };
+        let appended = group.log().append_first_members(members).await;
+        appended.map_err(|error| StateFault::new(format!("initializing group {id}"), error))
+    }
+
     async fn close(&self, id: GroupId) -> Option<RaftGroup> {
         let group = self.open.write().remove(&id)?;
         self.open_count.fetch_sub(1, Ordering::Relaxed);

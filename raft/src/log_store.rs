@@ -385,6 +385,18 @@ impl LogStore {
         self.submit_and_wait(LogOp::Append(vec![(index, encode(&entry))])).await
     }
 
+    /// Appends the entry with which openraft begins a group, if the log has never had one. The log store must not be used
+    /// afterwards.
+    pub(crate) async fn append_first_members(&self, members: BTreeMap<u64, Peer>) -> io::Result<()> {
+        if self.last().is_some() || !self.may_campaign() {
+            return Ok(());
+        }
+        let members = openraft::Membership::new(vec![members.keys().copied().collect()], members);
+        let payload = EntryPayload::Membership(members.map_err(|error| invalid(error.to_string()))?);
+        let entry = Entry { log_id: openraft::LogId::<CommittedLeader>::new_term_index(0, 0), payload };
+        self.submit_and_wait(LogOp::Append(vec![(0, encode(&entry))])).await
+    }
+
     async fn submit_and_wait(&self, op: LogOp) -> io::Result<()> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         self.engine.submit(self.group, op, Box::new(move |result| drop(sender.send(result))));

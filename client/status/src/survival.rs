@@ -63,6 +63,11 @@ impl Survival {
                 |(zone, nodes): (&&str, &Vec<&NodeView>)| Some(format!("zone {zone}: {}", lost(cluster, nodes)?));
             Borne::of(zones.iter().find_map(lost))
         };
+        // A node that has not reached a control leader since it started knows nothing about the replicas.
+        if !cluster.quorum && cluster.shards.is_empty() {
+            let unknown = || Borne { survives: None, why: "no control leader is reachable".to_owned() };
+            return Self { node: unknown(), zone: unknown() };
+        }
         Self { node: Borne::of(node), zone }
     }
 

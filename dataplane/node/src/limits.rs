@@ -318,3 +318,7 @@ pub const IDLE_ROUND_INTERVAL_MS: u64 = 10_000;
 
 /// Most transactions that one log entry marks as finished, in transactions: more than a shard commits in a second.
 pub const FINISHED_TRANSACTIONS_MAX: usize = 20_000;
+
+/// Time after which a replica that has voted in a new group stops waiting for the first entry, and writes it itself, in
+/// milliseconds: longer than the slowest election.
+pub const FIRST_ENTRY_WAIT_MS: u64 = 10_000;

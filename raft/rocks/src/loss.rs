@@ -53,7 +53,8 @@ pub(crate) fn detect(db: &Db, path: &Path) -> io::Result<u64> {
     if is_untouched(db)? {
         tracing::warn!(
             "{}: the write-ahead log (*.log) was deleted or cut short, so this node has lost writes that it acknowledged; \
-             its replicas will not vote until they have caught up from other nodes",
+             its replicas will not vote until they have caught up from other nodes. If most nodes have lost their logs, \
+             see phoenixmldb-admin accept-log-loss --help",
             path.display()
         );
     }

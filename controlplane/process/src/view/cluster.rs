@@ -181,6 +181,7 @@ impl View {
             epoch: map.shards.epoch.0,
             nodes: map.nodes.iter().map(node).collect(),
             settings: Some(settings_view(&map.settings)),
+            security: map.security.level.to_string(),
             ..ClusterSnapshot::default()
         }
     }

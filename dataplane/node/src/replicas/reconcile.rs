@@ -9,7 +9,9 @@
 //! since a round found nothing to do is skipped.
 
 use super::{Replicas, index_builds};
-use crate::limits::{IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS};
+use crate::limits::{
+    FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
+};
 use crate::machine::{ClockMachine, ShardMachine};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
@@ -196,6 +198,11 @@ impl Replicas {
             }
             if let Err(error) = group.initialize(members(replicas)).await {
                 return Err(StateFault::new(format!("initializing group {id}"), error));
+            }
+            let status = group.status();
+            let has_only_voted = status.term > 0 && !group.has_members() && !group.is_abstaining();
+            if has_only_voted && waited >= Duration::from_millis(FIRST_ENTRY_WAIT_MS) {
+                self.groups.initialize_after_vote(*id, members(replicas)).await?;
             }
         }
         Ok(())

@@ -6,6 +6,7 @@ mod clocks;
 mod conflicts;
 mod connectivity;
 mod containers;
+mod first_leader;
 mod idempotent_commits;
 mod locks;
 mod outcomes;

@@ -11,7 +11,8 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 #[command(after_help = "\
 The missing writes are lost for good. A node in a cluster does not need this while a majority of each shard's replicas \
-is intact: it catches up from them.")]
+is intact: it catches up from them. If most nodes have lost their logs, start the intact ones first, and run this on only as \
+many as a majority needs.")]
 pub(crate) struct AcceptLogLoss {
     /// Data directory, as given to phoenixmldb-server with --data
     pub(crate) data: PathBuf,
@@ -32,7 +33,8 @@ impl AcceptLogLoss {
             let why = "the write-ahead log has no loss that needs to be accepted";
             return Err(Failure::new(Exit::Refused, why, "start the server"));
         }
-        let text = "The loss is accepted. Start the server, and check the most recently written documents.";
+        let text = "The loss is accepted. Every document written since the last flush or clean shutdown is missing \
+                    unless another node has it. Start the server, and compare its documents with your last backup.";
         let text = if as_json { json!({"accepted": true}).to_string() } else { text.to_owned() };
         writeln!(std::io::stdout().lock(), "{text}").map_err(Failure::io)
     }
