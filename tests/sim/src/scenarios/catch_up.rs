@@ -7,7 +7,7 @@ use phoenixmldb_types::{GroupId, ShardId};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const SHARD: ShardId = ShardId(0);
 
@@ -89,7 +89,8 @@ pub(super) async fn a_learner_votes_only_after_it_has_applied_the_log(world: Arc
     set_apply_delay(&learner, SLOW_ENTRY);
     let voters = [0, 1, 3].map(|at| world.nodes[at].peer());
     let leader = replica(&world, 1, SHARD);
-    for _ in 0..20 {
+    let until = Instant::now() + 15 * SLOW_ENTRY;
+    while Instant::now() < until {
         assert!(!leader.change_members(&voters).await.unwrap(), "node 4 votes with entries to apply");
         sleep(Duration::from_millis(100)).await;
     }

@@ -13,6 +13,9 @@ use std::time::Duration;
 /// Time between two checks whether the node has caught up, in milliseconds.
 const POLL_MS: u64 = 100;
 
+/// Checks in a row that the node has to pass: after them, the slowest disk has synced the entries that it has caught up on.
+const CAUGHT_UP_POLLS_MIN: u32 = 5;
+
 impl World {
     /// Restarts a node without the last `entries` entries of each log, or without any log.
     pub async fn restart_without_log(self: &Arc<Self>, at: usize, entries: Option<u64>) {
@@ -37,8 +40,10 @@ impl World {
         self.restart_without_log(at, entries).await;
         let world = self.clone();
         tokio::spawn(async move {
-            while !world.has_caught_up(at) {
+            let mut polls = 0;
+            while polls < CAUGHT_UP_POLLS_MIN {
                 tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+                polls = if world.has_caught_up(at) { polls + 1 } else { 0 };
             }
             world.is_log_lost.store(false, Ordering::Relaxed);
             drop(moving);
@@ -46,14 +51,14 @@ impl World {
         true
     }
 
-    /// Whether all replicas of a node vote again, and would after a power cut.
+    /// Whether all replicas of a node vote again.
     fn has_caught_up(&self, at: usize) -> bool {
         let Some(running) = self.running(at) else { return false };
         let map = self.map();
         let own = self.nodes[at].replica();
         let placed = map.shards.groups().filter(|(_, replicas)| replicas.contains(&own)).map(|(group, _)| group);
         let is_controller = map.nodes.iter().any(|node| node.raft_id == own.raft_id && node.controller);
-        let votes = |group: RaftGroup| !group.is_abstaining() && group.applied() >= group.status().last_index;
+        let votes = |group: RaftGroup| !group.is_abstaining();
         placed
             .chain(is_controller.then_some(GroupId::CONTROL))
             .all(|group| running.groups.get(group).is_some_and(votes))
