@@ -3,6 +3,7 @@
 pub use crate::disk_health::DiskState;
 use crate::error::GroupError;
 use crate::group::RaftGroup;
+use crate::limits::{TRANSFER_ASK_MS, TRANSFER_LAG_ENTRIES_MAX};
 use crate::peer::Peer;
 use crate::quorum::is_majority;
 use crate::type_config::C;
@@ -77,6 +78,17 @@ pub struct GroupStatus {
 }
 
 impl GroupStatus {
+    /// On the leader: whether a member has the whole log, or is responsive and only a few entries behind. Under steady
+    /// writes, even a healthy member is rarely seen with the last entry.
+    #[must_use]
+    pub fn keeps_up(&self, member: u64) -> bool {
+        let Some(lag) = self.matched.get(&member).map(|index| self.last_index.saturating_sub(*index)) else {
+            return false;
+        };
+        let is_responsive = self.answered_ms.get(&member).is_some_and(|ms| *ms <= TRANSFER_ASK_MS);
+        lag == 0 || lag <= TRANSFER_LAG_ENTRIES_MAX && is_responsive
+    }
+
     /// Whether a change of voters has begun, and its last step is not committed yet. That is a little longer than [`Self::joint`].
     #[must_use]
     pub fn is_changing_voters(&self) -> bool {
@@ -234,5 +246,24 @@ impl RaftGroup {
             }
             self.changed(left.min(Duration::from_millis(20))).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_keeps_up_if_it_has_everything_or_is_close_and_responsive() {
+        let keeps_up = |lag: u64, answered_ms: u64| {
+            let matched = BTreeMap::from([(2, 1_000 - lag)]);
+            let answered_ms = BTreeMap::from([(2, answered_ms)]);
+            GroupStatus { last_index: 1_000, matched, answered_ms, ..GroupStatus::default() }.keeps_up(2)
+        };
+        assert!(keeps_up(0, 60_000), "an idle shard exchanges no entries");
+        assert!(keeps_up(3, 10));
+        assert!(!keeps_up(3, TRANSFER_ASK_MS + 1));
+        assert!(!keeps_up(TRANSFER_LAG_ENTRIES_MAX + 1, 10));
+        assert!(!GroupStatus::default().keeps_up(2));
     }
 }

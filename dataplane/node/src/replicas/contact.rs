@@ -46,7 +46,6 @@ impl Replicas {
 
     /// Whether another node responds on its Raft port within `limit`.
     pub async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
-        let peer = Peer { raft_id: node.raft_id.0, name: node.name.to_string(), address: node.peer_address.clone() };
-        self.groups.ping(&peer, limit).await
+        self.groups.ping(&Peer::from(node), limit).await
     }
 }

@@ -248,8 +248,7 @@ impl Replicas {
         let Some(preferred) = placed.replicas.first().filter(|first| first.node != self.own) else { return };
         let status = group.status();
         let is_due = self.failbacks.lock().entry(placed.id).or_default().is_due(term, preferred.raft_id);
-        let caught_up = status.matched.get(&preferred.raft_id.0).is_some_and(|index| *index == status.last_index);
-        if !is_due || !caught_up || !status.voters.contains_key(&preferred.raft_id.0) {
+        if !is_due || !status.keeps_up(preferred.raft_id.0) || !status.voters.contains_key(&preferred.raft_id.0) {
             return;
         }
         // Recorded first: if the preferred copy fails to take over, this node may lead again before the attempt has ended.
