@@ -181,7 +181,19 @@ impl Controller {
     #[boxed]
     pub async fn confirm_leader(&self) -> Result<(), PublicError> {
         // A lease outlasts the loss of the quorum, and a status must not report that cluster as working.
-        self.group.quorum_barrier().await.map_err(|error| self.control_error(&error))
+        self.group.quorum_barrier().await.map_err(|error| self.control_error(&error))?;
+        self.discard_old_heartbeats();
+        Ok(())
+    }
+
+    /// Discards the heartbeats of an earlier term, by which every node would look down. A request can reach a new leader
+    /// before its first round of duties.
+    pub(crate) fn discard_old_heartbeats(&self) {
+        let Some(token) = self.group.leadership() else { return };
+        let mut heartbeats = self.heartbeats.lock();
+        if self.heartbeats_term.fetch_max(token.term, Ordering::AcqRel) < token.term {
+            *heartbeats = Heartbeats::since(self.clock.monotonic());
+        }
     }
 
     /// Takes a heartbeat, and returns the version of the cluster map. A heartbeat of a node that has not registered is
@@ -196,6 +208,7 @@ impl Controller {
         if self.group.is_cut_off() {
             return Err(self.control_error(&GroupError::NoQuorum));
         }
+        self.discard_old_heartbeats();
         let state = self.state.borrow().clone();
         if state.is_member(&node, disk).map_err(|refusal| refused(&refusal))? {
             heartbeat.at = self.clock.monotonic();
@@ -451,6 +464,19 @@ mod tests {
         send(8, 2).unwrap();
         assert_eq!(send(7, 3).unwrap_err().code, Code::IdentityMismatch);
         assert_eq!(controller.heartbeats.lock().get(&name).unwrap().uptime_s, 2);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_new_leader_judges_no_request_by_the_heartbeats_of_an_earlier_term() {
+        let folder = tempfile::tempdir().unwrap();
+        let controller = alone(folder.path(), Settings::default()).await;
+        let name = NodeName::parse("node4").unwrap();
+        controller.heartbeats.lock().record(name.clone(), Heartbeat::default());
+        controller.confirm_leader().await.unwrap();
+        assert!(controller.heartbeats.lock().get(&name).is_none());
+        controller.heartbeats.lock().record(name.clone(), Heartbeat::default());
+        controller.confirm_leader().await.unwrap();
+        assert!(controller.heartbeats.lock().get(&name).is_some(), "those of its own term stay");
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

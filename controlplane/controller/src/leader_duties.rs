@@ -2,7 +2,7 @@
 //! states and problems. `mover.rs` does the rest of its work.
 
 use crate::controller::Controller;
-use crate::heartbeats::{Health, Heartbeats, election_report};
+use crate::heartbeats::{Health, election_report};
 use crate::index_builds::outdated_data_node;
 use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS};
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
@@ -14,7 +14,6 @@ use phoenixmldb_proto::internal::ElectionReport;
 use phoenixmldb_state::{ClusterState, Command, GENERATION, LeaderChange, Level, NodeState};
 use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, boxed};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Controller {
@@ -36,10 +35,9 @@ impl Controller {
             };
             if led != Some(token.term) {
                 led = Some(token.term);
-                *self.heartbeats.lock() = Heartbeats::since(self.clock.monotonic());
+                self.discard_old_heartbeats();
                 *self.trends.lock() = Trends::default();
                 self.failed_moves.lock().forget();
-                self.heartbeats_term.store(token.term, Ordering::Release);
                 self.stalls.lock().forget();
                 tracing::info!(term = token.term, "leading the control group");
             }
