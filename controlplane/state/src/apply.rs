@@ -85,7 +85,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let (name, created_ms) = (name.clone(), *now_ms);
             let extends_first =
                 !indexes.is_empty() && state.cluster_generation() >= Feature::AutomaticIndexes.generation();
-            let index_changes = IndexChanges { extends_first, ..IndexChanges::default() };
+            let covers_first = extends_first && state.cluster_generation() >= Feature::CoveringIndexes.generation();
+            let index_changes = IndexChanges { extends_first, covers_first, ..IndexChanges::default() };
             let container = MapContainer {
                 name: name.clone(),
                 id,

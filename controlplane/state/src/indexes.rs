@@ -21,6 +21,7 @@ pub(crate) fn change(
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
     let extends = state.cluster_generation() >= Feature::AutomaticIndexes.generation();
+    let covers = state.cluster_generation() >= Feature::CoveringIndexes.generation();
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
@@ -28,6 +29,7 @@ pub(crate) fn change(
     let text = change_container(container, change, now_ms)?;
     for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
         index.is_extended |= extends;
+        index.is_covering |= covers;
     }
     let changed = container.clone();
     if text.is_some() || changed.index_changes != before {

@@ -274,3 +274,14 @@ pub const REPLAYED_STEPS_MAX: u64 = 10_000;
 
 /// How long `explain` waits for the estimates of the shards, in milliseconds. A plan without them is still of use.
 pub const ESTIMATE_MS_MAX: u64 = 2_000;
+
+/// Depth of a page from which each shard is first asked for only its share, in items: fewer cost less than a second request.
+pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
+
+/// What a shard is asked for beyond its expected share of a page, in standard deviations: by chance, a second request is
+/// practically never needed.
+pub const SHARED_PAGE_DEVIATIONS: u64 = 6;
+
+/// Longest number that an index takes for a valid decimal without casting it, in bytes. Queries read the documents with
+/// longer ones.
+pub const DECIMAL_TEXT_BYTES_MAX: usize = 40;

@@ -10,9 +10,12 @@
 //! documents are flushed.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+mod cursor;
 mod reclaim;
 
 use bytes::Bytes;
+use cursor::RocksCursor;
+use phoenixmldb_store::cursor::{Caching, Cursor};
 use phoenixmldb_store::kv::{Batch, Cf, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, FlushOptions,
@@ -45,6 +48,9 @@ const BACKGROUND_FAIRNESS: i32 = 10;
 
 /// Written to a file before the disk is asked to store it, in bytes. More would make the Raft log wait.
 const BYTES_PER_SYNC: u64 = 1 << 20;
+
+/// What a long scan reads from a file at once, in bytes: one system call instead of one for each page.
+const SCAN_READAHEAD_BYTES: usize = 128 << 10;
 
 /// The resources that the database may use. The defaults suit a large machine.
 #[derive(Clone, Copy, Debug)]
@@ -283,6 +289,17 @@ impl Snapshot for RocksSnapshot<'_> {
 
     fn scan(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
         self.pairs(cf, range, IteratorMode::Start)
+    }
+
+    fn cursor(&self, cf: Cf, range: Range<Vec<u8>>, caching: Caching) -> Box<dyn Cursor + '_> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(range.start.clone().min(range.end.clone())..range.end);
+        options.fill_cache(caching == Caching::Keep);
+        if caching == Caching::Bypass {
+            options.set_readahead_size(SCAN_READAHEAD_BYTES);
+        }
+        let iterator = self.snapshot.raw_iterator_cf_opt(&self.engine.family(cf), options);
+        Box::new(RocksCursor { engine: self.engine, iterator })
     }
 
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {

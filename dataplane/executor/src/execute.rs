@@ -1,25 +1,27 @@
 //! Runs a fragment on one shard: surveys what the shard has, chooses the access path, and feeds the operator.
 
+use crate::access::cached_values::Unchecked;
 use crate::access::candidates::Candidates;
 use crate::access::learner::Learner;
 use crate::access::projection::{self, ProjectionLookup};
-use crate::access::scan::Scan;
+use crate::access::scan::{Scan, Scanned};
+use crate::access::text_statistics::{self, IndexedStatistics};
 use crate::access::word_positions::{self, PositionsLookup};
 use crate::access::{cached_values, index_lookup, index_order, path_summary};
-use crate::cache::projection::ProjectionEntry;
 use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
-use crate::fragment::{Access, AccessObserver, ValueCondition};
+use crate::fragment::{Access, AccessObserver};
 use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
 use crate::operators::join::JoinedContainers;
-use crate::operators::projected::{Outcome, over_projection};
+use crate::operators::projected::{Outcome, Reducer};
 use crate::operators::searched::over_positions;
 use crate::operators::select::select;
 use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
 use crate::shard_run::ShardRun;
+use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -33,8 +35,8 @@ struct Survey<'a> {
     candidates: Candidates,
     projection: ProjectionLookup,
     positions: Option<PositionsLookup<'a>>,
-    /// The conditions whose values are not cached.
-    unlearned: Vec<&'a ValueCondition>,
+    statistics: Option<IndexedStatistics<'a>>,
+    unchecked: Unchecked<'a>,
 }
 
 /// Sends the results, fills in the run's summary, and returns the values of an aggregate.
@@ -48,12 +50,12 @@ pub(crate) fn execute(
         run.task.checkpoint()?;
         let survey = survey(run, &declined)?;
         let path = choose(&survey.situation);
-        run.summary.borrow_mut().found_by = describe(run, path, &survey.candidates);
+        run.summary.borrow_mut().found_by = describe(run, path, &survey);
         if run.is_estimate() {
             return estimate(run, &survey.situation).map(|()| Vec::new());
         }
         if let Some(observer) = observer.filter(|_| declined.is_empty()) {
-            report(run, path, &survey, observer);
+            report(run, path, &survey, observer)?;
         }
         match follow(run, path, survey, joined)? {
             Outcome::Answered(values) => return Ok(values),
@@ -62,7 +64,7 @@ pub(crate) fn execute(
                 if names.is_empty() {
                     return joined.check_placement(run).map(|()| Vec::new());
                 }
-                return evaluate(run, Some(names), Learner::default(), joined);
+                return evaluate(run, Scanned::named(names), joined);
             }
             Outcome::Declined => declined.push(path),
         }
@@ -71,14 +73,17 @@ pub(crate) fn execute(
 
 fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>> {
     let mut survey = Survey::default();
-    let Survey { situation, candidates, projection, positions, unlearned } = &mut survey;
+    let Survey { situation, candidates, projection, positions, statistics, unchecked } = &mut survey;
     situation.ignores_content = run.ignores_content();
     if situation.ignores_content {
         return Ok(survey);
     }
     let view = run.reader.view()?;
+    if !declined.contains(&AccessPath::TextStatistics) {
+        *statistics = text_statistics::look_up(run)?;
+    }
     if !declined.contains(&AccessPath::WordPositions) {
-        *positions = word_positions::look_up(run, &view)?;
+        *positions = word_positions::look_up(run, &view, statistics.is_some())?;
         situation.has_positions = positions.is_some();
         // Other conditions may be more selective than the search, and an estimate wants the number of candidates.
         if situation.has_positions && !run.is_estimate() && run.fragment.conditions.iter().all(is_of_words) {
@@ -87,9 +92,17 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
             return Ok(survey);
         }
     }
+    if let Some(indexed) = statistics
+        && let Some(found) = indexed.candidates(run, &view)?
+    {
+        *candidates = found;
+        situation.has_indexed_statistics = true;
+        return Ok(survey);
+    }
+    situation.is_covered = !run.fragment.covering_indexes.is_empty();
     if let Some(projected) = run.fragment.projected()
-        && run.may_cache()
         && !declined.contains(&AccessPath::Projection)
+        && (run.may_cache() || !run.fragment.plan.without_indexes && run.is_large()?)
     {
         *projection = projection::look_up(run, &view, &projected.parts)?;
     }
@@ -105,7 +118,12 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
         _ => usize::MAX,
     };
     index_lookup::narrow(run, &view, entries_max.min(POSTINGS_READ_MAX), candidates)?;
-    *unlearned = cached_values::narrow(run, &view, entries_max, candidates)?;
+    *unchecked = cached_values::narrow(run, &view, entries_max, candidates)?;
+    if candidates.count().is_some_and(|count| count > SELECTED_DOCUMENTS_MIN) {
+        situation.documents = situation.documents.or(Some(run.size()?.0));
+        situation.is_large = run.is_large()?;
+        situation.may_build = run.may_build()?;
+    }
     let is_from_index = !candidates.indexes.is_empty();
     situation.candidates = candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index });
     situation.has_ordering_index = run.fragment.ordering_index.is_some() && !declined.contains(&AccessPath::IndexOrder);
@@ -119,17 +137,25 @@ const fn is_of_words(condition: &Condition) -> bool {
 }
 
 /// The access path as `--profile` shows it.
-fn describe(run: &ShardRun<'_>, path: AccessPath, candidates: &Candidates) -> String {
+fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String {
     match path {
         AccessPath::KeysOnly => "document names only".to_owned(),
         AccessPath::PathSummary => "path summary".to_owned(),
-        AccessPath::Projection => "cached projection".to_owned(),
-        AccessPath::IndexLookup | AccessPath::CachedValues => candidates.found_by(),
+        AccessPath::Projection
+            if survey.situation.is_covered && survey.situation.projection != ProjectionState::Cached =>
+        {
+            let names: Vec<&str> = run.fragment.covering_indexes.iter().map(|index| index.definition.name()).collect();
+            format!("the covering index {}", names.join(" and "))
+        }
+        AccessPath::Projection if survey.projection.is_partial() => "partly cached projection".to_owned(),
+        AccessPath::Projection if run.may_cache() => "cached projection".to_owned(),
+        AccessPath::IndexLookup | AccessPath::CachedValues | AccessPath::TextStatistics => survey.candidates.found_by(),
         AccessPath::IndexOrder => {
             run.fragment.ordering_index.iter().map(|index| format!("the index {}", index.definition.name())).collect()
         }
-        AccessPath::FullScan if run.reader.has_folder() => "folder scan".to_owned(),
-        AccessPath::FullScan => "full scan".to_owned(),
+        AccessPath::FullScan | AccessPath::Projection if run.reader.has_folder() => "folder scan".to_owned(),
+        AccessPath::FullScan if survey.unchecked.prefix.is_some() => "partly cached values".to_owned(),
+        AccessPath::FullScan | AccessPath::Projection => "full scan".to_owned(),
         AccessPath::WordPositions => "cached word positions".to_owned(),
     }
 }
@@ -142,31 +168,39 @@ fn estimate(run: &ShardRun<'_>, situation: &Situation) -> Result<()> {
     Ok(())
 }
 
-fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &dyn AccessObserver) {
-    let ordering =
-        run.fragment.ordering_index.as_ref().filter(|_| path == AccessPath::IndexOrder).map(|index| index.key);
-    let conditions = &run.fragment.conditions[..];
+fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &dyn AccessObserver) -> Result<()> {
     // The scan of a folder says nothing about what an index would save in the whole container.
-    let scans_folder = run.reader.has_folder() && path != AccessPath::IndexLookup;
-    if scans_folder || conditions.is_empty() && ordering.is_none() {
-        return;
+    if run.reader.has_folder() && path != AccessPath::IndexLookup {
+        return Ok(());
     }
-    let (shard, container) = run.reader.place();
-    let indexes = if ordering.is_some() { ordering.as_slice() } else { &survey.candidates.indexes };
-    let candidates = survey.situation.candidates.map(|named| named.documents);
-    observer.observe(&Access {
-        shard,
-        container,
-        conditions,
-        path,
-        indexes,
-        candidates,
-        documents: survey.situation.documents,
-    });
+    let conditions = &run.fragment.conditions[..];
+    let reads_all = path == AccessPath::Projection && run.is_large()?;
+    let read_values = if reads_all { run.fragment.read_values() } else { Vec::new() };
+    let mut indexes = match run.fragment.ordering_index.as_ref().filter(|_| path == AccessPath::IndexOrder) {
+        Some(ordering) => vec![ordering.key],
+        None => survey.candidates.indexes.clone(),
+    };
+    if survey.situation.is_large {
+        indexes.extend(run.fragment.covering_indexes.iter().map(|index| index.key));
+    }
+    if !conditions.is_empty() || !indexes.is_empty() || !read_values.is_empty() {
+        let (shard, container) = run.reader.place();
+        observer.observe(&Access {
+            shard,
+            container,
+            conditions,
+            path,
+            indexes: &indexes,
+            candidates: survey.situation.candidates.map(|named| named.documents),
+            documents: survey.situation.documents,
+            read_values: &read_values,
+        });
+    }
+    Ok(())
 }
 
-fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &JoinedContainers) -> Result<Outcome> {
-    let Survey { candidates, projection, positions, unlearned, .. } = survey;
+fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: &JoinedContainers) -> Result<Outcome> {
+    let Survey { situation, candidates, projection, positions, statistics, unchecked } = survey;
     Ok(match path {
         AccessPath::KeysOnly => match run.fragment.plan.needs {
             Needs::Number(counting) if run.request().aggregate => {
@@ -174,28 +208,32 @@ fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &Joi
                 run.summary.borrow_mut().documents = documents;
                 Outcome::Answered((documents > 0).then(|| counting.of(documents)).into_iter().collect())
             }
-            _ => Outcome::Answered(evaluate(run, None, Learner::default(), joined)?),
+            _ => Outcome::Answered(evaluate(run, Scanned::default(), joined)?),
         },
         AccessPath::PathSummary => path_summary::answer(run)?.map_or(Outcome::Declined, Outcome::Answered),
         AccessPath::Projection => {
             let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Declined) };
             run.task.turn.recruit();
             run.summary.borrow_mut().expected_documents = None;
-            let learner = Learner::new(run, &unlearned);
-            match &*projection::current(run, &projected.parts, projection, learner, candidates.names.is_some())? {
-                ProjectionEntry::Complete(projection) => {
-                    over_projection(run, projected, projection, &joined.sides(run)?.containers)?
+            // Learning takes the documents, which the cache or the covers spare.
+            let learns = situation.projection != ProjectionState::Cached && !situation.is_covered;
+            let conditions = if unchecked.is_cache_full { &[][..] } else { &unchecked.conditions };
+            let learner = if learns { Learner::new(run, conditions)? } else { Learner::default() };
+            let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
+            match projection::of_all(run, &projected.parts, projection, learner, &mut |piece| reducer.add(piece)) {
+                // The candidates may not include the large document for which memory is lacking.
+                Err(TransportError::Overloaded(_)) if candidates.names.is_some() && !reducer.has_sent() => {
+                    Outcome::Declined
                 }
-                ProjectionEntry::TooLarge | ProjectionEntry::Postponed(_) => Outcome::Declined,
+                read => read.and_then(|()| reducer.finish())?,
             }
         }
         AccessPath::IndexLookup | AccessPath::CachedValues => {
             let names = Vec::from_iter(candidates.names.into_iter().flatten());
-            if names.len() > SELECTED_DOCUMENTS_MIN {
-                run.task.turn.recruit();
+            if names.len() > SELECTED_DOCUMENTS_MIN && !situation.is_large {
                 projection::postpone(run, &projection, names.len());
             }
-            Outcome::Selected(names)
+            over_candidates(run, names, joined)?
         }
         AccessPath::WordPositions => {
             let Some(lookup) = positions else { return Ok(Outcome::Declined) };
@@ -205,25 +243,54 @@ fn follow(run: &ShardRun<'_>, path: AccessPath, survey: Survey<'_>, joined: &Joi
                 PositionsEntry::Wanted | PositionsEntry::TooLarge => Outcome::Declined,
             }
         }
-        AccessPath::IndexOrder => index_order::by_index_order(run)?.map_or(Outcome::Declined, Outcome::Selected),
+        AccessPath::TextStatistics => {
+            let Some(statistics) = statistics else { return Ok(Outcome::Declined) };
+            run.task.turn.recruit();
+            let found = match over_candidates(run, Vec::from_iter(candidates.names.into_iter().flatten()), joined)? {
+                Outcome::Answered(values) => values,
+                Outcome::Selected(names) => evaluate(run, Scanned::named(names), joined)?,
+                Outcome::Declined => return Ok(Outcome::Declined),
+            };
+            Outcome::Answered(statistics.complete(run, &found)?)
+        }
+        AccessPath::IndexOrder => match index_order::by_index_order(run)? {
+            Some(names) => over_candidates(run, names, joined)?,
+            None => Outcome::Declined,
+        },
         AccessPath::FullScan => {
             run.task.turn.recruit();
-            Outcome::Answered(evaluate(run, None, Learner::new(run, &unlearned), joined)?)
+            let Unchecked { conditions, is_cache_full, prefix } = unchecked;
+            let learner = if is_cache_full { Learner::filter(&conditions) } else { Learner::new(run, &conditions)? };
+            Outcome::Answered(evaluate(run, Scanned { names: None, prefix, learner }, joined)?)
         }
     })
 }
 
-/// Evaluates the fragment over the named documents, or over all.
-fn evaluate(
-    run: &ShardRun<'_>,
-    names: Option<Vec<DocumentName>>,
-    learner: Learner<'_>,
-    joined: &JoinedContainers,
-) -> Result<Vec<Atomic>> {
+/// Runs the fragment over the parts of many candidates at a time, unless they are few or their trees stay cached.
+fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &JoinedContainers) -> Result<Outcome> {
+    if names.len() <= SELECTED_DOCUMENTS_MIN {
+        return Ok(Outcome::Selected(names));
+    }
+    run.task.turn.recruit();
+    let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Selected(names)) };
+    if !run.is_large()? {
+        return Ok(Outcome::Selected(names));
+    }
+    run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
+    let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
+    projection::of_named(run, &projected.parts, &names, &mut |piece| reducer.add(piece))?;
+    Ok(match reducer.finish()? {
+        Outcome::Declined => Outcome::Selected(names),
+        outcome => outcome,
+    })
+}
+
+/// Evaluates the fragment over the trees of documents.
+fn evaluate<'a>(run: &'a ShardRun<'a>, documents: Scanned<'a>, joined: &JoinedContainers) -> Result<Vec<Atomic>> {
     let sides = joined.sides(run)?;
     let context = run.context(&sides.containers);
     let runner = &mut run.fragment.plan.query.runner(&context);
-    let scan = Scan { run, names, learner, joined_trees: sides.own_trees };
+    let scan = Scan { run, documents, joined_trees: sides.own_trees };
     match &run.fragment.plan.reduction {
         _ if run.fragment.selects_documents => select(scan, runner)?,
         _ if run.request().aggregate => return aggregate(scan, runner),

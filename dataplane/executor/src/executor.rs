@@ -10,7 +10,7 @@ use crate::fragment::{AccessObserver, BoundFragment, Invocation};
 use crate::limits::FRAGMENT_BYTES_BUFFERED;
 use crate::metrics::increment;
 use crate::operators::join::{Fetches, JoinedContainers};
-use crate::replica::reader::{ReadyReplica, ShardReader};
+use crate::replica::reader::{ReadyReplica, Selection, ShardReader};
 use crate::schedule::byte_channel::{self, Sender};
 use crate::schedule::slots::Slots;
 use crate::schedule::task::{IsCanceled, Task};
@@ -23,8 +23,8 @@ use phoenixmldb_coordinator::transport::{DocumentStream, FragmentPart, FragmentS
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName};
-use std::cell::RefCell;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::cell::{OnceCell, RefCell};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
@@ -50,6 +50,8 @@ struct SharedRequest {
     /// Bound by the first shard that runs.
     fragment: OnceLock<Result<BoundFragment>>,
     joined: JoinedContainers,
+    /// How many have been added.
+    shards: AtomicUsize,
 }
 
 /// When a task has to end, and whether its reader wants results before it does.
@@ -96,7 +98,8 @@ impl Executor {
     #[must_use]
     pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
         let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
-        let request = SharedRequest { executor: self.clone(), invocation, fragment: OnceLock::new(), joined };
+        let shards = AtomicUsize::new(0);
+        let request = SharedRequest { executor: self.clone(), invocation, fragment: OnceLock::new(), joined, shards };
         Execution { request: Arc::new(request), workers: Workers::new(self.cores) }
     }
 
@@ -105,7 +108,7 @@ impl Executor {
         let workers = Workers::new(1);
         workers.start();
         self.submit(&workers, Schedule { deadline: None, is_streaming: true }, move |task, sender| {
-            reader.for_each(names.as_deref(), |document| {
+            reader.for_each(Selection::of(names.as_deref()), |document| {
                 task.checkpoint()?;
                 let content = document.encoded(DOCUMENT_BYTES_MAX)?;
                 let bytes = content.encoded_bytes();
@@ -220,6 +223,7 @@ impl Execution {
     /// Queues the fragment for one shard. Error: too many fragments are open on this node.
     pub fn add(&self, replica: ReadyReplica) -> Result<FragmentStream> {
         let shared = self.request.clone();
+        shared.shards.fetch_add(1, Ordering::Relaxed);
         let Invocation { request, deadline, .. } = &shared.invocation;
         let reader = shared.executor.reader(replica, request.container).in_folder(&request.folder);
         let schedule =
@@ -241,7 +245,8 @@ impl SharedRequest {
             self.fragment.get_or_init(|| BoundFragment::new(invocation, reader.replica.coordinator.as_ref()));
         let fragment = fragment.as_ref().map_err(Clone::clone)?;
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
-        let run = ShardRun { invocation, fragment, reader, task, sender, summary };
+        let shards = self.shards.load(Ordering::Relaxed).max(1);
+        let run = ShardRun { invocation, fragment, reader, task, sender, summary, shards, size: OnceCell::new() };
         let values = execute(&run, &self.joined, self.executor.observer.get().map(Arc::as_ref))?;
         let mut summary = run.summary.into_inner();
         summary.items += values.len() as u64;

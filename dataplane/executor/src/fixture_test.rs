@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::{Executor, Invocation, ReadyReplica, StateChanges};
-use phoenixmldb_coordinator::ValueCollector;
+use phoenixmldb_coordinator::Indexer;
 use phoenixmldb_coordinator::items::Style;
 use phoenixmldb_coordinator::transport::{
     FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, Output, Read, TransportError,
@@ -127,6 +127,20 @@ impl Replica {
         Self { kv: Arc::default(), changes: Arc::default(), executor, container, now: 0, is_local: true, limit }
     }
 
+    /// Makes the indexes covering, as those of this release are. Call it before any write.
+    pub(crate) fn covering(mut self) -> Self {
+        for index in &mut self.container.index_changes.added {
+            index.is_extended = true;
+            index.is_covering = true;
+        }
+        self
+    }
+
+    pub(crate) fn with_cache_bytes(mut self, decoded_bytes: u64) -> Self {
+        self.executor = Executor::new(decoded_bytes, self.executor.auto_index());
+        self
+    }
+
     pub(crate) fn with_documents(mut self, count: usize, text: impl Fn(usize) -> String) -> Self {
         (0..count).for_each(|number| self.write(number, Some(&text(number))));
         self
@@ -137,9 +151,10 @@ impl Replica {
         self.now += 1;
         let encode = |text: &str| {
             let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
-            let mut values = ValueCollector::new(&self.container, None);
-            document.replay(&mut values).unwrap();
-            Change::Put(EncodedDocument { postings: values.finish(), ..document })
+            Change::Put(EncodedDocument {
+                postings: Indexer::new(&self.container).postings(&document).unwrap(),
+                ..document
+            })
         };
         write(&self.kv, &self.changes, &format!("{number:04}"), text.map_or(Change::Delete, encode), self.now);
     }

@@ -1,17 +1,22 @@
 //! A fragment with the values of one request. It is bound once, and shared by all shards of the node.
 
+use crate::access::parts::kept_names;
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
+use crate::limits::COVERED_VALUES_MAX;
 use crate::plan::AccessPath;
 use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
-use phoenixmldb_coordinator::{Coordinator, indexed_conditions, ordering_index};
-use phoenixmldb_store::posting;
+use phoenixmldb_coordinator::{Coordinator, has_marks, indexed_conditions, indexed_names, ordering_index};
+use phoenixmldb_store::cover::KeptName;
+use phoenixmldb_store::posting::{self, Mark, Posting};
+use phoenixmldb_store::projector::Kept;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::distribute::projection::{Projected, Run};
+use phoenixmldb_xquery::distribute::projection::{Parts, Projected, Run};
 use phoenixmldb_xquery::distribute::text_search::BoundSearch;
+use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
 use std::sync::{Arc, OnceLock};
@@ -46,6 +51,8 @@ pub struct Access<'a> {
     pub candidates: Option<u64>,
     /// The number of documents in the shard, if it was needed for the choice.
     pub documents: Option<u64>,
+    /// The values that the fragment has sorted, grouped or aggregated in all documents of a large container.
+    pub read_values: &'a [Condition],
 }
 
 /// A condition that an index can check.
@@ -53,12 +60,66 @@ pub(crate) struct IndexCondition {
     pub(crate) index: DeclaredIndex,
     /// Without the shard and the container, with which every key begins.
     pub(crate) postings: KeyRanges,
+    /// The conditions that this one stands for, if it is made of several.
+    pub(crate) bounds: Vec<Self>,
+}
+
+/// The conditions that one of the indexes can check.
+///
+/// `[total >= 1 and total < 2]` is two conditions, because different `total` elements may satisfy them. A document with a
+/// single value has to be within both, though, and an index that marks all others reads only that range and the marks.
+pub(crate) fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<IndexCondition> {
+    // Each with whether its values are all texts or all numbers. One value has a posting of either kind.
+    let mut all: Vec<(IndexCondition, Option<bool>)> = Vec::new();
+    for (index, values) in indexed_conditions(indexes, conditions) {
+        let texts = values.iter().filter(|range| matches!(range, ValueRange::Texts(..))).count();
+        let kind = Some(texts > 0).filter(|_| has_marks(&index) && (texts == 0 || texts == values.len()));
+        let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).collect();
+        let new = IndexCondition { index, postings, bounds: Vec::new() };
+        match all
+            .iter_mut()
+            .find(|(known, its_kind)| known.index.key == new.index.key && kind.is_some() && *its_kind == kind)
+        {
+            Some((known, _)) => known.merge(new),
+            None => all.push((new, kind)),
+        }
+    }
+    all.into_iter().map(|(condition, _)| condition).collect()
+}
+
+impl IndexCondition {
+    fn merge(&mut self, other: Self) {
+        let several = Posting::mark(self.index.key, Mark::Several).range(&[]);
+        let both = self.postings.intersection(&other.postings).all().iter().cloned().chain([several]).collect();
+        let postings = std::mem::replace(&mut self.postings, both);
+        if self.bounds.is_empty() {
+            self.bounds.push(Self { index: self.index.clone(), postings, bounds: Vec::new() });
+        }
+        self.bounds.push(other);
+    }
+}
+
+/// The indexes that put the values of these parts into covers. Empty if they lack one.
+fn covering_indexes(indexes: &[DeclaredIndex], parts: &Parts) -> Vec<DeclaredIndex> {
+    let mut covering: Vec<DeclaredIndex> = Vec::new();
+    for value in kept_names(parts).iter().filter(|name| name.kept != Kept::PLACE) {
+        let Some(index) = indexes.iter().find(|index| has_marks(index) && indexed_names([*index]).contains(value))
+        else {
+            return Vec::new();
+        };
+        if !covering.contains(index) {
+            covering.push(index.clone());
+        }
+    }
+    covering
 }
 
 /// A condition that cached values can check.
 pub(crate) struct ValueCondition {
     pub(crate) source: ValueSource,
     pub(crate) accepted: KeyRanges,
+    /// The nodes that have the values.
+    pub(crate) nodes: KeptName,
 }
 
 pub(crate) struct BoundFragment {
@@ -71,6 +132,8 @@ pub(crate) struct BoundFragment {
     /// Computed by the first shard that needs it.
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
+    /// Not empty if the covers of documents may have all parts that the fragment projects.
+    pub(crate) covering_indexes: Vec<DeclaredIndex>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
     may_follow_order: bool,
@@ -88,19 +151,17 @@ impl BoundFragment {
         let plan = plan.map_err(query_error)?;
         let reads_content = plan.needs == Needs::Content;
         let conditions = if reads_content { plan.conditions(&request.variables, request.current) } else { Vec::new() };
-        let with_postings = |(index, values): (DeclaredIndex, Vec<ValueRange>)| IndexCondition {
-            postings: values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).collect(),
-            index,
-        };
         let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
         let selects_documents = matches!(request.output, Output::Documents { .. });
         // Dates without a time zone are ranked as in UTC.
         let may_follow_order =
             !selects_documents && request.current.zone.unwrap_or(0) == 0 && request.joined.is_empty();
         let order = plan.value_order.as_ref().filter(|_| may_follow_order);
+        let projected = plan.projected.as_ref().filter(|_| !plan.without_indexes);
         Ok(Self {
+            covering_indexes: projected.map(|found| covering_indexes(indexes, &found.parts)).unwrap_or_default(),
             variables: request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect(),
-            index_conditions: indexed_conditions(indexes, &conditions).into_iter().map(with_postings).collect(),
+            index_conditions: index_conditions(indexes, &conditions),
             value_conditions: OnceLock::new(),
             bound_search: OnceLock::new(),
             // An index may list most of the container before the first document of a folder.
@@ -120,9 +181,41 @@ impl BoundFragment {
     /// Computed on first use, because an index often makes them unnecessary.
     pub(crate) fn value_conditions(&self) -> &[ValueCondition] {
         let bind = |condition: &Condition| {
-            Some(ValueCondition { source: ValueSource::of(condition)?, accepted: accepted_keys(&condition.values) })
+            let nodes = KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) };
+            Some(ValueCondition {
+                source: ValueSource::of(condition)?,
+                accepted: accepted_keys(&condition.values),
+                nodes,
+            })
         };
         self.value_conditions.get_or_init(|| self.conditions.iter().filter_map(bind).collect())
+    }
+
+    /// For each value that the fragment projects, a condition whose index would cover it, and serve the fragment's order
+    /// or filter as well. Empty if the values are many or searched, so that covers would save little.
+    pub(crate) fn read_values(&self) -> Vec<Condition> {
+        let Some(Projected { parts, .. }) = self.projected().filter(|_| self.plan.text_search.is_none()) else {
+            return Vec::new();
+        };
+        let condition = |name: &QName, is_attribute: bool| {
+            let mut known = self.value_order().map(|order| &order.nodes).into_iter().chain(&self.conditions);
+            let is_same = |known: &&Condition| known.name == *name && known.is_attribute == is_attribute;
+            known.find(is_same).cloned().unwrap_or_else(|| Condition {
+                name: name.clone(),
+                any_namespace: false,
+                is_attribute,
+                is_text_node: false,
+                parents: Vec::new(),
+                is_rooted: false,
+                is_metadata: false,
+                compared_as: ComparedAs::Untyped,
+                values: vec![ValueRange::Texts(None, None)],
+            })
+        };
+        let elements = parts.contents.iter().map(|name| condition(name, false));
+        let all: Vec<Condition> = elements.chain(parts.attributes.iter().map(|name| condition(name, true))).collect();
+        let is_searched = |value: &Condition| matches!(value.compared_as, ComparedAs::Word | ComparedAs::Stem(_));
+        if all.len() > COVERED_VALUES_MAX || all.iter().any(is_searched) { Vec::new() } else { all }
     }
 
     pub(crate) fn value_order(&self) -> Option<&ValueOrder> {

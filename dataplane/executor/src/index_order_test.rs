@@ -67,7 +67,8 @@ fn json_values_give_the_same_results_with_and_without_an_index() {
         fragments.push(format!("count($D/map[v {condition}])"));
     }
     for count in 1..=values.len() {
-        for replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+        let covering = Replica::with_indexes(&["map/v", "v"], false).covering();
+        for replica in [Replica::with_indexes(&INDEXES, false), covering, Replica::new()] {
             let mut replica = replica.with_documents(count, |number| format!("{{\"v\":{}}}", values[number]));
             if count == 5 {
                 assert_eq!(replica.ask("max($D//v)").result.unwrap(), bigger);
@@ -85,7 +86,7 @@ fn json_values_give_the_same_results_with_and_without_an_index() {
     }
 }
 
-fn fragments() -> Vec<String> {
+pub(crate) fn fragments() -> Vec<String> {
     let mut fragments = Vec::new();
     for path in ["//v", "/o/v", "//o/w", "//o[@k = 'a']/v", "//@k"] {
         for converted in ["", "/string()", "/number()", "/xs:decimal(.)"] {
@@ -110,7 +111,7 @@ fn fragments() -> Vec<String> {
 }
 
 /// Mostly values that fit, so that many queries have a result and not an error.
-fn document() -> impl Strategy<Value = String> {
+pub(crate) fn document() -> impl Strategy<Value = String> {
     let odd = prop::sample::select(vec!["NaN", " NaN ", "x", "", "-0", "1e1", "INF", "2.50", " 7 "]);
     let value = prop_oneof![30 => "[0-9]{1,2}", 1 => odd.prop_map(str::to_owned)];
     let values = prop_oneof![30 => Just(1), 1 => Just(0), 1 => Just(2)]
@@ -137,7 +138,9 @@ proptest! {
         writes in prop::collection::vec((0usize..14, prop::option::weighted(0.9, document())), 4..24),
         back in 0u64..4,
     ) {
-        for mut replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
+        let with_parents = ["o/v", "o/@k", "o/@d as date", "o/w as number"];
+        let covering = |indexes: &[&str]| Replica::with_indexes(indexes, false).covering();
+        for mut replica in [Replica::with_indexes(&INDEXES, false), covering(&INDEXES), covering(&with_parents), Replica::new()] {
             writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref()));
             for fragment in fragments() {
                 let request = request(&fragment, Output::Items);

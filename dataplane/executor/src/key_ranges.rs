@@ -32,6 +32,16 @@ impl KeyRanges {
         self.0.get(self.0.partition_point(|range| *range.end <= *key))
     }
 
+    /// The keys that are in both.
+    pub(crate) fn intersection(&self, other: &Self) -> Self {
+        let overlaps = self.0.iter().flat_map(|own| {
+            let from = other.0.partition_point(|range| range.end <= own.start);
+            let overlapping = other.0[from..].iter().take_while(|range| range.start < own.end);
+            overlapping.map(|range| (&range.start).max(&own.start).clone()..(&range.end).min(&own.end).clone())
+        });
+        Self(overlaps.collect())
+    }
+
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.at_or_after(key).is_some_and(|range| *range.start <= *key)
     }

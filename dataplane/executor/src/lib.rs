@@ -14,7 +14,7 @@
 //! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection, word positions |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
 //! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
-//! | `cache/` | what queries reuse: documents, listings, counts, values, path summaries, projections, word positions, outlines |
+//! | `cache/` | what queries reuse: documents, counts, values, path summaries, projections, word positions, outlines |
 //! | `schedule/` | threads, admission and backpressure |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
@@ -47,6 +47,8 @@ mod fixture_test;
 mod folder_test;
 #[cfg(test)]
 mod index_order_test;
+#[cfg(test)]
+mod large_test;
 #[cfg(test)]
 mod projection_test;
 #[cfg(test)]

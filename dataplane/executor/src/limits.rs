@@ -36,6 +36,26 @@ pub const FIRST_BYTES_KEPT_MAX: u64 = 32 << 20;
 /// Documents that a scan lists at once, in documents. A view of the database lives that long.
 pub const SCAN_PAGE_DOCUMENTS: usize = 256;
 
+/// Documents that a sweep reads through the cache of the database, in documents. Later ones would only displace other data.
+pub const SWEPT_CACHED_DOCUMENTS_MAX: usize = 1_024;
+
+/// Documents that a sweep reads through the same cursors after that, in documents: some tens of milliseconds, during which the
+/// database keeps its old files and write buffers.
+pub const SWEPT_PAGE_DOCUMENTS: usize = 32_768;
+
+/// Candidates from which their covers are read through a cursor, in documents: fewer are usually far apart.
+pub const SWEPT_COVERS_MIN: usize = 2_048;
+
+/// Documents that a scan filters behind its first match before it evaluates the matches, in documents: a page of results. The
+/// number doubles with each turn.
+pub const FILTERED_DOCUMENTS_MIN: usize = 16;
+
+/// The most that this number grows to, in documents: some milliseconds of work.
+pub const FILTERED_DOCUMENTS_MAX: usize = 8_192;
+
+/// Values of a fragment for which covering indexes are proposed, in names: each needs an index of its own.
+pub const COVERED_VALUES_MAX: usize = 4;
+
 /// Memory that a query reserves for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
 pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
 
@@ -60,27 +80,41 @@ pub const SELECTED_PART_MAX: u64 = 4;
 /// for each of them: looking at a document costs about as much as passing a hundred in a projection.
 pub const PROJECTED_PART_MIN: u64 = 100;
 
-/// Part of its time that a query may spend on a projection that it can do without, in milliseconds left for each that it spends: the
-/// rest is for its answer.
-pub const PROJECTING_TIME_PART_MAX: u32 = 3;
+/// Part of its time that a query may spend on word positions that it can do without, in milliseconds left for each that it
+/// spends: the rest is for its answer.
+pub const POSITIONS_TIME_PART_MAX: u32 = 3;
 
-/// Tree of one segment of a projection, in bytes: thousands of small documents. What a query holds while it runs over one is a small
-/// multiple, and a changed document has it copied.
-pub const PROJECTION_SEGMENT_BYTES: usize = 1 << 20;
+/// Time that a query must have left to build a cache that it can do without, in milliseconds: a small container is read in
+/// less.
+pub const OPTIONAL_BUILD_MS_MIN: u64 = 2_000;
+
+/// Largest tree of one segment of a projection, in bytes: thousands of small documents. What a query holds while it runs over one
+/// is a small multiple, and a changed document has it copied.
+pub const PROJECTION_SEGMENT_BYTES_MAX: u64 = 1 << 20;
+
+/// Fewest segments into which the cache of projections is divided, in segments: each shard has to be able to keep some.
+pub const PROJECTION_SEGMENTS_MIN: u64 = 128;
+
+/// Partial groups or distinct values that a fragment holds before it sends them, in rows. Until then, it can still change its
+/// access path.
+pub const PROJECTED_ROWS_HELD_MAX: usize = 16_384;
 
 /// Memory of a segment with the paths and values that queries look up in it, in multiples of its tree.
 pub const PROJECTION_SUMMARY_FACTOR: usize = 2;
 
-/// Time after which a projection that was too large is tried again, in milliseconds. It takes reading documents in vain.
-pub const PROJECTION_RETRIED_MS: u64 = 600_000;
+/// Time after which word positions that were too large are tried again, in milliseconds. It takes reading documents in vain.
+pub const POSITIONS_RETRIED_MS: u64 = 600_000;
 
 /// Documents that a fragment takes from the end of an index, beside twice as many as it wants items, in documents: enough for the values of a
 /// day or a status. Beyond it the kept parts are faster.
 pub const ORDERED_DOCUMENTS_MAX: usize = 256;
 
-/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: one document after
-/// the other takes about ten times as long as all together.
-pub const ORDERED_PART_MAX: usize = 16;
+/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: they are
+/// copied and evaluated twice.
+pub const ORDERED_PART_MAX: usize = 6;
+
+/// Fewest documents that are evaluated together on the way to a deep page, in documents: fewer are faster from their cached trees.
+pub const ORDERED_BATCH_DOCUMENTS_MIN: usize = 16;
 
 /// Rows that a fragment may take in that order from any projection, in rows: they take a millisecond.
 pub const ORDERED_ROWS_MIN: usize = 256;
@@ -125,7 +159,7 @@ pub const NAME_TABLES_MAX: usize = 4_096;
 pub const DECODED_PER_VALUE_BYTES: u64 = 8;
 
 /// Memory of decoded documents for each byte of projections, in bytes. Most queries look at a tenth of their documents.
-pub const DECODED_PER_PROJECTION_BYTES: u64 = 4;
+pub const DECODED_PER_PROJECTION_BYTES: u64 = 2;
 
 /// Memory of decoded documents for each byte of the positions of words, in bytes. Positions take about as much as their
 /// text, and the text a third of its decoded document.
@@ -144,8 +178,21 @@ pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
 /// Memory of decoded documents for each byte of the outlines of blocks, in bytes: an outline takes a fiftieth of its block.
 pub const DECODED_PER_OUTLINE_BYTES: u64 = 16;
 
-/// Memory of decoded documents for each byte of listings, in bytes: an entry is about a twentieth of a small document's tree.
-pub const DECODED_PER_LISTING_BYTES: u64 = 8;
+/// Memory of decoded documents for each byte of a container that counts as small, in bytes: its trees then fit.
+pub const DECODED_PER_SMALL_CONTAINER_BYTES: u64 = 4;
+
+/// Largest container that counts as small, in bytes of text on one node: reading all of it for a cache takes under a second.
+pub const SMALL_CONTAINER_BYTES_MAX: u64 = 128 << 20;
+
+/// Expected size of a tree for each byte of its text, in bytes.
+pub const TREE_PER_TEXT_BYTES: u64 = 2;
+
+/// Part of a cache that the entries of one query may fill on all shards together, in percent: the rest absorbs their growth,
+/// and keeps the entries of small containers.
+pub const CONTAINER_CACHE_PERCENT_MAX: usize = 70;
+
+/// Memory for the totals of searched texts, in bytes: hundreds of paths on sixteen shards.
+pub const TEXT_TOTALS_BYTES: u64 = 2 << 20;
 
 /// Memory for the document counts of containers, in bytes: some thousand containers on sixteen shards.
 pub const COUNT_CACHE_BYTES: u64 = 8 << 20;
@@ -154,7 +201,7 @@ pub const COUNT_CACHE_BYTES: u64 = 8 << 20;
 /// which should be fewer than it holds, so that a repeated scan of a larger container does not evict everything.
 pub const DECODED_DOCUMENT_BYTES: u64 = 16 << 10;
 
-/// Expected size of the values, listing or projection of a container in one shard, in bytes.
+/// Expected size of the values or the projection of a container in one shard, in bytes.
 pub const CONTAINER_ENTRY_BYTES: u64 = 64 << 10;
 
 /// Expected size of the outline of a block, in bytes.

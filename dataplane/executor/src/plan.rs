@@ -11,7 +11,7 @@ pub enum AccessPath {
     KeysOnly,
     /// The path summary has the result, or shows that no document can match.
     PathSummary,
-    /// Runs over the cached parts of all documents, and builds them first if necessary.
+    /// Runs over the parts of all documents: the cached ones, and then those that it reads.
     Projection,
     /// Reads the documents that an index names.
     IndexLookup,
@@ -22,6 +22,8 @@ pub enum AccessPath {
     FullScan,
     /// Answers a full-text search from the cached positions of words, and builds them first if necessary.
     WordPositions,
+    /// Computes the statistics for a ranking from cached totals and the documents that a text index names.
+    TextStatistics,
 }
 
 /// What is known about a fragment and a shard before any document is read.
@@ -31,6 +33,8 @@ pub(crate) struct Situation {
     pub(crate) ignores_content: bool,
     /// The positions of words can answer the search, and are cached or worth building.
     pub(crate) has_positions: bool,
+    /// The fragment asks for the statistics of a large container, and the candidates are those with its phrases.
+    pub(crate) has_indexed_statistics: bool,
     /// The fragment counts the nodes on a path and a summary can be used, or the summary rules out every document.
     pub(crate) summary_answers: bool,
     pub(crate) projection: ProjectionState,
@@ -39,14 +43,20 @@ pub(crate) struct Situation {
     pub(crate) has_ordering_index: bool,
     /// The number of documents in the shard. It is not counted just for the first run of a query.
     pub(crate) documents: Option<u64>,
+    /// The container's trees do not fit into memory. Like the next one, it is known only if there are many candidates.
+    pub(crate) is_large: bool,
+    /// The run can afford to read all documents for the sake of later ones.
+    pub(crate) may_build: bool,
+    /// Indexes cover the parts that the fragment reads, so a candidate costs no more than a document in a scan.
+    pub(crate) is_covered: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum ProjectionState {
-    /// The fragment needs whole documents, or their parts do not fit into the cache.
+    /// The fragment needs whole documents, or is faster over their cached trees.
     #[default]
     Unusable,
-    /// Earlier runs have read this many documents instead of building it.
+    /// The cache has none, or only that of the first documents. Earlier runs have read this many instead of building it.
     Missing {
         documents_read: u64,
     },
@@ -70,12 +80,19 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         candidates,
         has_ordering_index,
         documents,
+        has_indexed_statistics,
+        is_large,
+        may_build,
+        is_covered,
     } = *situation;
     if ignores_content {
         return AccessPath::KeysOnly;
     }
     if has_positions {
         return AccessPath::WordPositions;
+    }
+    if has_indexed_statistics {
+        return AccessPath::TextStatistics;
     }
     if summary_answers {
         return AccessPath::PathSummary;
@@ -95,9 +112,16 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         ProjectionState::Cached => lookup,
         _ if named <= SELECTED_DOCUMENTS_MIN as u64 => lookup,
         _ if has_ordering_index => AccessPath::IndexOrder,
+        ProjectionState::Missing { .. }
+            if is_large && !is_covered && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>
+        {
+            AccessPath::Projection
+        }
         // A repeated query soon reads more candidates than it takes to read all documents once.
         ProjectionState::Missing { documents_read }
-            if projection_is_faster && documents.is_some_and(|all| documents_read * SELECTED_PART_MAX >= all) =>
+            if may_build
+                && projection_is_faster
+                && documents.is_some_and(|all| documents_read * SELECTED_PART_MAX >= all) =>
         {
             AccessPath::Projection
         }
@@ -135,11 +159,35 @@ mod tests {
             (Cached, values(100), false, Projection),
         ] {
             let documents = Some(10_000);
-            let situation = Situation { projection, candidates, has_ordering_index, documents, ..Situation::default() };
+            let situation = Situation {
+                projection,
+                candidates,
+                has_ordering_index,
+                documents,
+                may_build: true,
+                ..Situation::default()
+            };
             assert_eq!(choose(&situation), expected, "{situation:?}");
             assert_eq!(choose(&Situation { summary_answers: true, ..situation }), PathSummary);
             assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
             assert_eq!(choose(&Situation { ignores_content: true, ..situation }), KeysOnly);
+        }
+    }
+
+    #[test]
+    fn a_large_container_is_scanned_only_if_that_is_faster_at_once() {
+        for (named, is_covered, expected) in
+            [(1_000, false, IndexLookup), (3_000, false, Projection), (3_000, true, IndexLookup)]
+        {
+            let situation = Situation {
+                projection: Missing { documents_read: 9_000 },
+                candidates: Some(CandidateCount { documents: named, is_from_index: true }),
+                documents: Some(10_000),
+                is_large: true,
+                is_covered,
+                ..Situation::default()
+            };
+            assert_eq!(choose(&situation), expected, "{situation:?}");
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Queries over a projection or a path summary give what they give over the documents themselves.
 
 use crate::fixture_test::{Replica, first, request, without_indexes};
+use crate::limits::OPTIONAL_BUILD_MS_MIN;
 use phoenixmldb_coordinator::transport::Output;
 use proptest::prelude::*;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Aggregates, different values, groups and first results, over names that some documents have and others lack.
-fn fragments() -> Vec<String> {
+pub(crate) fn fragments() -> Vec<String> {
     let aggregates = [
         "count($D//o)",
         "count($D/r/o)",
@@ -53,7 +55,7 @@ fn fragments() -> Vec<String> {
     aggregates.map(str::to_owned).into_iter().chain(distinct).chain(pages).collect()
 }
 
-fn document() -> impl Strategy<Value = String> {
+pub(crate) fn document() -> impl Strategy<Value = String> {
     let value = prop_oneof![
         "[0-3]".prop_map(|text| format!("<v>{text}</v>")),
         prop::sample::select(vec![
@@ -93,8 +95,7 @@ fn a_later_query_reads_only_the_blocks_with_its_parts() {
         assert_eq!(replica.ask(fragment).result, expected, "{fragment}");
         replica.executor.caches().counters.skipped_blocks.swap(0, Ordering::Relaxed)
     };
-    assert_eq!(ask("sum($D//v, ())"), 0, "it learns the paths");
-    assert_eq!(ask("sum($D//o/v, ())"), 0, "it learns the outlines");
+    assert_eq!(ask("sum($D//v, ())"), 0, "it learns the outlines");
     let without_content = ask("sum($D/r/w/v, ())");
     let with_content = ask("max($D//w/string-length())");
     assert!(with_content > 40 && without_content > with_content + 20, "{without_content} and {with_content} blocks");
@@ -129,8 +130,8 @@ fn an_entry_that_is_newer_than_the_view_of_a_reader_is_not_used() {
     let view = reader.view().unwrap();
     replica.write(7, Some("<o><v>1000</v></o>"));
     assert_eq!(replica.answer(&asked, 501).result.unwrap(), "1000");
-    let entry = reader.cached(&reader.caches.listings, &()).unwrap();
-    assert_eq!(view.changes_since(&reader.caches.listings, &(), &entry).unwrap(), None);
+    let entry = reader.cached(&reader.caches.summaries, &()).unwrap();
+    assert_eq!(view.changes_since(&reader.caches.summaries, &(), &entry).unwrap(), None);
 }
 
 #[test]
@@ -152,14 +153,13 @@ fn a_repeated_query_stops_reading_the_many_documents_of_an_index() {
 }
 
 #[test]
-fn a_projection_that_does_not_fit_is_not_tried_again_at_once() {
+fn a_short_deadline_neither_builds_a_projection_nor_keeps_others_from_it() {
     let mut replica = Replica::with_indexes(&["v"], true).with_documents(1_000, order);
-    replica.executor = crate::Executor::new(1 << 20, true);
-    let answers = [(); 8].map(|()| replica.ask("count($D//o[v >= 90])"));
-    assert!(
-        answers.iter().all(|answer| answer.result.as_deref() == Ok("100") && answer.summary.found_by == "the index v")
-    );
-    assert_eq!(answers.iter().filter(|answer| answer.summary.documents > 100).count(), 1);
+    let read = |replica: &Replica| replica.ask("count($D//o[v >= 90])").summary.documents;
+    let patient = std::mem::replace(&mut replica.limit, Duration::from_millis(OPTIONAL_BUILD_MS_MIN - 1));
+    assert_eq!([(); 5].map(|()| read(&replica)), [100; 5]);
+    replica.limit = patient;
+    assert_eq!([(); 2].map(|()| read(&replica)), [1_000, 0]);
 }
 
 proptest! {

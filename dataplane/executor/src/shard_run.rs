@@ -1,7 +1,9 @@
 //! The run of a fragment on one shard: what access paths and operators share.
 
+use crate::cache::counts::DocumentsAndBytes;
 use crate::error::Result;
 use crate::fragment::{BoundFragment, Invocation};
+use crate::limits::OPTIONAL_BUILD_MS_MIN;
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
@@ -9,8 +11,9 @@ use phoenixmldb_coordinator::transport::{FragmentPart, FragmentRequest, Fragment
 use phoenixmldb_xdm::{QueryBudget, Sequence};
 use phoenixmldb_xquery::distribute::{Needs, joined_variable};
 use phoenixmldb_xquery::{DynamicContext, NoResolver};
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 pub(crate) type PartSender = Sender<Result<FragmentPart>>;
@@ -22,6 +25,9 @@ pub(crate) struct ShardRun<'a> {
     pub(crate) task: &'a Task<'a>,
     pub(crate) sender: &'a PartSender,
     pub(crate) summary: RefCell<FragmentSummary>,
+    /// The shards of the request on this node, which share its caches. At least one.
+    pub(crate) shards: usize,
+    pub(crate) size: OnceCell<DocumentsAndBytes>,
 }
 
 impl ShardRun<'_> {
@@ -38,13 +44,42 @@ impl ShardRun<'_> {
         self.reader.may_cache() && !self.fragment.plan.without_indexes
     }
 
+    fn is_large_with(&self, bytes: u64) -> bool {
+        bytes.saturating_mul(self.shards as u64) > self.reader.caches.small_container_bytes_max
+    }
+
+    /// The size of the container or folder in this shard, for the choice of an access path. If it is large, an earlier count
+    /// will do.
+    pub(crate) fn size(&self) -> Result<DocumentsAndBytes> {
+        let known = self.size.get().copied();
+        let size = match known.or_else(|| self.reader.earlier_count().filter(|(_, bytes)| self.is_large_with(*bytes))) {
+            Some(size) => size,
+            None => self.reader.count()?,
+        };
+        Ok(*self.size.get_or_init(|| size))
+    }
+
+    /// Whether the documents are too many to keep their trees in memory.
+    pub(crate) fn is_large(&self) -> Result<bool> {
+        Ok(self.is_large_with(self.size()?.1))
+    }
+
+    /// Whether the run can afford to read all documents for a cache that it could do without.
+    pub(crate) fn may_build(&self) -> Result<bool> {
+        let left = self.invocation.deadline.saturating_duration_since(Instant::now());
+        Ok(left >= Duration::from_millis(OPTIONAL_BUILD_MS_MIN) && !self.is_large()?)
+    }
+
     pub(crate) fn ignores_content(&self) -> bool {
         self.fragment.plan.needs != Needs::Content && !self.fragment.selects_documents
     }
 
-    /// Counts a document before it is read. Error: the run has been canceled.
+    /// Counts a document, once, before it is read. Error: the run has been canceled.
     pub(crate) fn examine(&self, document: &Document<'_>) -> Result<()> {
         self.task.checkpoint()?;
+        if document.is_examined.replace(true) {
+            return Ok(());
+        }
         let mut summary = self.summary.borrow_mut();
         summary.documents += 1;
         if !self.ignores_content() {

@@ -131,10 +131,13 @@ proptest! {
         let conditions = [
             "v = '3'", "v = 3", "v > 7", "v = ('3', 'x') or v = '40'", "v", "v < '2'", "v/text() = '3'", "*:v = '3'",
             ".//v = '3'", "v = ''", "v = '1' and w = '2'", "v = xs:date('2026-01-02')",
+            "v >= 2 and v < 4", "v > '1' and v <= '3'", "v = 3 and v = '3'", "v = 1 and v = 3",
             &format!("v = '{long}'"), &format!("v >= '{long}'"), &format!("v <= '{long}' and v > 'y'"),
         ];
         let requests = conditions.map(|condition| request(&format!("count($D//o[{condition}]/..)"), Output::Items));
-        for replica in [Replica::new(), Replica::with_indexes(&["v", "w"], false)] {
+        let indexed = || Replica::with_indexes(&["v", "w"], false);
+        // The last one has room for the values of only a few documents.
+        for replica in [Replica::new(), indexed(), indexed().covering(), Replica::new().with_cache_bytes(10_000)] {
             let mut replica = replica.with_documents(12, |number| format!("<o><v>{}</v></o>", number % 9));
             for (number, text, back) in &steps {
                 replica.write(*number, text.as_deref());

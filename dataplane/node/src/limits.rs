@@ -129,7 +129,10 @@ pub const CACHE_SWEEP_MS: u64 = 60_000;
 pub const INITIALISE_AFTER_MS: u64 = 1_000;
 
 /// Documents whose values for a new index travel in one log entry, in documents: applying them takes some milliseconds.
-pub const INDEXED_PAGE_DOCUMENTS: usize = 256;
+pub const INDEXED_PAGE_DOCUMENTS: usize = 1_024;
+
+/// Postings in one such entry, in postings: a text index has dozens for each document, and writes wait while they are applied.
+pub const INDEXED_PAGE_POSTINGS: usize = 16_384;
 
 /// Documents that are read for one such entry, in bytes: beyond it the entry ends earlier.
 pub const INDEXED_PAGE_BYTES: usize = 4 << 20;
@@ -145,7 +148,7 @@ pub const LOAD_WINDOW_MS: u64 = 10_000;
 /// dashboard.
 pub const COUNT_INTERVAL_MS_MIN: u64 = 2_000;
 
-/// Pause after counting a shard, in multiples of the time that counting took: it uses at most a twentieth of a thread.
+/// Pause after counting a shard, in multiples of the time that counting all shards takes: it uses at most a twentieth of a thread.
 pub const COUNT_PAUSE_MAX: u32 = 20;
 
 /// How long a call to another node may go on after this node's own replica has lost touch with the shard's group, in

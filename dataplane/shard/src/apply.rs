@@ -18,6 +18,7 @@ use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{EncodedDocument, KvError};
 use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp};
+use std::collections::BTreeSet;
 
 /// Applies a command to the state below `overlay`.
 ///
@@ -179,15 +180,16 @@ fn execute(
     overlay: &mut Overlay<'_>,
     shard: ShardId,
     write: &Write<'_>,
-    mut newest: Vec<Option<VersionInfo>>,
+    newest: Vec<Option<VersionInfo>>,
 ) -> Result<Outcome, KvError> {
     let mut changes = Vec::with_capacity(write.ops.len());
-    for op in write.ops {
+    let mut written = BTreeSet::new();
+    for (op, newest) in write.ops.iter().zip(newest) {
         let document = keyspace::document(shard, write.container, &op.name);
-        let before = match newest.pop() {
-            Some(newest) if write.ops.len() == 1 => newest,
-            // An earlier operation of the same write may have changed this document.
-            Some(_) | None => mvcc::record_at(overlay, &document, Timestamp::MAX)?.and_then(Record::into_put),
+        let before = match written.insert(&op.name) {
+            true => newest,
+            // An earlier operation of the same write has changed this document.
+            false => mvcc::record_at(overlay, &document, Timestamp::MAX)?.and_then(Record::into_put),
         };
         let created_ts = match &op.change {
             Change::Put(content) => {

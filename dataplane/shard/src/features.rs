@@ -66,6 +66,7 @@ impl ShardCommand {
             | Self::Configure { .. }
             | Self::RetainContainers { .. }
             | Self::ForgetSessions { .. } => None,
+            Self::IndexDocuments(page) if !page.additions.is_empty() => Some(Feature::CoveringIndexes),
             // A leader derives these from stored documents, and from indexes that the control plane has admitted by
             // the same generation.
             Self::CollectGarbage { .. } | Self::DefineIndexes(_) | Self::IndexDocuments(_) => None,

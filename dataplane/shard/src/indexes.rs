@@ -12,10 +12,10 @@ use crate::containers::is_dropped;
 use crate::encoding::{read_list, read_name};
 use crate::meta::timestamp;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_store::index_state::{self, IndexState, KnownIndex, replace_postings};
+use phoenixmldb_store::index_state::{self, IndexState, KnownIndex, add_postings, replace_postings};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
-use phoenixmldb_store::posting::{self, Postings};
+use phoenixmldb_store::posting::{self, Attachment, Postings};
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 
@@ -53,8 +53,10 @@ pub struct IndexPage {
     pub container: ContainerId,
     /// The page has values for the indexes of this version.
     pub version: u64,
-    /// Those that lacked entries.
+    /// Those whose entries are all replaced.
     pub documents: Vec<IndexedDocument>,
+    /// Those that keep their entries, with the ones of the new indexes. Needs `Feature::CoveringIndexes`.
+    pub additions: Vec<IndexedDocument>,
     /// How many the leader has looked at.
     pub looked_at: u64,
     /// The last one; `None` at the end of the container.
@@ -90,18 +92,22 @@ impl IndexPage {
             let writer = writer.bytes(document.name.as_str().as_bytes()).u64(document.commit_ts.0);
             writer.bytes(&document.postings.to_bytes())
         };
-        self.documents.iter().fold(writer.varint(self.documents.len() as u64), write)
+        let list = |writer: Writer, all: &[IndexedDocument]| all.iter().fold(writer.varint(all.len() as u64), write);
+        let writer = list(writer, &self.documents);
+        if self.additions.is_empty() { writer } else { list(writer, &self.additions) }
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         let (container, version, looked_at) = (ContainerId(reader.u64()?), reader.u64()?, reader.varint()?);
         let last = Some(reader.text()?).filter(|last| !last.is_empty()).map(DocumentName::parse).transpose();
         let last = last.map_err(|error| KvError::damaged("command", error.to_string()))?;
-        let documents = read_list(reader, |reader| {
+        let read = |reader: &mut Reader<'_>| {
             let (name, commit_ts) = (read_name(reader)?, Timestamp(reader.u64()?));
             Ok(IndexedDocument { name, commit_ts, postings: Postings::from_bytes(reader.bytes()?)? })
-        })?;
-        Ok(Self { container, version, documents, looked_at, last })
+        };
+        let documents = read_list(reader, read)?;
+        let additions = if reader.is_empty() { Vec::new() } else { read_list(reader, read)? };
+        Ok(Self { container, version, documents, additions, looked_at, last })
     }
 }
 
@@ -118,6 +124,9 @@ pub(crate) fn define(overlay: &mut Overlay<'_>, shard: ShardId, list: &IndexList
     let container = keyspace::container(shard, list.container);
     for key in gone.filter(|key| !is_listed(key)) {
         overlay.delete_range(Cf::Index, posting::all(&container, key));
+    }
+    if list.indexes.is_empty() {
+        overlay.delete_range(Cf::Index, Attachment::range(&container));
     }
     let written_at = known.written_at;
     let known = |ListedIndex { key, since, of_metadata }: &ListedIndex| {
@@ -144,6 +153,10 @@ pub(crate) fn add(overlay: &mut Overlay<'_>, shard: ShardId, page: &IndexPage) -
     for document in &page.documents {
         let key = keyspace::document(shard, page.container, &document.name);
         replace_postings(overlay, &key, document.commit_ts, &document.postings)?;
+    }
+    for document in &page.additions {
+        let key = keyspace::document(shard, page.container, &document.name);
+        add_postings(overlay, &key, document.commit_ts, &document.postings)?;
     }
     state.documents = state.documents.saturating_add(page.looked_at);
     state.after.clone_from(&page.last);

@@ -101,12 +101,23 @@ fn commands_keep_their_bytes() {
     };
     let indexes = "02 00000005 0000000000000000 00 00000002 0000000000000002 01 01 00000006";
     check(&ShardCommand::DefineIndexes(list), &format!("01 09 0000000000000007 0000000000000002 {indexes}"));
-    let page = |last| IndexPage { container: ContainerId(7), version: 2, documents: Vec::new(), looked_at: 3, last };
+    let page = |last| IndexPage {
+        container: ContainerId(7),
+        version: 2,
+        documents: Vec::new(),
+        additions: Vec::new(),
+        looked_at: 3,
+        last,
+    };
     check(&ShardCommand::IndexDocuments(page(None)), "01 0A 0000000000000007 0000000000000002 03 00 00");
-    let postings = Postings { entries: [Posting::any(IndexKey(2))].into(), index_version: 2 };
+    let postings = Postings { entries: [Posting::any(IndexKey(2))].into(), index_version: 2, cover: None };
     let documents = vec![IndexedDocument { name: name(), commit_ts: Timestamp(4), postings }];
     // A block with one entry and the index version.
     let document = format!("{NAME} 0000000000000004 14 {}", hex(&documents[0].postings.to_bytes()));
+    check(
+        &ShardCommand::IndexDocuments(IndexPage { additions: documents.clone(), ..page(None) }),
+        &format!("01 0A 0000000000000007 0000000000000002 03 00 00 01 {document}"),
+    );
     check(
         &ShardCommand::IndexDocuments(IndexPage { documents, ..page(Some(name())) }),
         &format!("01 0A 0000000000000007 0000000000000002 03 {NAME} 01 {document}"),

@@ -40,7 +40,7 @@ pub(crate) fn pieces(text: &str) -> impl Iterator<Item = &str> {
 
 /// Adds format and checksum to a payload.
 pub(crate) fn encode(payload: &[u8]) -> Vec<u8> {
-    Writer::new().u8(FORMAT).u32(crc32fast::hash(payload)).raw(payload).finish()
+    Writer::with_capacity(payload.len() + 5).u8(FORMAT).u32(crc32fast::hash(payload)).raw(payload).finish()
 }
 
 /// The payload of a block whose checksum is not checked yet; `None` if the block is too short.

@@ -18,6 +18,11 @@ impl Writer {
     }
 
     #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes) }
+    }
+
+    #[must_use]
     pub fn finish(self) -> Vec<u8> {
         self.bytes
     }
@@ -65,9 +70,9 @@ impl Writer {
     /// Text inside a key: it sorts as text does, and the reader finds its end.
     #[must_use]
     pub fn key_text(mut self, text: &str) -> Self {
-        for byte in text.bytes() {
-            self.bytes.push(byte);
-            if byte == 0 {
+        for piece in text.as_bytes().split_inclusive(|byte| *byte == 0) {
+            self.bytes.extend_from_slice(piece);
+            if piece.ends_with(&[0]) {
                 self.bytes.push(0xFF);
             }
         }
@@ -122,10 +127,12 @@ impl<'a> Reader<'a> {
         Self { what, rest: bytes }
     }
 
+    #[cold]
     fn damaged(&self, reason: &str) -> KvError {
         KvError::damaged(self.what, reason)
     }
 
+    #[inline]
     fn take(&mut self, count: usize) -> Result<&'a [u8], KvError> {
         if self.rest.len() < count {
             return Err(self.damaged("unexpected end of data"));
@@ -135,10 +142,12 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], KvError> {
         Ok(self.take(N)?.try_into().expect("exactly N bytes were taken"))
     }
 
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, KvError> {
         Ok(self.array::<1>()?[0])
     }
@@ -162,11 +171,9 @@ impl<'a> Reader<'a> {
     pub fn key_text(&mut self) -> Result<String, KvError> {
         let mut bytes = Vec::new();
         loop {
-            let byte = self.u8()?;
-            if byte != 0 {
-                bytes.push(byte);
-                continue;
-            }
+            let length = self.rest.iter().position(|byte| *byte == 0).unwrap_or(self.rest.len());
+            bytes.extend_from_slice(self.take(length)?);
+            self.u8()?;
             match self.u8()? {
                 0 => break,
                 0xFF => bytes.push(0),
@@ -176,7 +183,18 @@ impl<'a> Reader<'a> {
         String::from_utf8(bytes).map_err(|_| self.damaged("a name is not valid UTF-8"))
     }
 
+    #[inline]
     pub fn varint(&mut self) -> Result<u64, KvError> {
+        match self.rest {
+            [byte @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    fn long_varint(&mut self) -> Result<u64, KvError> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.u8()?;
@@ -194,6 +212,7 @@ impl<'a> Reader<'a> {
 
     /// A length or a count. It cannot be larger than the number of bytes that are left, so a damaged one reserves no
     /// memory.
+    #[inline]
     pub fn length(&mut self) -> Result<usize, KvError> {
         let length = self.varint()?;
         usize::try_from(length)
@@ -202,11 +221,13 @@ impl<'a> Reader<'a> {
             .ok_or_else(|| self.damaged("a length exceeds the remaining data"))
     }
 
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], KvError> {
         let length = self.length()?;
         self.take(length)
     }
 
+    #[inline]
     pub fn text(&mut self) -> Result<&'a str, KvError> {
         let bytes = self.bytes()?;
         std::str::from_utf8(bytes).map_err(|_| self.damaged("text is not valid UTF-8"))
@@ -218,6 +239,7 @@ impl<'a> Reader<'a> {
     }
 
     /// True when everything has been read.
+    #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()

@@ -9,6 +9,7 @@ use crate::keyspace::FORMAT;
 use crate::kv::KvError;
 use crate::metadata;
 use crate::posting::{self, Posting, Postings};
+use crate::projector::Projector;
 use crate::references::{BlockReferences, BlockSource};
 use crate::version::read_media_type;
 use phoenixmldb_types::{MediaType, Metadata, Timestamp};
@@ -180,13 +181,28 @@ impl EncodedDocument {
         self
     }
 
-    pub fn replay(&self, sink: &mut dyn EventSink) -> Result<(), DecodeError> {
+    fn check_readable(&self) -> Result<(), DecodeError> {
         if let Some(media_type) = &self.media_type {
             return Err(SinkError::Other(format!("the document is binary ({media_type}), not XML or JSON")).into());
         }
         if !self.is_whole() {
             return Err(SinkError::Other("the document is too large to be read at once".to_owned()).into());
         }
+        Ok(())
+    }
+
+    /// As [`Self::replay`], with only the events that the projector keeps.
+    pub fn project<S: EventSink + ?Sized>(
+        &self,
+        projector: &mut Projector<'_>,
+        sink: &mut S,
+    ) -> Result<(), DecodeError> {
+        self.check_readable()?;
+        doctype::split(&self.blocks).0.iter().try_for_each(|block| projector.block(block, sink))
+    }
+
+    pub fn replay(&self, sink: &mut dyn EventSink) -> Result<(), DecodeError> {
+        self.check_readable()?;
         let (content, doctype) = doctype::split(&self.blocks);
         if let Some(doctype) = doctype::decode(doctype)? {
             sink.doctype(&doctype)?;
@@ -235,7 +251,8 @@ impl EncodedDocument {
     /// Size of the index entries, in bytes. They are stored beside the content.
     #[must_use]
     pub fn posting_bytes(&self) -> usize {
-        self.postings.entries.iter().map(Posting::bytes).sum()
+        self.postings.entries.iter().map(Posting::bytes).sum::<usize>()
+            + self.postings.cover.as_ref().map_or(0, Vec::len)
     }
 
     /// The form in which requests and log entries carry the document.

@@ -17,16 +17,10 @@ use crate::codec::{Reader, Writer};
 use crate::doctype;
 use crate::kv::KvError;
 use crate::limits::{BLOCK_BYTES, DOCTYPE_BYTES_MAX};
-use phoenixmldb_xdm::names::{NameId, NameTable, QName};
+use crate::name_table::{NameTableWriter, read_names, referring};
+use phoenixmldb_xdm::names::{NameId, QName};
 use phoenixmldb_xdm::{Doctype, EventSink, SinkError};
 use xxhash_rust::xxh3::Xxh3;
-
-/// Namespace of the table's last entry if some names are those of attributes that hold IDs of elements. The local part of
-/// that entry lists their numbers. No name of a document begins with a digit.
-const IDREFS_NAMESPACE: &str = "urn:phoenixmldb:idrefs";
-
-/// Ends the prefix of such a name while the block is being encoded. No name of a document contains it.
-const REFERS: char = '\0';
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
@@ -48,23 +42,23 @@ pub(crate) enum Tag {
 }
 
 impl Tag {
+    #[inline]
     pub(crate) fn from_byte(byte: u8) -> Option<Self> {
-        use Tag::*;
-        let all = [
-            StartDocument,
-            EndDocument,
-            StartElement,
-            Namespace,
-            Attribute,
-            IdAttribute,
-            EndElement,
-            Text,
-            Comment,
-            ProcessingInstruction,
-            StartJson,
-            Bytes,
-        ];
-        all.into_iter().find(|tag| *tag as u8 == byte)
+        Some(match byte {
+            1 => Self::StartDocument,
+            2 => Self::EndDocument,
+            3 => Self::StartElement,
+            4 => Self::Namespace,
+            5 => Self::Attribute,
+            6 => Self::IdAttribute,
+            7 => Self::EndElement,
+            8 => Self::Text,
+            9 => Self::Comment,
+            10 => Self::ProcessingInstruction,
+            11 => Self::StartJson,
+            12 => Self::Bytes,
+            _ => return None,
+        })
     }
 }
 
@@ -100,7 +94,7 @@ pub struct EncodedContent {
 
 /// Encodes the events of one document.
 pub struct Encoder<'a> {
-    names: NameTable,
+    names: NameTableWriter,
     events: Writer,
     blocks: Vec<Vec<u8>>,
     /// Gets the blocks in place of `blocks`.
@@ -117,8 +111,8 @@ pub struct Encoder<'a> {
 impl Default for Encoder<'_> {
     fn default() -> Self {
         Self {
-            names: NameTable::default(),
-            events: Writer::new(),
+            names: NameTableWriter::default(),
+            events: Writer::with_capacity(1 << 10),
             blocks: Vec::new(),
             receiver: None,
             nodes: 0,
@@ -173,7 +167,7 @@ impl<'a> Encoder<'a> {
         std::mem::take(&mut self.blocks)
     }
 
-    fn event(&mut self, tag: Tag, fill: impl FnOnce(Writer, &mut NameTable) -> Writer) {
+    fn event(&mut self, tag: Tag, fill: impl FnOnce(Writer, &mut NameTableWriter) -> Writer) {
         if self.events.len() >= BLOCK_BYTES {
             self.end_block();
         }
@@ -188,15 +182,7 @@ impl<'a> Encoder<'a> {
         if events.is_empty() {
             return;
         }
-        let refers = |(_, name): &(usize, &QName)| name.prefix.ends_with(REFERS);
-        let referring: Vec<String> =
-            names.all().iter().enumerate().filter(refers).map(|(number, _)| number.to_string()).collect();
-        let list = (!referring.is_empty()).then(|| QName::new("", IDREFS_NAMESPACE, referring.join(" ")));
-        let mut payload = Writer::new().varint((names.all().len() + usize::from(list.is_some())) as u64);
-        for name in names.all().iter().chain(&list) {
-            let prefix = name.prefix.trim_end_matches(REFERS);
-            payload = payload.bytes(prefix.as_bytes()).bytes(name.uri.as_bytes()).bytes(name.local.as_bytes());
-        }
+        let payload = names.write(Writer::with_capacity(events.len() + 256));
         self.push_block(&payload.raw(&events).finish());
     }
 
@@ -207,11 +193,6 @@ impl<'a> Encoder<'a> {
             None => self.blocks.push(block::encode(payload)),
         }
     }
-}
-
-/// The entry in the table for an attribute that holds IDs of elements.
-fn referring(name: &QName) -> QName {
-    QName { prefix: format!("{}{REFERS}", name.prefix).into(), ..name.clone() }
 }
 
 impl EventSink for Encoder<'_> {
@@ -312,27 +293,6 @@ pub(crate) fn begins_json(first_block: &[u8]) -> Result<bool, KvError> {
         reader.bytes()?;
     }
     Ok(Tag::from_byte(reader.u8()?) == Some(Tag::StartJson))
-}
-
-/// Reads the table of names that a block begins with. Beside each name: whether it is that of an attribute which holds IDs of
-/// elements.
-pub(crate) fn read_names(reader: &mut Reader<'_>) -> Result<Vec<(QName, bool)>, KvError> {
-    let count = reader.length()?;
-    let mut names = Vec::with_capacity(count.min(1024));
-    for _ in 0..count {
-        names.push((QName::new(reader.text()?, reader.text()?, reader.text()?), false));
-    }
-    let is_list = |(name, _): &mut (QName, bool)| {
-        name.uri == IDREFS_NAMESPACE && name.local.starts_with(|c: char| c.is_ascii_digit())
-    };
-    if let Some((list, _)) = names.pop_if(is_list) {
-        for number in list.local.split(' ').filter_map(|number| number.parse::<usize>().ok()) {
-            if let Some((_, refers)) = names.get_mut(number) {
-                *refers = true;
-            }
-        }
-    }
-    Ok(names)
 }
 
 /// Sends the events of one block to a sink.

@@ -13,7 +13,7 @@ use crate::codec::{Reader, Writer};
 use crate::keyspace::{self, FORMAT};
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
-use crate::posting::{self, Posting, Postings};
+use crate::posting::{self, Attachment, Posting, Postings};
 use crate::version_gc::unneeded_postings;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
@@ -89,6 +89,12 @@ pub fn put(overlay: &mut Overlay<'_>, shard: ShardId, container: ContainerId, st
     overlay.put(Cf::Meta, keyspace::indexes(shard, container), state.encode());
 }
 
+/// Whether all documents have their entries in an index.
+#[must_use]
+pub fn is_built(state: &IndexState, key: IndexKey) -> bool {
+    state.indexes.iter().any(|known| known.key == key && known.usable_from.is_some())
+}
+
 /// Whether a reader at `at` finds all documents by this index. `since` is the index version that the index came with.
 #[must_use]
 pub fn is_usable(state: Option<&IndexState>, key: IndexKey, since: u64, at: Timestamp) -> bool {
@@ -153,16 +159,6 @@ pub(crate) fn complete(
     Ok(is_changed)
 }
 
-/// Whether the entries of a version are complete for the indexes at `index_version`.
-pub fn is_indexed(
-    snapshot: &dyn Snapshot,
-    document: &[u8],
-    info: &VersionInfo,
-    index_version: u64,
-) -> Result<bool, KvError> {
-    Ok(mvcc::postings(snapshot, document, info)?.index_version >= index_version)
-}
-
 /// Replaces the entries of a version by newer ones. Does nothing if the version is gone.
 pub fn replace_postings(
     overlay: &mut Overlay<'_>,
@@ -181,16 +177,47 @@ pub fn replace_postings(
     if mvcc::add_postings_block(&mut info, version) {
         overlay.put(Cf::Write, key, Record::Put(info).encode());
     }
-    overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(postings));
+    let written = Postings { entries: postings.entries.clone(), index_version: postings.index_version, cover: None };
+    overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&written));
+    mvcc::detach(overlay, document, commit_ts, Attachment::Backfill)?;
     let old: BTreeSet<Posting> = known.entries.difference(&postings.entries).cloned().collect();
     // The version now has its new entries, so that only other versions keep an old one.
     for posting in unneeded_postings(overlay, document, old, &[])? {
         overlay.delete(Cf::Index, posting.key(document));
     }
+    put_entries(overlay, document, commit_ts, postings);
+    Ok(())
+}
+
+/// Adds the entries of new indexes to a version, and leaves its record and its blocks alone. Does nothing if the version is
+/// gone.
+pub fn add_postings(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    commit_ts: Timestamp,
+    postings: &Postings,
+) -> Result<(), KvError> {
+    if overlay.get(Cf::Write, &keyspace::version(document, commit_ts))?.is_none() {
+        return Ok(());
+    }
+    let mut added = mvcc::backfilled_postings(overlay, document, commit_ts)?.unwrap_or_default();
+    if added.index_version >= postings.index_version {
+        return Ok(());
+    }
+    added.index_version = postings.index_version;
+    added.entries.extend(postings.entries.iter().cloned());
+    overlay.put(Cf::Index, Attachment::Backfill.key(document, commit_ts), posting::encode(&added));
+    put_entries(overlay, document, commit_ts, postings);
+    Ok(())
+}
+
+fn put_entries(overlay: &mut Overlay<'_>, document: &[u8], commit_ts: Timestamp, postings: &Postings) {
     for posting in &postings.entries {
         overlay.put(Cf::Index, posting.key(document), Vec::new());
     }
-    Ok(())
+    if let Some(cover) = &postings.cover {
+        overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover.clone());
+    }
 }
 
 #[cfg(test)]
@@ -223,7 +250,7 @@ mod tests {
     }
 
     fn of(number: f64) -> Postings {
-        Postings { entries: [Posting::number(INDEX, number)].into(), index_version: 1 }
+        Postings { entries: [Posting::number(INDEX, number)].into(), index_version: 1, cover: None }
     }
 
     fn declare(kv: &MemoryKv) {
@@ -265,7 +292,7 @@ mod tests {
         assert!(!is_usable(0), "the index may be gone, and the writer has left out its values");
         let info = mvcc::record_at(&*kv.snapshot(), &key(), Timestamp(90)).unwrap().and_then(Record::into_put).unwrap();
         assert!(
-            !is_indexed(&*kv.snapshot(), &key(), &info, 1).unwrap(),
+            mvcc::postings(&*kv.snapshot(), &key(), &info).unwrap().index_version < 1,
             "nobody has looked for metadata that it keeps"
         );
         declare(&kv);
@@ -295,7 +322,7 @@ mod tests {
         );
         let snapshot = kv.snapshot();
         let info = mvcc::record_at(&*snapshot, &key(), Timestamp(10)).unwrap().and_then(Record::into_put).unwrap();
-        assert!(is_indexed(&*snapshot, &key(), &info, 1).unwrap());
+        assert_eq!(mvcc::postings(&*snapshot, &key(), &info).unwrap().index_version, 1);
         assert_eq!(mvcc::load(&*snapshot, &key(), &info).unwrap().to_xml().unwrap(), "<a/>");
         drop(snapshot);
         // Everything goes with the version.
@@ -303,6 +330,29 @@ mod tests {
         change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(30), 9).unwrap());
         assert!(!is_found(&kv, 1.0));
         assert_eq!(kv.snapshot().scan(Cf::Block, keyspace::shard_range(SHARD)).count(), 0);
+    }
+
+    #[test]
+    fn added_entries_rewrite_no_block_and_go_with_the_last_version_that_has_them() {
+        let kv = MemoryKv::default();
+        put_document(&kv, 10, Postings::default());
+        declare(&kv);
+        let documents = |kv: &MemoryKv| Vec::from_iter(kv.dump().into_iter().filter(|(cf, ..)| *cf != Cf::Index));
+        let before = documents(&kv);
+        let covered = |number| Postings { cover: Some(vec![1]), ..of(number) };
+        for (at, number) in [(9, 3.0), (10, 1.0), (10, 2.0)] {
+            change(&kv, |overlay| add_postings(overlay, &key(), Timestamp(at), &covered(number)).unwrap());
+        }
+        assert_eq!([1.0, 2.0, 3.0].map(|number| is_found(&kv, number)), [true, false, false]);
+        assert_eq!(documents(&kv), before);
+        put_document(&kv, 20, covered(1.0));
+        let index_keys = || kv.snapshot().scan(Cf::Index, keyspace::shard_range(SHARD)).count();
+        assert_eq!(index_keys(), 4, "an entry, two covers and a list");
+        change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(25), 9).unwrap());
+        assert!(is_found(&kv, 1.0) && index_keys() == 2);
+        change(&kv, |overlay| mvcc::delete(overlay, &key(), Timestamp::ZERO, Timestamp(30)));
+        change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(40), 9).unwrap());
+        assert_eq!(index_keys(), 0);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! | `write` | container, name, commit timestamp in descending order | record of a version, see [`crate::mvcc`] |
 //! | `blk` | container, name, version (u64), label (u32) | one block |
 //! | `index` | container, index (u32), value, name | none: an index entry, see [`crate::posting`] |
+//! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
 //! | `txn` | part (u8), start timestamp (u64) | see [`TxnPart`] |
 //! | `session` | session (u128), number of a write (u64) | outcome of the write |
 //! | `meta` | tag (u8) | see [`MetaTag`] |
@@ -77,7 +78,7 @@ pub fn shard_range(id: ShardId) -> Range<Vec<u8>> {
 /// The beginning of every key of a document: shard, container, name.
 #[must_use]
 pub fn document(id: ShardId, container: ContainerId, name: &DocumentName) -> Vec<u8> {
-    shard(id).u64(container.0).key_text(name.as_str()).finish()
+    Writer::with_capacity(name.as_str().len() + 14).u32(id.0).u64(container.0).key_text(name.as_str()).finish()
 }
 
 /// The shard and the container of a document's keys.
@@ -123,13 +124,13 @@ pub fn versions(document: &[u8], at: Timestamp) -> Range<Vec<u8>> {
 /// The record of one version.
 #[must_use]
 pub fn version(document: &[u8], commit: Timestamp) -> Vec<u8> {
-    Writer::new().raw(document).descending(commit.0).finish()
+    Writer::with_capacity(document.len() + 8).raw(document).descending(commit.0).finish()
 }
 
 /// One block of one version.
 #[must_use]
 pub fn block(document: &[u8], version: Timestamp, label: u32) -> Vec<u8> {
-    Writer::new().raw(document).u64(version.0).u32(label).finish()
+    Writer::with_capacity(document.len() + 12).raw(document).u64(version.0).u32(label).finish()
 }
 
 /// All blocks of one version.

@@ -1,6 +1,7 @@
 //! The interface to a database: ordered keys, atomic batches, snapshots. RocksDB implements it, and a map in memory for
 //! tests.
 
+use crate::cursor::{Caching, Cursor, ScanCursor};
 use bytes::Bytes;
 use std::ops::Range;
 
@@ -71,6 +72,11 @@ pub trait Snapshot: Send + Sync {
     /// As [`Snapshot::get`], for a value that should not displace others from the database's cache.
     fn get_uncached(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         self.get(cf, key)
+    }
+
+    /// A cursor over a range. A database that can lend its keys and values replaces this.
+    fn cursor(&self, cf: Cf, range: Range<Vec<u8>>, _: Caching) -> Box<dyn Cursor + '_> {
+        Box::new(ScanCursor::new(self, cf, range))
     }
 
     /// As [`Snapshot::scan`], the last key first. A database that can do so without reading the whole range replaces this.

@@ -9,10 +9,13 @@
 //! |---|---|
 //! | [`keyspace`] | every key on one screen: start here |
 //! | [`mvcc`] | what a reader at a timestamp sees; how a version is written |
+//! | [`visible`] | the same for many documents in a row |
 //! | `version` | the record of one version |
 //! | [`version_gc`] | removes versions that nobody can read any more |
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
 //! | [`encode`] | parsed XML and JSON to blocks, and back |
+//! | [`projector`] | decodes only some elements and attributes of a document |
+//! | `name_table` | the names that a block begins with |
 //! | [`binary`] | the bytes of binary documents to blocks, and back |
 //! | [`content`] | reads the blocks of a version, and checks each |
 //! | [`outline`] | tells whether a reader needs a block, and stands in for it otherwise |
@@ -23,10 +26,12 @@
 //! | `doctype` | the blocks with a document type declaration |
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
+//! | [`cover`] | copies of a version's indexed nodes, which spare queries the document |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
 //! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
 //! | [`codec`] | bytes of keys and values |
 //! | [`kv`], [`memory`] | what the store needs of a database; one in memory for tests |
+//! | [`cursor`] | reads neighboring keys through one iterator |
 //! | [`apply_cache`] | what a replica reads for nearly every log entry, in memory |
 //! | [`limits`] | bounds |
 //!
@@ -39,6 +44,8 @@ pub mod binary;
 mod block;
 pub mod codec;
 pub mod content;
+pub mod cover;
+pub mod cursor;
 mod doctype;
 pub mod document;
 pub mod encode;
@@ -49,8 +56,10 @@ pub mod limits;
 pub mod memory;
 mod metadata;
 pub mod mvcc;
+mod name_table;
 pub mod outline;
 pub mod posting;
+pub mod projector;
 pub mod references;
 pub mod statistics;
 pub mod text;
@@ -59,6 +68,7 @@ pub mod upload;
 pub mod verify;
 mod version;
 pub mod version_gc;
+pub mod visible;
 
 pub use block::DecodeError;
 pub use document::{EncodedDocument, Placement};

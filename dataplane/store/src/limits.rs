@@ -35,3 +35,33 @@ pub const APPLY_CACHE_BYTES_MAX: usize = 256 << 10;
 
 /// Largest region of the apply cache, in bytes: a few hundred locks or outcomes. A larger one is read from the database.
 pub const APPLY_CACHE_REGION_BYTES_MAX: usize = 64 << 10;
+
+/// Keys that a cursor steps over before it seeks, in keys: a seek costs about as much as a dozen steps.
+pub const CURSOR_STEPS_MAX: usize = 10;
+
+/// The same among blocks, where a step may read a page: enough to pass the metadata and the postings of a document.
+pub const CURSOR_BLOCK_STEPS_MAX: usize = 4;
+
+/// Name tables that a thread remembers, in tables: each block is compared with all of them.
+pub const REMEMBERED_TABLES_MAX: usize = 8;
+
+/// Largest name table that a thread remembers, in bytes: about a hundred names with long namespaces.
+pub const REMEMBERED_TABLE_BYTES_MAX: usize = 4 << 10;
+
+/// Names that a thread remembers, in names: the vocabulary of a large schema. It then starts again.
+pub const REMEMBERED_NAMES_MAX: usize = 512;
+
+/// Longest name that a thread remembers, in bytes, including its namespace.
+pub const REMEMBERED_NAME_BYTES_MAX: usize = 160;
+
+/// Names of a block that the encoder finds by comparing, in names: hashing is faster only for more.
+pub const SEARCHED_NAMES_MAX: usize = 32;
+
+/// Largest cover, in bytes: some dozen values with their names. Every write stores one.
+pub const COVER_BYTES_MAX: usize = 2 << 10;
+
+/// Size of a document for each byte of its cover, in bytes: a smaller document is read about as fast as its cover.
+pub const DOCUMENT_PER_COVER_BYTES_MIN: usize = 2;
+
+/// Names of ancestors that a cover lists, in names: more than the depth of most documents.
+pub const COVER_NAMES_MAX: usize = 32;

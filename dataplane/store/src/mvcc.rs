@@ -19,16 +19,17 @@
 //! blocks ([`discard`]).
 
 use crate::content;
+use crate::cursor::Caching;
 use crate::document::EncodedDocument;
 use crate::index_state;
 use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
-use crate::posting::{self, Postings};
+use crate::posting::{self, Attachment, Postings};
 use crate::references::BlockSource;
 use crate::upload::{self, Upload};
-use bytes::Bytes;
+use crate::visible::VisibleVersions;
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -39,8 +40,7 @@ pub use crate::version::{Record, VersionInfo};
 pub fn record_at(snapshot: &dyn Snapshot, document: &[u8], at: Timestamp) -> Result<Option<Record>, KvError> {
     let mut versions = snapshot.scan(Cf::Write, keyspace::versions(document, at));
     let Some((key, value)) = versions.next().transpose()? else { return Ok(None) };
-    let (_, _, commit_ts) = keyspace::parse_version(&key)?;
-    Record::decode(&value, commit_ts).map(Some)
+    Record::decode(&value, keyspace::split_version(&key)?.1).map(Some)
 }
 
 /// The version with exactly this commit timestamp; `None` if there is none, or it is a deletion.
@@ -68,22 +68,14 @@ pub fn list(
     at: Timestamp,
 ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool), KvError> {
     let limit = limit.min(LIST_ENTRIES_MAX);
-    let mut found: Vec<(DocumentName, VersionInfo)> = Vec::new();
-    // The document whose visible version has been found: its older versions follow and are passed over.
-    let mut decided: Option<Bytes> = None;
-    for pair in snapshot.scan(Cf::Write, keyspace::name_range(shard, container, prefix, after)) {
-        let (key, value) = pair?;
-        let (document, commit_ts) = keyspace::split_version(&key)?;
-        if commit_ts > at || decided.as_deref() == Some(document) {
-            continue;
+    let mut found = Vec::new();
+    let range = keyspace::name_range(shard, container, prefix, after);
+    let mut versions = VisibleVersions::new(snapshot, range, at, Caching::Keep);
+    while let Some(document) = versions.next_document()? {
+        if found.len() == limit {
+            return Ok((found, true));
         }
-        if let Some(info) = Record::decode(&value, commit_ts)?.into_put() {
-            if found.len() == limit {
-                return Ok((found, true));
-            }
-            found.push((keyspace::parse_version(&key)?.1, info));
-        }
-        decided = Some(key.slice(..document.len()));
+        found.push(document);
     }
     Ok((found, false))
 }
@@ -168,19 +160,13 @@ pub fn tally_with_prefix(
     at: Timestamp,
 ) -> Result<Tally, KvError> {
     let mut tally = Tally::default();
-    // The document whose visible version has been found: its older versions follow and are passed over.
-    let mut decided: Option<Bytes> = None;
-    for pair in snapshot.scan(Cf::Write, keyspace::name_range(shard, container, prefix, None)) {
-        let (key, value) = pair?;
-        let (document, commit_ts) = keyspace::split_version(&key)?;
-        if commit_ts > at || decided.as_deref() == Some(document) {
-            continue;
-        }
-        if let Some((bytes, is_binary)) = Record::size(&value)? {
+    let range = keyspace::name_range(shard, container, prefix, None);
+    VisibleVersions::new(snapshot, range, at, Caching::Keep).next_with(|_, record| {
+        if let Some((bytes, is_binary)) = Record::size(record)? {
             tally.add(bytes, is_binary);
         }
-        decided = Some(key.slice(..document.len()));
-    }
+        Ok(None::<()>)
+    })?;
     Ok(tally)
 }
 
@@ -193,12 +179,15 @@ pub fn changed(
     to: Timestamp,
 ) -> Result<BTreeSet<DocumentName>, KvError> {
     let mut found = BTreeSet::new();
-    for pair in snapshot.scan(Cf::Write, keyspace::container_range(shard, container)) {
-        let (key, _) = pair?;
-        let (_, commit_ts) = keyspace::split_version(&key)?;
+    let range = keyspace::container_range(shard, container);
+    let mut records = snapshot.cursor(Cf::Write, range.clone(), Caching::Keep);
+    records.seek(&range.start);
+    while let Some((key, _)) = records.entry()? {
+        let (_, commit_ts) = keyspace::split_version(key)?;
         if commit_ts > from && commit_ts <= to {
-            found.insert(keyspace::parse_version(&key)?.1);
+            found.insert(keyspace::parse_version(key)?.1);
         }
+        records.advance();
     }
     Ok(found)
 }
@@ -339,9 +328,10 @@ fn publish_after(
     if takes_metadata {
         info.blocks.extend(before.and_then(metadata));
     }
-    let mut postings = postings(overlay, document, &info)?;
+    let mut postings = written_postings(overlay, document, &info)?;
+    let cover = postings.cover.take();
     let metadata_of = before.filter(|_| takes_metadata);
-    if index_state::complete(overlay, document, &mut postings, metadata_of)? {
+    if index_state::complete(overlay, document, &mut postings, metadata_of)? || cover.is_some() {
         let version = postings_version(&info);
         add_postings_block(&mut info, version);
         overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&postings));
@@ -349,6 +339,9 @@ fn publish_after(
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Put(info.clone()).encode());
     for posting in postings.entries {
         overlay.put(Cf::Index, posting.key(document), Vec::new());
+    }
+    if let Some(cover) = cover {
+        overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover);
     }
     Ok(info)
 }
@@ -368,8 +361,42 @@ pub(crate) fn add_postings_block(info: &mut VersionInfo, version: Timestamp) -> 
     has_none
 }
 
-/// The index entries of a version.
-pub(crate) fn postings(snapshot: &dyn Snapshot, document: &[u8], info: &VersionInfo) -> Result<Postings, KvError> {
+/// The index entries of a committed version.
+pub fn postings(snapshot: &dyn Snapshot, document: &[u8], info: &VersionInfo) -> Result<Postings, KvError> {
+    let mut all = written_postings(snapshot, document, info)?;
+    if let Some(mut added) = backfilled_postings(snapshot, document, info.commit_ts)? {
+        all.entries.append(&mut added.entries);
+        all.index_version = all.index_version.max(added.index_version);
+    }
+    Ok(all)
+}
+
+/// The entries that index builds have added to a version.
+pub(crate) fn backfilled_postings(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    commit_ts: Timestamp,
+) -> Result<Option<Postings>, KvError> {
+    let list = snapshot.get(Cf::Index, &Attachment::Backfill.key(document, commit_ts))?;
+    list.map(|list| posting::decode(&list)).transpose()
+}
+
+/// Removes an attachment of a version. Most have none, and looking costs less than a tombstone.
+pub(crate) fn detach(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    commit_ts: Timestamp,
+    attachment: Attachment,
+) -> Result<(), KvError> {
+    let key = attachment.key(document, commit_ts);
+    if overlay.get(Cf::Index, &key)?.is_some() {
+        overlay.delete(Cf::Index, key);
+    }
+    Ok(())
+}
+
+/// The entries in the version's own block.
+fn written_postings(snapshot: &dyn Snapshot, document: &[u8], info: &VersionInfo) -> Result<Postings, KvError> {
     let Some((label, version)) = info.blocks.iter().find(|(label, _)| *label == posting::LABEL) else {
         return Ok(Postings::default());
     };

@@ -9,8 +9,9 @@
 //! it was given.
 
 use crate::block;
-use crate::encode::{Encoder, Tag, read_event, read_names};
+use crate::encode::{Encoder, Tag, read_event};
 use crate::kv::KvError;
+use crate::name_table::read_names;
 use phoenixmldb_xdm::QName;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 

@@ -6,18 +6,20 @@
 //! | 1 | none: the document has text that is no number | conditions on numbers, because comparing them is an error |
 //! | 2 | a number | conditions on numbers |
 //! | 3 | the beginning of a text | conditions on text |
+//! | 4 to 6 | none: a [`Mark`] | ranges with two bounds, and sorting |
 //!
 //! An index has one set of entries for all versions of a document that are still stored. A search at a timestamp
 //! therefore finds every document that had the value then, but also some that had it at another time: the caller has to
 //! check the documents themselves.
 //!
 //! Each version also keeps its entries in a block of its own. Garbage collection reads there which entries to remove.
+//! Entries that an index build adds later are listed in an [`Attachment`], so that the build rewrites no block.
 
 use crate::block;
 use crate::codec::{Reader, Writer};
 use crate::kv::{Cf, KvError, Snapshot};
 use crate::limits::POSTED_TEXT_BYTES_MAX;
-use phoenixmldb_types::{DocumentName, IndexKey};
+use phoenixmldb_types::{DocumentName, IndexKey, Timestamp};
 use phoenixmldb_xdm::ValueRange;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -35,8 +37,54 @@ impl Posting {
     }
 }
 
+/// Something unusual about a document's values, which the values themselves do not show. Only covering indexes have marks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Mark {
+    /// It has more than one value.
+    Several = 4,
+    /// It has a double that is not written as a decimal: one with an exponent, an infinity or NaN.
+    NotDecimal = 5,
+    /// An element that the index's path names as the parent has no such child or attribute.
+    Missing = 6,
+}
+
+/// What the family `index` holds for a version besides its entries. It is stored under kinds that no entry has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Attachment {
+    /// See [`crate::cover`].
+    Cover = 0xF0,
+    /// The [`Postings`] that index builds have added.
+    Backfill = 0xF1,
+}
+
+impl Attachment {
+    pub const ALL: [Self; 2] = [Self::Cover, Self::Backfill];
+
+    /// `document` is the result of [`crate::keyspace::document`].
+    #[must_use]
+    pub fn key(self, document: &[u8], commit_ts: Timestamp) -> Vec<u8> {
+        let (container, name) = document.split_at(CONTAINER_BYTES);
+        Writer::with_capacity(document.len() + 13)
+            .raw(container)
+            .u32(0)
+            .u8(self as u8)
+            .raw(name)
+            .u64(commit_ts.0)
+            .finish()
+    }
+
+    /// All attachments in a container, which is given by [`crate::keyspace::container`].
+    #[must_use]
+    pub fn range(container: &[u8]) -> Range<Vec<u8>> {
+        let from = |kind: u8| Writer::new().raw(container).u32(0).u8(kind).finish();
+        from(Self::Cover as u8)..from(u8::MAX)
+    }
+}
+
 fn begin(index: IndexKey, kind: u8) -> Writer {
-    Writer::new().u32(index.0).u8(kind)
+    Writer::with_capacity(24).u32(index.0).u8(kind)
 }
 
 /// The part of a text that is stored.
@@ -95,6 +143,24 @@ impl Posting {
         Self(begin(index, 1).finish())
     }
 
+    #[must_use]
+    pub fn mark(index: IndexKey, mark: Mark) -> Self {
+        Self(begin(index, mark as u8).finish())
+    }
+
+    /// Whether it matches every condition of its index.
+    #[must_use]
+    pub fn is_any(&self) -> bool {
+        self.0.get(size_of::<u32>()) == Some(&0)
+    }
+
+    /// The keys of this entry for all documents. `container` is as in [`ranges`].
+    #[must_use]
+    pub fn range(&self, container: &[u8]) -> Range<Vec<u8>> {
+        let start = Writer::new().raw(container).raw(&self.0);
+        start.clone().finish()..start.u8(0xFF).finish()
+    }
+
     /// The caller leaves out NaN, because it equals nothing.
     #[must_use]
     pub fn number(index: IndexKey, number: f64) -> Self {
@@ -116,7 +182,7 @@ impl Posting {
     #[must_use]
     pub fn key(&self, document: &[u8]) -> Vec<u8> {
         let (container, name) = document.split_at(CONTAINER_BYTES);
-        Writer::new().raw(container).raw(&self.0).raw(name).finish()
+        Writer::with_capacity(document.len() + self.0.len()).raw(container).raw(&self.0).raw(name).finish()
     }
 }
 
@@ -130,7 +196,7 @@ pub fn ranges(wanted: &ValueRange, container: &[u8], index: IndexKey) -> Vec<Ran
     let key = |posting: &Posting| Writer::new().raw(container).raw(&posting.0);
     // The byte 0xFF does not occur in UTF-8, so it sorts after every name.
     let between = |first: &Posting, last: &Posting| key(first).finish()..key(last).u8(0xFF).finish();
-    let one = |posting: Posting| between(&posting, &posting);
+    let one = |posting: Posting| posting.range(container);
     match wanted {
         ValueRange::Numbers(from, to) => vec![
             one(Posting::any(index)),
@@ -156,20 +222,15 @@ pub fn ranges(wanted: &ValueRange, container: &[u8], index: IndexKey) -> Vec<Ran
 /// All entries of an index. `container` is the result of [`crate::keyspace::container`].
 #[must_use]
 pub fn all(container: &[u8], index: IndexKey) -> Range<Vec<u8>> {
-    let from = |key: u64| Writer::new().raw(container).raw(&key.to_be_bytes()[4..]).finish();
-    match index.0.checked_add(1) {
-        Some(next) => from(u64::from(index.0))..from(u64::from(next)),
-        None => from(u64::from(index.0))..Writer::new().raw(container).u64(u64::MAX).finish(),
-    }
+    let from = |kind: u8| Writer::new().raw(container).u32(index.0).u8(kind).finish();
+    from(0)..from(Attachment::Cover as u8)
 }
 
 /// How many documents have a value in an index that is none of its type, and how many match all of its conditions. A document also
 /// counts if only an earlier version of it, which is still kept, is one. `container` is as in [`ranges`].
 pub fn unfit(snapshot: &dyn Snapshot, container: &[u8], index: IndexKey) -> Result<(u64, u64), KvError> {
-    let key = |posting: &Posting| Writer::new().raw(container).raw(&posting.0);
     let count = |posting: Posting| {
-        let range = key(&posting).finish()..key(&posting).u8(0xFF).finish();
-        snapshot.scan(Cf::Index, range).try_fold(0, |count, pair| pair.map(|_| count + 1))
+        snapshot.scan(Cf::Index, posting.range(container)).try_fold(0, |count, pair| pair.map(|_| count + 1))
     };
     Ok((count(Posting::no_number(index))?, count(Posting::any(index))?))
 }
@@ -198,9 +259,9 @@ pub fn behind_value(key: &[u8]) -> Result<Vec<u8>, KvError> {
 fn read_value(reader: &mut Reader<'_>) -> Result<Option<Rank>, KvError> {
     let _shard_container_index = (reader.u32()?, reader.u64()?, reader.u32()?);
     Ok(match reader.u8()? {
-        0 | 1 => None,
         2 => Some(Rank::Number(reader.u64()?)),
-        _ => Some(Rank::text(&reader.key_text()?)),
+        3 => Some(Rank::text(&reader.key_text()?)),
+        _ => None,
     })
 }
 
@@ -210,6 +271,8 @@ pub struct Postings {
     pub entries: BTreeSet<Posting>,
     /// The entries are complete for the indexes that the container had at this index version.
     pub index_version: u64,
+    /// See [`crate::cover`]. Once the version is committed, it is stored as an [`Attachment`] instead.
+    pub cover: Option<Vec<u8>>,
 }
 
 impl Postings {
@@ -217,7 +280,7 @@ impl Postings {
     /// was created with.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty() && self.index_version == 0
+        self.entries.is_empty() && self.index_version == 0 && self.cover.is_none()
     }
 
     /// The form in which log entries carry them.
@@ -233,10 +296,14 @@ impl Postings {
 }
 
 pub(crate) fn encode(postings: &Postings) -> Vec<u8> {
-    let writer = Writer::new().varint(postings.entries.len() as u64);
+    let writer = Writer::with_capacity(256).varint(postings.entries.len() as u64);
     let writer = postings.entries.iter().fold(writer, |writer, posting| writer.bytes(&posting.0));
     // Blocks of containers whose indexes never changed end here, as those of the first releases do.
-    let writer = if postings.index_version == 0 { writer } else { writer.u64(postings.index_version) };
+    let writer = match &postings.cover {
+        None if postings.index_version == 0 => writer,
+        None => writer.u64(postings.index_version),
+        Some(cover) => writer.u64(postings.index_version).bytes(cover),
+    };
     block::encode(&writer.finish())
 }
 
@@ -245,7 +312,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Postings, KvError> {
     let entries =
         (0..reader.length()?).map(|_| Ok(Posting(reader.bytes()?.to_vec()))).collect::<Result<_, KvError>>()?;
     let index_version = if reader.is_empty() { 0 } else { reader.u64()? };
-    Ok(Postings { entries, index_version })
+    let cover = if reader.is_empty() { None } else { Some(reader.bytes()?.to_vec()) };
+    Ok(Postings { entries, index_version, cover })
 }
 
 #[cfg(test)]
@@ -292,6 +360,8 @@ mod tests {
             for posting in [Posting::any(index), Posting::text(index, "\u{10FFFF}")] {
                 assert!(all(&container, index).contains(&key(&posting, "a")), "{index:?}");
             }
+            assert!(all(&container, index).contains(&key(&Posting::mark(index, Mark::Missing), "a")), "{index:?}");
+            assert!(!all(&container, index).contains(&Attachment::range(&container).start), "{index:?}");
             assert!(!all(&container, index).contains(&key(&Posting::any(IndexKey(index.0 ^ 1)), "a")), "{index:?}");
         }
     }
@@ -320,8 +390,8 @@ mod tests {
         #[test]
         fn postings_are_read_back(texts in prop::collection::vec(".{0,9}", 0..5)) {
                 let entries: BTreeSet<Posting> = texts.iter().map(|text| Posting::text(INDEX, text)).collect();
-            for index_version in [0, 7] {
-                let postings = Postings { entries: entries.clone(), index_version };
+            for (index_version, cover) in [(0, None), (7, None), (0, Some(vec![1])), (7, Some(vec![1]))] {
+                let postings = Postings { entries: entries.clone(), index_version, cover };
                 prop_assert_eq!(decode(&encode(&postings)).unwrap(), postings);
             }
         }

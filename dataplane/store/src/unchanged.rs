@@ -10,8 +10,9 @@
 //! and not blocks: where the next events are those of an old block, that block is taken. Hashes only say which block to try.
 
 use crate::document::EncodedDocument;
-use crate::encode::{Encoder, Tag, read_event, read_names};
+use crate::encode::{Encoder, Tag, read_event};
 use crate::kv::KvError;
+use crate::name_table::read_names;
 use crate::references::BlockReferences;
 use crate::{block, doctype};
 use phoenixmldb_xdm::{QName, Str};
@@ -54,7 +55,7 @@ impl Names {
     /// The first events of a block.
     fn events<'a>(&mut self, block: &'a [u8], events_max: usize) -> Result<Vec<Event<'a>>, KvError> {
         let mut reader = block::decode(block)?;
-        let numbers: Vec<usize> = read_names(&mut reader)?.into_iter().map(|name| self.number(name)).collect();
+        let numbers: Vec<usize> = read_names(&mut reader)?.iter().map(|name| self.number(name.clone())).collect();
         let mut events = Vec::new();
         while !reader.is_empty() && events.len() < events_max {
             let (tag, name, values) = read_event(&mut reader, &numbers)?;

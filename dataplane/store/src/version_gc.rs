@@ -16,7 +16,7 @@
 use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
-use crate::posting::Posting;
+use crate::posting::{Attachment, Posting};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -121,6 +121,9 @@ pub fn remove(
     }
     for posting in unneeded_postings(overlay, document, entries, &removed)? {
         overlay.delete(Cf::Index, posting.key(document));
+    }
+    for (info, attachment) in removed.iter().flat_map(|info| Attachment::ALL.map(|attachment| (info, attachment))) {
+        mvcc::detach(overlay, document, info.commit_ts, attachment)?;
     }
     for record in garbage {
         overlay.delete(Cf::Write, keyspace::version(document, record.commit_ts()));
@@ -266,7 +269,7 @@ mod tests {
         let index = IndexKey(5);
         for (at, number) in [(10, 1.0), (20, 2.0), (30, 1.0), (40, 3.0)] {
             let document = EncodedDocument::from_xml(b"<v/>", &ParseOptions::default()).unwrap();
-            let postings = Postings { entries: [Posting::number(index, number)].into(), index_version: 0 };
+            let postings = Postings { entries: [Posting::number(index, number)].into(), ..Postings::default() };
             let document = EncodedDocument { postings, ..document };
             change(&kv, |overlay| mvcc::put(overlay, &key(0), &document, Timestamp(at)).unwrap());
         }

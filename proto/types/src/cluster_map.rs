@@ -159,6 +159,7 @@ impl MapContainer {
     pub fn all_indexes(&self) -> Vec<DeclaredIndex> {
         let first = self.indexes.iter().map(|index| DeclaredIndex {
             is_extended: self.index_changes.extends_first,
+            is_covering: self.index_changes.covers_first,
             ..DeclaredIndex::new(index.clone().into(), index.first_key(), 0)
         });
         first.chain(self.index_changes.added.iter().cloned()).collect()

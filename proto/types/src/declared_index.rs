@@ -295,6 +295,10 @@ pub struct DeclaredIndex {
     /// namespaces, so it can answer `a/text() = 1` and `*:a = 1`. A step without a namespace matches any.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_extended: bool,
+    /// Writes store a copy of its nodes beside the entries, and mark the documents whose values are unusual. Queries can
+    /// then run without reading the documents. It has no effect on a text index.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_covering: bool,
     /// Set for an automatic index: the hours of cluster operation since a query last needed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_hours: Option<u32>,
@@ -304,7 +308,7 @@ impl DeclaredIndex {
     /// A user's index that has no words and is not extended.
     #[must_use]
     pub const fn new(definition: IndexDefinition, key: IndexKey, since: u64) -> Self {
-        Self { definition, key, since, words_version: 0, is_extended: false, idle_hours: None }
+        Self { definition, key, since, words_version: 0, is_extended: false, is_covering: false, idle_hours: None }
     }
 
     /// Whether the cluster created the index, and will drop it when it is unused.
@@ -407,6 +411,9 @@ pub struct IndexChanges {
     /// The indexes that the container was created with are [extended](DeclaredIndex::is_extended).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub extends_first: bool,
+    /// They are [covering](DeclaredIndex::is_covering) as well.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub covers_first: bool,
 }
 
 impl IndexChanges {

@@ -48,6 +48,8 @@ pub enum Feature {
     StoredResults,
     /// Abandoned writes whose outcome records when they were abandoned.
     DatedConflicts,
+    /// [Covering](crate::DeclaredIndex::is_covering) indexes, and index builds that rewrite no block.
+    CoveringIndexes,
 }
 
 impl Feature {
@@ -64,6 +66,7 @@ impl Feature {
             Self::ContainerRenames => 11,
             Self::BinaryDocuments => 11,
             Self::WordsVersion2 => 11,
+            Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
         }
     }
@@ -72,6 +75,7 @@ impl Feature {
     #[must_use]
     pub const fn description(self) -> &'static str {
         match self {
+            Self::CoveringIndexes => "a covering index",
             Self::ExtendedNames => "a document name with characters other than letters, digits, '-', '_', '.' and '/'",
             Self::BlockStorage => "a streamed document",
             Self::AutomaticIndexes => "an automatic index",

@@ -93,10 +93,9 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
     assert!(largest.summary.shards.iter().all(|shard| shard.documents <= 1), "{:?}", largest.summary);
     for (key, said) in [
         ("number($o/total[1]) descending", "order by total: uses index total"),
-        (
-            "number($o/total) descending",
-            "order by total: cannot use an index: the index cannot detect documents with several values",
-        ),
+        ("xs:decimal($o/total) descending", "order by total: uses index total"),
+        ("number($o/total)", "order by total: cannot use index total: documents without a value sort first"),
+        ("xs:integer($o/total) descending", "order by total: cannot use an index: the index cannot tell which numbers"),
         ("$o/@id descending", "order by @id: no index; create one with phoenixmldb-cluster index create orders @id"),
     ] {
         let query = format!("head(for $o in collection('orders')/o order by {key} return $o)");

@@ -12,6 +12,8 @@
 //! An extended index also gets *additional* values: each text child of an element with several children, and the values
 //! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
 
+use crate::documents::index_marks::{Marks, OwnedNode, has_marks};
+use crate::documents::indexer::Indexer;
 use crate::documents::shard_key::has_name;
 use crate::error::CoordinatorError;
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
@@ -39,12 +41,7 @@ pub(crate) fn with_postings(
 
 /// The entries of a document in the indexes of its container.
 fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
-    let mut collector = ValueCollector::new(container, document.metadata.as_ref());
-    // A binary document has entries for its metadata, because an XML document that replaces it inherits them.
-    if collector.has_indexes() && document.media_type.is_none() {
-        document.replay(&mut collector).map_err(unreadable)?;
-    }
-    Ok(collector.finish())
+    Indexer::new(container).postings(document).map_err(unreadable)
 }
 
 /// The error of a block that cannot be decoded while its values are looked for.
@@ -191,6 +188,8 @@ pub struct ValueCollector {
     index_version: u64,
     /// The indexes of the container, with the postings found so far.
     found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
+    /// One entry for each of them.
+    marks: Vec<Marks>,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
     /// One entry for each open element.
@@ -205,23 +204,29 @@ pub struct ValueCollector {
 impl ValueCollector {
     #[must_use]
     pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
-        let found = container.all_indexes().into_iter().map(|index| (index, BTreeSet::new())).collect();
-        let index_version = container.index_changes.version;
-        let mut collector = Self {
+        let mut collector = Self::of_indexes(container.all_indexes(), container.index_changes.version);
+        collector.add_metadata(metadata);
+        collector
+    }
+
+    pub(crate) fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
+        Self {
             index_version,
-            found,
+            marks: indexes.iter().map(|_| Marks::default()).collect(),
+            found: indexes.into_iter().map(|index| (index, BTreeSet::new())).collect(),
             text: String::new(),
             open: Vec::new(),
             names: Vec::new(),
             unescaper: Unescaper::default(),
             markup: Markup::default(),
-        };
-        for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
-            let indexes =
-                collector.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
-            collector.add(&indexes, value);
         }
-        collector
+    }
+
+    pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
+        for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
+            let indexes = self.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            self.add(&indexes, value);
+        }
     }
 
     /// False: the events of the document are not needed.
@@ -231,9 +236,40 @@ impl ValueCollector {
     }
 
     #[must_use]
-    pub fn finish(self) -> Postings {
-        let entries = self.found.into_iter().flat_map(|(_, entries)| entries).collect();
-        Postings { entries, index_version: self.index_version }
+    pub fn finish(mut self) -> Postings {
+        self.take()
+    }
+
+    /// Returns the postings of the document, and is then ready for the next one.
+    pub fn take(&mut self) -> Postings {
+        let mut entries = BTreeSet::new();
+        for ((index, found), marks) in self.found.iter_mut().zip(&mut self.marks) {
+            let marks = std::mem::take(marks).all();
+            entries.extend(marks.filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
+            entries.extend(std::mem::take(found));
+        }
+        self.unescaper = Unescaper::default();
+        Postings { entries, index_version: self.index_version, cover: None }
+    }
+
+    /// Each index that marks missing nodes, with the marks of the document in it.
+    fn owned_nodes<'a>(
+        found: &'a [(DeclaredIndex, BTreeSet<Posting>)],
+        marks: &'a mut [Marks],
+    ) -> impl Iterator<Item = (OwnedNode<'a>, &'a mut Marks)> {
+        found.iter().zip(marks).filter_map(|((index, _), marks)| Some((OwnedNode::of(index)?, marks)))
+    }
+
+    /// Notes an element or attribute inside the open elements.
+    fn mark_node(&mut self, name: &QName, is_attribute: bool) {
+        for (path, marks) in Self::owned_nodes(&self.found, &mut self.marks) {
+            if self.names.last().is_some_and(|parent| path.is_child(parent, name, is_attribute)) {
+                marks.add_child();
+            }
+            if !is_attribute && *name.local == *path.owner.local {
+                marks.start_owner();
+            }
+        }
     }
 
     /// The indexes with such a path. The second argument of `is_wanted` says whether any namespace will do.
@@ -262,6 +298,7 @@ impl ValueCollector {
     fn add(&mut self, targets: &[Target], value: &str) {
         for target in targets {
             let (index, postings) = &mut self.found[target.place];
+            self.marks[target.place].add_value(index.definition.value_type(), value);
             add_postings(index, postings, value, target.is_additional);
         }
     }
@@ -275,6 +312,7 @@ impl ValueCollector {
                 let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
                 add_postings(index, postings, text, target.is_additional);
             } else {
+                self.marks[target.place].add_value(index.definition.value_type(), &self.text[element.from..]);
                 add_postings(index, postings, &self.text[element.from..], target.is_additional);
             }
         }
@@ -287,6 +325,7 @@ impl ValueCollector {
         for target in &element.targets {
             let (index, postings) = &mut self.found[target.place];
             if index.is_extended && !value.is_empty() {
+                self.marks[target.place].add_value(index.definition.value_type(), value);
                 add_postings(index, postings, value, true);
             }
         }
@@ -333,6 +372,7 @@ impl EventSink for ValueCollector {
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         self.end_text_child();
         let targets = self.indexes_of(name, false);
+        self.mark_node(name, false);
         self.names.push(name.clone());
         let from = self.text.len();
         self.markup.start_element(name, from);
@@ -343,6 +383,7 @@ impl EventSink for ValueCollector {
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
         self.markup.attribute(name, value);
         if !self.unescaper.takes(name, value) {
+            self.mark_node(name, true);
             self.add(&self.indexes_of(name, true), value);
         }
         Ok(())
@@ -350,7 +391,10 @@ impl EventSink for ValueCollector {
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.unescaper.end_element();
-        self.names.pop();
+        if let Some(name) = self.names.pop() {
+            let owned = Self::owned_nodes(&self.found, &mut self.marks);
+            owned.filter(|(path, _)| *name.local == *path.owner.local).for_each(|(_, marks)| marks.end_owner());
+        }
         self.markup.end_element(self.text.len());
         // Otherwise the last text child is the whole value.
         if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
@@ -582,6 +626,32 @@ mod tests {
         {
             let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &conditions(query)).is_empty();
             assert!(answers(extended(definition)) && !answers(declared(1, definition)), "{definition}: {query}");
+        }
+    }
+
+    #[test]
+    fn a_covering_index_marks_what_its_values_do_not_show() {
+        use phoenixmldb_store::posting::Mark::{Missing, NotDecimal, Several};
+        for (definition, xml, expected) in [
+            ("o/v", "<o><v>1.5</v></o>", &[][..]),
+            ("o/v", "<other/>", &[]),
+            ("o/v", "<o xmlns='u'><v>seven</v></o>", &[]),
+            ("o/v", "<o><v>1</v><v>1</v></o>", &[Several]),
+            ("o/v", "<o><v>1<!---->2</v></o>", &[Several]),
+            ("o/v", "<o><v>1e3</v></o>", &[NotDecimal]),
+            ("o/v as number", "<o><v>NaN</v></o>", &[NotDecimal]),
+            ("o/v", "<o><n><v>1</v></n></o>", &[Missing]),
+            ("o/v", "<o><v xmlns='u'>1</v></o>", &[Missing]),
+            ("o/v", "<o><o><v>1</v></o></o>", &[Missing]),
+            ("o/v", "<o><o/><v>1</v></o>", &[Missing]),
+            ("o/@k", "<r><o k='1'/><o><k/></o></r>", &[Missing]),
+            ("v", "<o/>", &[]),
+            ("o/v as text", "<r><o/><o><v>a</v><v>b</v></o></r>", &[]),
+        ] {
+            let found = entries_in(vec![DeclaredIndex { is_covering: true, ..extended(definition) }], xml);
+            let is_marked = |mark: &_| found.contains(&Posting::mark(IndexKey(1), *mark));
+            let marks: Vec<_> = [Several, NotDecimal, Missing].into_iter().filter(is_marked).collect();
+            assert_eq!(marks, expected, "{definition}: {xml}");
         }
     }
 

@@ -16,6 +16,7 @@
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
 //! | `index_values`, `shard_key` | the values in a document that its indexes and its shard need |
+//! | `indexer`, `index_marks`, `index_order` | postings, marks and covers of whole documents; which index gives an order |
 //! | `directory_repair` | repairs the name directory after shards have restarted empty |
 //! | `names` | which document a client means, and whether all nodes can store its name |
 //! | `request` | what clients ask of documents, and what they get |
@@ -26,8 +27,10 @@ pub(crate) mod containers;
 mod directory_repair;
 pub(crate) mod encode;
 mod idempotency_keys;
+pub(crate) mod index_marks;
 pub(crate) mod index_order;
 pub(crate) mod index_values;
+pub(crate) mod indexer;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;

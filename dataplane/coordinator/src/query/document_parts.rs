@@ -1,19 +1,19 @@
 //! Fetches the parts that a query needs of a large document, some blocks at a time.
 //!
 //! ```text
-//!  names that the query needs ─► a replica ─► blocks that have them, stand-ins for the others ─► Projecting ─► a small tree
+//!  names that the query needs ─► a replica ─► blocks that have them, stand-ins for the others ─► Projector ─► a small tree
 //! ```
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentInfo;
 use crate::error::CoordinatorError;
 use crate::limits::OUTLINED_BLOCKS_PER_REQUEST_MAX;
-use crate::query::projecting::{Projecting, wanted_names};
+use crate::query::projecting::{Grafting, kept_of, wanted_names};
 use crate::query::trees::{builder, unreadable};
 use crate::shards::transport::{BlocksRequest, OLDER_RELEASE};
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::projector::Projector;
 use phoenixmldb_types::ContainerId;
 use phoenixmldb_xdm::{EventSink, Tree};
 use phoenixmldb_xquery::distribute::projection::Parts;
@@ -40,11 +40,11 @@ impl Coordinator {
         let (stored, names) = (&info.stored, wanted_names(parts));
         let mut tree = builder(info.container.as_str(), stored, beginning).map_err(unreadable)?;
         tree.start_document().map_err(unreadable)?;
-        let mut projecting = Projecting::new(parts, &mut tree).with_namespaces();
+        let mut projector = Projector::new(|name| kept_of(parts, name)).with_namespaces();
         let (mut next, mut counted) = (0, 0);
         while next < beginning.blocks.len() {
             let places = (0..).take(beginning.blocks.len()).skip(next).take(OUTLINED_BLOCKS_PER_REQUEST_MAX).collect();
-            let wanted = Some(WantedNames { inside: projecting.inside(), ..names.clone() });
+            let wanted = Some(WantedNames { inside: projector.inside(), ..names.clone() });
             let (name, version) = (stored.name.clone(), stored.version);
             let request = BlocksRequest { container, name, version, places, is_repair: false, wanted };
             let blocks = match self.ask_for_blocks(info.shard, &request, deadline).await {
@@ -52,8 +52,8 @@ impl Coordinator {
                 blocks => blocks?,
             };
             next += blocks.len();
-            blocks.iter().try_for_each(|block| decode_block(block, &mut projecting)).map_err(unreadable)?;
-            let held = stored.bytes.min(projecting.held_bytes() as u64).max(counted);
+            blocks.iter().try_for_each(|block| projector.block(block, &mut Grafting(&mut tree))).map_err(unreadable)?;
+            let held = stored.bytes.min(tree.held_bytes() as u64).max(counted);
             count(held - std::mem::replace(&mut counted, held))?;
         }
         tree.end_document().map_err(unreadable)?;

@@ -7,7 +7,7 @@
 //!  order by @placed: uses index @placed
 //! ```
 
-use crate::documents::index_order::{ordering_index, why_no_index};
+use crate::documents::index_order::{has_values, ordering_index, why_no_index, why_not};
 use crate::documents::index_values::indexed_conditions;
 use phoenixmldb_types::{DeclaredIndex, MapContainer};
 use phoenixmldb_xquery::distribute::FragmentPlan;
@@ -38,7 +38,18 @@ fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
         (None, None) if ordering_index(&container.all_indexes(), order).is_some() => {
             "cannot use its index, which is incomplete".to_owned()
         }
-        (None, None) => without_index(container, &definition),
+        (None, None) => {
+            let indexes = container.all_indexes();
+            let mut related = indexes.iter().filter(|index| has_values(index, order));
+            let unfit = related.find_map(|index| Some((index.definition.name(), why_not(index, order)?)));
+            // Only a path that names the parent finds the owners without a value.
+            let owner = order.owner.as_ref().filter(|_| order.missing_is_first);
+            let wanted = format!("{}{definition}", owner.map(|owner| format!("{owner}/")).unwrap_or_default());
+            match unfit {
+                Some((name, why)) => format!("cannot use index {name}: {why}"),
+                None => without_index(container, &wanted),
+            }
+        }
     };
     format!("order by {definition}: {how}")
 }

@@ -14,6 +14,7 @@
 //! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
+//! | `deep_pages` | asks each shard for only its share of a page |
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
 //! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
@@ -29,6 +30,7 @@ pub(crate) mod batch;
 mod binary;
 pub(crate) mod compiled;
 mod csv;
+mod deep_pages;
 mod document_parts;
 mod document_updates;
 pub(crate) mod evaluate;

@@ -1,6 +1,7 @@
-//! Keeps only some parts of a document while its events pass by.
+//! Builds a tree from only those parts of a document that a query reads.
 
 use phoenixmldb_store::outline::{WantedNames, name_hash};
+use phoenixmldb_store::projector::Kept;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, TreeBuilder};
 use phoenixmldb_xquery::distribute::projection::Parts;
 
@@ -11,113 +12,48 @@ pub fn wanted_names(parts: &Parts) -> WantedNames {
     WantedNames { names, contents: parts.contents.iter().map(name_hash).collect(), inside: 0 }
 }
 
-/// Passes on those events of one document that belong to the parts, without the document node.
-pub struct Projecting<'a> {
-    parts: &'a Parts,
-    out: &'a mut TreeBuilder,
-    /// The open elements outside of kept content. The first `opened` of them are in the projection.
-    around: Vec<QName>,
-    opened: usize,
-    /// How many elements are open inside of kept content, the kept one included.
-    inside: u32,
-    /// Declarations on elements of `around` that are not in the projection yet, each behind the number of elements that were open.
-    /// `None`: declarations are dropped.
-    namespaces: Option<Vec<(usize, String, String)>>,
+/// What a reader of these parts keeps of the nodes with a name.
+#[must_use]
+pub fn kept_of(parts: &Parts, name: &QName) -> Kept {
+    let content = parts.contents.contains(name);
+    Kept { place: content || parts.places.contains(name), content, attribute: parts.attributes.contains(name) }
 }
 
-impl<'a> Projecting<'a> {
-    /// For a reader of values.
-    pub fn new(parts: &'a Parts, out: &'a mut TreeBuilder) -> Self {
-        Self { parts, out, around: Vec::new(), opened: 0, inside: 0, namespaces: None }
-    }
+/// Adds the events of a document, without its document node, to a tree whose root is open.
+pub struct Grafting<'a>(pub &'a mut TreeBuilder);
 
-    /// For a reader that copies nodes or writes them out.
-    pub(crate) fn with_namespaces(self) -> Self {
-        Self { namespaces: Some(Vec::new()), ..self }
-    }
-
-    /// What a replica has to be told in [`WantedNames::inside`] for the next block.
-    pub(crate) const fn inside(&self) -> u32 {
-        self.inside
-    }
-
-    /// Begins the open elements that are not in the projection yet.
-    fn open(&mut self) -> Result<(), SinkError> {
-        let mut declared = self.namespaces.iter_mut().flat_map(|waiting| waiting.drain(..)).peekable();
-        while let Some(name) = self.around.get(self.opened) {
-            self.out.start_element(name)?;
-            self.opened += 1;
-            while let Some((_, prefix, uri)) = declared.next_if(|(open, ..)| *open == self.opened) {
-                self.out.namespace(&prefix, &uri)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl EventSink for Projecting<'_> {
+impl EventSink for Grafting<'_> {
     fn start_json(&mut self) -> Result<(), SinkError> {
-        self.out.begin_json();
+        self.0.begin_json();
         Ok(())
     }
 
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
-        if self.inside > 0 || self.parts.contents.contains(name) {
-            self.open()?;
-            self.inside += 1;
-            return self.out.start_element(name);
-        }
-        self.around.push(name.clone());
-        if self.parts.places.contains(name) { self.open() } else { Ok(()) }
+        self.0.start_element(name)
     }
 
     fn namespace(&mut self, prefix: &str, uri: &str) -> Result<(), SinkError> {
-        let Some(waiting) = &mut self.namespaces else { return Ok(()) };
-        if self.opened == self.around.len() {
-            return self.out.namespace(prefix, uri);
-        }
-        waiting.push((self.around.len(), prefix.to_owned(), uri.to_owned()));
-        Ok(())
+        self.0.namespace(prefix, uri)
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
-        if self.inside == 0 && !self.parts.attributes.contains(name) {
-            return Ok(());
-        }
-        self.open()?;
-        self.out.attribute(name, value, false)
+        self.0.attribute(name, value, false)
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
-        if self.inside > 0 {
-            self.inside -= 1;
-            return self.out.end_element();
-        }
-        self.around.pop();
-        if let Some(waiting) = &mut self.namespaces {
-            waiting.truncate(waiting.partition_point(|(open, ..)| *open <= self.around.len()));
-        }
-        if self.opened <= self.around.len() {
-            return Ok(());
-        }
-        self.opened = self.around.len();
-        self.out.end_element()
+        self.0.end_element()
     }
 
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.text(text) } else { Ok(()) }
+        self.0.text(text)
     }
 
     fn comment(&mut self, text: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.comment(text) } else { Ok(()) }
+        self.0.comment(text)
     }
 
     fn processing_instruction(&mut self, target: &str, data: &str) -> Result<(), SinkError> {
-        if self.inside > 0 { self.out.processing_instruction(target, data) } else { Ok(()) }
-    }
-
-    fn held_bytes(&self) -> usize {
-        self.out.held_bytes()
+        self.0.processing_instruction(target, data)
     }
 }
 
@@ -125,8 +61,8 @@ impl EventSink for Projecting<'_> {
 mod tests {
     use super::*;
     use phoenixmldb_store::EncodedDocument;
-    use phoenixmldb_store::encode::decode_block;
     use phoenixmldb_store::outline::Outline;
+    use phoenixmldb_store::projector::Projector;
     use phoenixmldb_xdm::atomic::Moment;
     use phoenixmldb_xdm::serialize::{Parameters, sequence};
     use phoenixmldb_xdm::{Node, ParseOptions, Tree};
@@ -152,12 +88,12 @@ mod tests {
     fn projection(document: &EncodedDocument, parts: &Parts) -> Arc<Tree> {
         let (mut tree, mut wanted) = (TreeBuilder::default(), wanted_names(parts));
         tree.start_document().unwrap();
-        let mut projecting = Projecting::new(parts, &mut tree).with_namespaces();
+        let mut projector = Projector::new(|name| kept_of(parts, name)).with_namespaces();
         for block in &document.blocks {
             let outline = Outline::of(block).unwrap();
-            decode_block(wanted.stand_in(&outline).unwrap_or(block), &mut projecting).unwrap();
+            projector.block(wanted.stand_in(&outline).unwrap_or(block), &mut Grafting(&mut tree)).unwrap();
             wanted.pass(&outline);
-            assert_eq!(wanted.inside, projecting.inside());
+            assert_eq!(wanted.inside, projector.inside());
         }
         tree.end_document().unwrap();
         tree.finish()

@@ -1,6 +1,7 @@
 //! Collects what the shards compute for an operator: partial results, ranked tuples, or the names of documents.
 
 use crate::limits::FAN_OUT_MAX;
+use crate::query::deep_pages::{is_complete, share_of};
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::request::Summary;
 use crate::query::requests::Target;
@@ -11,6 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::size;
 use phoenixmldb_xquery::distribute::Combine;
+use phoenixmldb_xquery::distribute::Reduction;
 use phoenixmldb_xquery::shards::{Column, RankedTuple, Shape};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
@@ -124,6 +126,33 @@ impl ClusterReader {
         tuples.sort_by(|one: &RankedTuple, other| one.document.cmp(&other.document));
         self.record(target, Work::PerDocument, Summary { items: tuples.len() as u64, ..summary }, begun);
         Ok(tuples)
+    }
+
+    /// Tuples that include those of the first `limit` items, in the order of their documents.
+    pub(crate) async fn page_tuples(&self, target: &Target, sort_keys: usize, limit: u64) -> Fetched<Vec<RankedTuple>> {
+        let request = |limit: u64| {
+            // Neighbouring pages then share a compiled fragment.
+            let granularity = (limit.checked_next_power_of_two().unwrap_or(u64::MAX) / 16).max(1);
+            let limit = limit.checked_next_multiple_of(granularity).unwrap_or(limit);
+            FragmentRequest { sort_keys, ..self.fragment_request(target, Output::Keys, Some(limit)) }
+        };
+        // A shard key often correlates with the sort key.
+        if let Some(share) = share_of(limit, target.shards.len()).filter(|_| !target.container.is_keyed()) {
+            let shared = request(share);
+            let plan = self.coordinator.fragment_plan(&shared.query);
+            let tuples = self.ranked_tuples(target, shared).await?;
+            let order = match plan.as_ref().map(|plan| &plan.reduction) {
+                Ok(Reduction::First(_, sorting)) => {
+                    sorting.order(tuples.iter().map(|tuple| tuple.keys.clone()).collect(), self.scope.current).ok()
+                }
+                Ok(Reduction::Stop(_)) if sort_keys == 0 => Some((0..tuples.len()).collect()),
+                Ok(_) | Err(_) => None,
+            };
+            if order.is_some_and(|order| is_complete(order.into_iter().map(|at| &tuples[at]), limit, share)) {
+                return Ok(tuples);
+            }
+        }
+        self.ranked_tuples(target, request(limit)).await
     }
 
     /// The documents of some tuples in name order, each with its shard.

@@ -154,11 +154,7 @@ impl Shards for ClusterShards {
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, limit: u64) -> Result<Option<Vec<RankedTuple>>> {
         let Some(target) = self.pushed_target(request)? else { return Ok(None) };
-        // Neighbouring pages then share a compiled fragment.
-        let granularity = (limit.checked_next_power_of_two().unwrap_or(u64::MAX) / 16).max(1);
-        let limit = limit.checked_next_multiple_of(granularity).unwrap_or(limit);
-        let ranking = FragmentRequest { sort_keys, ..self.reader.fragment_request(&target, Output::Keys, Some(limit)) };
-        self.pushed(request, self.reader.runtime.block_on(self.reader.ranked_tuples(&target, ranking)))
+        self.pushed(request, self.reader.runtime.block_on(self.reader.page_tuples(&target, sort_keys, limit)))
     }
 
     fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {

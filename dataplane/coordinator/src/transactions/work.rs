@@ -363,9 +363,7 @@ impl Coordinator {
             let container = map.containers.iter().find(|known| known.id == key.container);
             let indexes = container.into_iter().flat_map(|known| &known.index_changes.added);
             let automatic: Vec<_> = indexes.filter(|index| index.is_automatic()).map(|index| index.key).collect();
-            if !automatic.is_empty() {
-                guard.buffer().allow_for_automatic(&mut write.change, &automatic);
-            }
+            guard.buffer().allow_for_automatic(&mut write.change, &automatic);
         }
         guard.buffer().add(changes, self.transaction_bytes_max())?;
         let documents = guard.buffer().writes.len();

@@ -9,6 +9,8 @@ use crate::limits::{
 };
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
+use phoenixmldb_store::cursor::Caching;
+use phoenixmldb_store::posting::{Mark, Posting};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
@@ -23,22 +25,30 @@ pub(crate) fn narrow(
     postings_max: usize,
     candidates: &mut Candidates,
 ) -> Result<()> {
-    if !run.reader.has_folder() || run.fragment.index_conditions.is_empty() {
-        return narrow_within(run, view, postings_max, candidates);
+    let conditions = &run.fragment.index_conditions[..];
+    if !run.reader.has_folder() || conditions.is_empty() {
+        return narrow_by(run, view, conditions, postings_max, candidates);
     }
-    narrow_within(run, view, postings_max.min(FOLDER_POSTINGS_MIN), candidates)?;
+    narrow_by(run, view, conditions, postings_max.min(FOLDER_POSTINGS_MIN), candidates)?;
     if candidates.names.is_some() {
         return Ok(());
     }
-    let affordable = (view.count()?.0 as usize).saturating_mul(POSTINGS_PER_FOLDER_DOCUMENT_MAX);
+    let affordable = (run.size()?.0 as usize).saturating_mul(POSTINGS_PER_FOLDER_DOCUMENT_MAX);
     if affordable <= FOLDER_POSTINGS_MIN {
         return Ok(());
     }
-    narrow_within(run, view, postings_max.min(affordable), candidates)
+    narrow_by(run, view, conditions, postings_max.min(affordable), candidates)
 }
 
-fn narrow_within(run: &ShardRun<'_>, view: &View<'_>, postings_max: usize, candidates: &mut Candidates) -> Result<()> {
-    let mut open: Vec<&IndexCondition> = run.fragment.index_conditions.iter().collect();
+/// Narrows the candidates by those of the conditions that have at most `postings_max` postings.
+pub(crate) fn narrow_by(
+    run: &ShardRun<'_>,
+    view: &View<'_>,
+    conditions: &[IndexCondition],
+    postings_max: usize,
+    candidates: &mut Candidates,
+) -> Result<()> {
+    let mut open: Vec<&IndexCondition> = conditions.iter().collect();
     if open.is_empty() {
         return Ok(());
     }
@@ -47,6 +57,13 @@ fn narrow_within(run: &ShardRun<'_>, view: &View<'_>, postings_max: usize, candi
     let read_ts = run.reader.replica.read_ts;
     open.retain(|IndexCondition { index, .. }| index_state::is_usable(state.as_ref(), index.key, index.since, read_ts));
     let prefix = keyspace::container(shard, container);
+    for merged in open.clone().into_iter().filter(|condition| !condition.bounds.is_empty()) {
+        // The separate bounds rule out nothing more, unless some documents have several values.
+        if view.snapshot.scan(Cf::Index, Posting::mark(merged.index.key, Mark::Several).range(&prefix)).next().is_some()
+        {
+            open.extend(&merged.bounds);
+        }
+    }
     // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.
     let first_round = (open.len() > 1).then_some(SELECTED_DOCUMENTS_MIN);
     for round_max in first_round.into_iter().chain([postings_max]) {
@@ -55,7 +72,7 @@ fn narrow_within(run: &ShardRun<'_>, view: &View<'_>, postings_max: usize, candi
                 return Ok(());
             }
             let most = round_max.min(candidates.entries_max());
-            let IndexCondition { index, postings } = condition;
+            let IndexCondition { index, postings, .. } = condition;
             match documents(&*view.snapshot, &prefix, postings, most).map_err(failed)? {
                 Some(mut names) => {
                     names.retain(|name| run.reader.sees(name));
@@ -78,29 +95,30 @@ fn documents(
     ranges: &KeyRanges,
     most: usize,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
-    let mut names = BTreeSet::new();
-    let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(names)) };
-    let seek = |start: &[u8]| snapshot.scan(Cf::Index, [prefix, start].concat()..[prefix, &last.end].concat());
+    let mut names = Vec::new();
+    let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(BTreeSet::new())) };
+    let start = [prefix, &first.start].concat();
+    let mut postings = snapshot.cursor(Cf::Index, start.clone()..[prefix, &last.end].concat(), Caching::Keep);
+    postings.seek(&start);
     let skipped_max = if ranges.all().len() > POSTINGS_SKIPPED_MAX { POSTINGS_SKIPPED_MAX } else { 0 };
-    let mut postings = seek(&first.start);
-    let mut read = 0;
     let mut skipped = 0;
-    while let Some((key, _)) = postings.next().transpose()? {
+    while let Some((key, _)) = postings.entry()? {
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
         if *range.start <= *posting {
-            read += 1;
-            if read > most {
+            if names.len() == most {
                 return Ok(None);
             }
-            names.insert(posting::document_of(&key)?);
+            names.push(posting::document_of(key)?);
             skipped = 0;
+            postings.advance();
         } else if skipped < skipped_max {
             skipped += 1;
+            postings.advance();
         } else {
-            postings = seek(&range.start);
+            postings.seek(&[prefix, &range.start].concat());
             skipped = 0;
         }
     }
-    Ok(Some(names))
+    Ok(Some(names.into_iter().collect()))
 }

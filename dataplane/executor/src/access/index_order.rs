@@ -11,22 +11,25 @@
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen.
 
 use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
+use super::projection;
 use crate::cache::projection::Projection;
 use crate::cache::sorted_column::rank;
 use crate::error::{Result, failed};
-use crate::limits::{ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
+use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
-use phoenixmldb_store::posting::{self, Rank};
+use phoenixmldb_coordinator::exceptional_marks;
+use phoenixmldb_store::posting::{self, Posting, Rank};
 use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::{Tree, ValueRange};
 use phoenixmldb_xquery::distribute::Runner;
-use phoenixmldb_xquery::distribute::projection::Parts;
+use phoenixmldb_xquery::distribute::projection::{Projected, Run};
 use phoenixmldb_xquery::distribute::value_order::{KeyType, ValueOrder, WantedValues};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 /// The ranks of the keys that a fragment finds in a document, each with the number of its items.
@@ -59,13 +62,13 @@ impl Chosen<'_> {
         Ok(true)
     }
 
-    /// Takes documents in the order of `ranked` until those that are left cannot have one of the first items. `look` gives the keys of a
-    /// document, or `None` if it cannot tell. False: it is too much, or there are not enough items.
+    /// Takes documents in the order of `ranked` until those that are left cannot have one of the first items. `look` gives the keys of
+    /// documents with sorted names, or `None` if it cannot tell. False: it is too much, or there are not enough items.
     fn add_first(
         &mut self,
         order: &ValueOrder,
         ranked: impl Iterator<Item = Result<(Rank, DocumentName)>>,
-        mut look: impl FnMut(&DocumentName) -> Result<Option<Keys>>,
+        mut look: impl FnMut(&[DocumentName]) -> Result<Option<Keys>>,
     ) -> Result<bool> {
         let items = if let WantedValues::First(items) = order.wanted { items } else { 1 };
         // Of equal values, only `min` and `max` may take any, and only if nothing tells them apart.
@@ -77,6 +80,8 @@ impl Chosen<'_> {
         };
         let (mut ranked, mut seen) = (ranked.peekable(), BTreeSet::new());
         let (mut found, mut certain) = (BTreeMap::<Rank, u64>::new(), 0);
+        let mut batch: Vec<DocumentName> = Vec::new();
+        let mut looked_items = 0;
         while let Some((next, name)) = ranked.next().transpose()? {
             while let Some(first) = if order.descending { found.last_entry() } else { found.first_entry() }
                 && is_before(first.key(), &next)
@@ -90,15 +95,23 @@ impl Chosen<'_> {
             let is_needed =
                 |other: &Result<(Rank, _)>| matches!(other, Ok((rank, _)) if *rank == next && !is_before(rank, &next));
             let alike = std::iter::from_fn(|| ranked.next_if(is_needed)?.ok()).map(|(_, name)| name);
-            let new = std::iter::once(name).chain(alike).filter(|name| seen.insert(name.clone()));
-            let Some(new) = new.map(|name| self.add(&name).map(|()| name)).collect::<Option<Vec<_>>>() else {
-                return Ok(false);
-            };
-            for name in new {
-                let Some(keys) = look(&name)? else { return Ok(false) };
-                for (rank, items) in keys {
-                    *found.entry(rank).or_default() += items;
+            for name in std::iter::once(name).chain(alike).filter(|name| seen.insert(name.clone())) {
+                if self.add(&name).is_none() {
+                    return Ok(false);
                 }
+                batch.push(name);
+            }
+            // A deep page is evaluated in batches. Most documents give one item or two, so these are rarely too many.
+            let wanted = items.saturating_sub(looked_items) / 2;
+            if wanted >= ORDERED_BATCH_DOCUMENTS_MIN as u64 && (batch.len() as u64) < wanted && ranked.peek().is_some()
+            {
+                continue;
+            }
+            batch.sort_unstable();
+            let Some(keys) = look(&std::mem::take(&mut batch))? else { return Ok(false) };
+            for (rank, items) in keys {
+                *found.entry(rank).or_default() += items;
+                looked_items += items;
             }
         }
         // `string()` of a missing node is empty too, and such nodes have no rank.
@@ -111,7 +124,7 @@ impl Chosen<'_> {
         &mut self,
         view: &dyn Snapshot,
         mut texts: Range<Vec<u8>>,
-        mut look: impl FnMut(&DocumentName) -> Result<Option<Keys>>,
+        mut look: impl FnMut(&[DocumentName]) -> Result<Option<Keys>>,
     ) -> Result<bool> {
         let mut seen = BTreeMap::<DocumentName, BTreeSet<Rank>>::new();
         let mut postings = view.scan(Cf::Index, texts.clone());
@@ -119,7 +132,9 @@ impl Chosen<'_> {
             let key = pair.map_err(failed)?.0;
             let (value, name) = ranked(&key)?;
             if !seen.contains_key(&name) {
-                let Some(keys) = self.add(&name).map(|()| look(&name)).transpose()?.flatten() else { return Ok(false) };
+                let Some(keys) = self.add(&name).map(|()| look(from_ref(&name))).transpose()?.flatten() else {
+                    return Ok(false);
+                };
                 seen.insert(name.clone(), keys.into_iter().map(|(rank, _)| rank).collect());
             }
             if is_one_value(&value) && seen[&name].contains(&value) {
@@ -159,6 +174,17 @@ fn keys(run: &ShardRun<'_>, order: &ValueOrder, runner: &mut Runner, tree: &Arc<
     Ok(Some(keys))
 }
 
+/// As [`keys`], for all segments of a projection.
+fn projected_keys(
+    run: &ShardRun<'_>,
+    order: &ValueOrder,
+    runner: &mut Runner,
+    projection: &Projection,
+) -> Result<Option<Keys>> {
+    let each = projection.segments.iter().map(|segment| keys(run, order, runner, &segment.tree));
+    Ok(each.collect::<Result<Option<Vec<Keys>>>>()?.map(|all| all.concat()))
+}
+
 /// The documents that the fragment's ordering index leaves, in name order. `None` if it does not help.
 pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentName>>> {
     let (Some(order), Some(index)) = (run.fragment.value_order(), &run.fragment.ordering_index) else {
@@ -174,6 +200,8 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);
     let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
     let Some(values) = exceptions.pop() else { return Ok(None) };
+    let marked = |mark| Posting::mark(index.key, mark).range(&keyspace::container(shard, container));
+    exceptions.extend(exceptional_marks(index, order).into_iter().map(marked));
     exceptions.extend(nan_texts().iter().filter(|_| order.nan_is_first).flat_map(ranges));
     if order.key_type == KeyType::Text && matches!(order.wanted, WantedValues::First(_)) {
         if order.descending {
@@ -192,7 +220,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     }
     let context = run.context(&[]);
     let mut runner = run.fragment.plan.query.runner(&context);
-    let look = |name: &DocumentName| {
+    let mut look_at = |name: &DocumentName| {
         let Some(version) = view.version(name)? else { return Ok(Some(Keys::new())) };
         // Its parts may fit into the memory where its tree does not.
         if version.info.text_bytes > DOCUMENT_BYTES_MAX as u64 {
@@ -201,6 +229,31 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         let document = view.document(&version);
         let tree = document.tree(&run.request().container_name, document.open()?)?;
         keys(run, order, &mut runner, &tree)
+    };
+    let look = |names: &[DocumentName]| {
+        let mut all = Some(Keys::new());
+        let mut add = |found: Option<Keys>| {
+            all = all.take().zip(found).map(|(mut all, found)| {
+                all.extend(found);
+                all
+            });
+            all.is_some()
+        };
+        match run.fragment.projected().filter(|_| names.len() >= ORDERED_BATCH_DOCUMENTS_MIN) {
+            Some(Projected { parts, run: Run::Tuples(query) }) => {
+                let mut runner = query.runner(&context);
+                let mut visit = |piece: &Projection| projected_keys(run, order, &mut runner, piece).map(&mut add);
+                projection::of_named(run, parts, names, &mut visit)?;
+            }
+            Some(_) | None => {
+                for name in names {
+                    if !add(look_at(name)?) {
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(all)
     };
     let is_enough = if order.wanted == WantedValues::Distinct {
         chosen.add_distinct(snapshot, values, look)?
@@ -227,17 +280,19 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
 pub(crate) fn by_projection_order(
     run: &ShardRun<'_>,
     projection: &Projection,
-    parts: &Parts,
     runner: &mut Runner,
 ) -> Result<Option<Projection>> {
     // Conditions may leave out so much that running over all rows is faster.
     let is_wanted = |order: &&ValueOrder| !order.is_filtered && order.wanted != WantedValues::Distinct;
     let Some(order) = run.fragment.value_order().filter(is_wanted) else { return Ok(None) };
     let segments = &projection.segments;
-    let columns: Vec<_> = segments.iter().map(|segment| segment.columns.get(&segment.tree, order)).collect();
     let name = |at: usize, row: u32| DocumentName::parse(segments[at].document_of(row)).map_err(failed);
     let rows: usize = segments.iter().map(|segment| segment.tree.len() as usize).sum();
     let (cost, left) = (&|name: &DocumentName| projection.rows_of(name), ORDERED_ROWS_MIN.max(rows / ORDERED_PART_MAX));
+    if matches!(order.wanted, WantedValues::First(items) if items > left as u64) {
+        return Ok(None);
+    }
+    let columns: Vec<_> = segments.iter().map(|segment| segment.columns.get(&segment.tree, order)).collect();
     let mut chosen = Chosen { names: BTreeSet::new(), cost, left };
     let exceptions =
         columns.iter().enumerate().flat_map(|(at, column)| column.exceptions(order).map(move |row| (at, row)));
@@ -256,9 +311,6 @@ pub(crate) fn by_projection_order(
         next.extend(advance(at));
         Some(name(at, row).map(|name| (rank, name)))
     });
-    let look = |name: &DocumentName| {
-        let alone = projection.only(parts, [name])?;
-        alone.segments.first().map_or(Ok(None), |segment| keys(run, order, runner, &segment.tree))
-    };
-    chosen.add_first(order, ranked, look)?.then(|| projection.only(parts, &chosen.names)).transpose()
+    let look = |names: &[DocumentName]| projected_keys(run, order, runner, &projection.only(names)?);
+    chosen.add_first(order, ranked, look)?.then(|| projection.only(&chosen.names)).transpose()
 }

@@ -1,75 +1,100 @@
-//! Builds the path summary and cached values from the events of all documents, while a fragment reads them anyway.
+//! Checks the conditions of a fragment on the events of each document, before any tree is built. While all documents are
+//! being read anyway, it also builds cached values and the path summary.
 
-use crate::cache::container::HeapSize;
+use super::parts::PartsReader;
+use crate::cache::container::{Allowance, HeapSize};
 use crate::cache::path_summary::PathSummary;
 use crate::cache::value_keys::KeyCollector;
 use crate::cache::values::{CachedValues, SortedRun};
 use crate::error::Result;
 use crate::fragment::ValueCondition;
 use crate::limits::LEARNED_CONDITIONS_MAX;
+use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
-/// The default learns nothing.
+/// The default checks and learns nothing.
 #[derive(Default)]
 pub(crate) struct Learner<'a> {
     summary: Option<PathSummary>,
     values: Vec<LearnedValues<'a>>,
+    /// Reads the nodes of all conditions.
+    reader: Option<PartsReader<'a>>,
+    /// `None` once the values have filled their share of the cache. The conditions still filter documents.
+    allowance: Option<Allowance<'a>>,
+    /// The number of documents whose values were kept, and the last of them if there was no room for more.
     documents: usize,
-    bytes_max: usize,
+    last: Option<DocumentName>,
 }
 
 struct LearnedValues<'a> {
     condition: &'a ValueCondition,
     collector: KeyCollector<'a>,
-    /// `None` once it has outgrown its share of the cache. The condition still filters documents.
-    run: Option<SortedRun>,
+    run: SortedRun,
 }
 
 impl<'a> Learner<'a> {
-    /// Learns the values of these conditions, and the path summary unless it is cached.
-    pub(crate) fn new(run: &ShardRun<'_>, conditions: &[&'a ValueCondition]) -> Self {
-        let caches = &run.reader.caches;
-        let lacks_summary = run.may_cache() && run.reader.cached(&caches.summaries, &()).is_none();
+    /// Checks these conditions, and caches nothing.
+    pub(crate) fn filter(conditions: &[&'a ValueCondition]) -> Self {
         let mut values: Vec<LearnedValues<'a>> = Vec::new();
         for &condition in conditions {
             let is_new = values.iter().all(|known| known.condition.source != condition.source);
             if is_new && values.len() < LEARNED_CONDITIONS_MAX {
                 let collector = KeyCollector::new(&condition.source);
-                values.push(LearnedValues { condition, collector, run: Some(SortedRun::default()) });
+                values.push(LearnedValues { condition, collector, run: SortedRun::default() });
             }
         }
-        let summary = lacks_summary.then(PathSummary::default);
-        Self { summary, values, documents: 0, bytes_max: caches.values.build_bytes_max() }
+        let names = values.iter().map(|values| values.condition.nodes.clone()).collect();
+        let reader = (!values.is_empty()).then(|| PartsReader::of_names(names));
+        Self { values, reader, ..Self::default() }
     }
 
-    /// Whether it needs the events of the next document.
+    /// Also learns the values of the conditions, and the path summary unless it is cached. A large container gets no
+    /// summary on the side, because that takes every event of every document.
+    pub(crate) fn new(run: &ShardRun<'a>, conditions: &[&'a ValueCondition]) -> Result<Self> {
+        let mut learner = Self::filter(conditions);
+        if run.may_cache() {
+            let caches = &run.reader.caches;
+            let lacks_summary = run.reader.cached(&caches.summaries, &()).is_none() && !run.is_large()?;
+            learner.summary = lacks_summary.then(PathSummary::default);
+            learner.allowance = learner.reader.as_ref().map(|_| caches.values.allowance(run.shards));
+        }
+        Ok(learner)
+    }
+
+    /// Whether it has a use for the next document even if nobody asks for its verdict.
+    pub(crate) fn is_learning(&self) -> bool {
+        self.allowance.is_some() || self.summary.as_ref().is_some_and(|summary| !summary.is_full)
+    }
+
+    /// Whether it has a use for the next document.
     pub(crate) fn is_active(&self) -> bool {
-        !self.values.is_empty() || self.summary.as_ref().is_some_and(|summary| !summary.is_full)
+        self.reader.is_some() || self.is_learning()
     }
 
-    /// Learns from the events that `send` produces, and passes them on to `also`. Returns false if the document cannot
-    /// satisfy the conditions.
-    pub(crate) fn observe(
-        &mut self,
-        name: &DocumentName,
-        also: Option<&mut dyn EventSink>,
-        send: impl FnOnce(&mut dyn EventSink) -> Result<()>,
-    ) -> Result<bool> {
-        let mut counter = self.summary.as_mut().filter(|summary| !summary.is_full).map(PathSummary::adding);
-        let mut sinks = Broadcast(Vec::new());
-        sinks.0.extend(also.map(|sink| sink as &mut dyn EventSink));
-        sinks.0.extend(counter.as_mut().map(|counter| counter as &mut dyn EventSink));
-        sinks.0.extend(self.values.iter_mut().map(|values| &mut values.collector as &mut dyn EventSink));
-        send(&mut sinks)?;
-        self.documents += 1;
+    /// Reads a document. Returns false if it cannot satisfy the conditions.
+    pub(crate) fn observe(&mut self, run: &ShardRun<'_>, document: &Document<'_>) -> Result<bool> {
+        if let Some(summary) = self.summary.as_mut().filter(|summary| !summary.is_full) {
+            run.examine(document)?;
+            document.send(&mut summary.adding())?;
+        }
+        let Some(reader) = &mut self.reader else { return Ok(true) };
+        reader.send(run, document, &mut Collectors(&mut self.values))?;
         let mut may_match = true;
         for LearnedValues { condition, collector, run } in &mut self.values {
             let keys = collector.take();
             may_match &= keys.iter().any(|key| condition.accepted.contains(key));
-            run.iter_mut().for_each(|run| run.add(name, &keys));
-            run.take_if(|run| run.heap_bytes() > self.bytes_max);
+            if self.allowance.is_some() {
+                run.add(document.name, &keys);
+            }
+        }
+        if let Some(allowance) = &mut self.allowance {
+            self.documents += 1;
+            if !allowance.covers(self.values.iter().map(|values| values.run.heap_bytes()).sum()) {
+                self.allowance = None;
+                self.last = Some(document.name.clone());
+            }
         }
         Ok(may_match)
     }
@@ -80,45 +105,52 @@ impl<'a> Learner<'a> {
         if let Some(summary) = self.summary {
             run.reader.store(&caches.summaries, &(), summary);
         }
-        for LearnedValues { condition, run: sorted, .. } in self.values {
-            if let Some(sorted) = sorted {
-                run.reader.store(&caches.values, &condition.source, CachedValues::new(sorted, self.documents));
+        if self.allowance.is_some() || self.last.is_some() {
+            for LearnedValues { condition, run: sorted, .. } in self.values {
+                let values = CachedValues::new(sorted, self.documents, self.last.clone());
+                run.reader.store(&caches.values, &condition.source, values);
             }
         }
     }
 }
 
-/// Passes on the events that have values or structure, so that a document is decoded once for several sinks.
-struct Broadcast<'a>(Vec<&'a mut dyn EventSink>);
+/// Passes on events to the collectors of all conditions, so that a document is decoded once.
+struct Collectors<'a, 'c>(&'a mut [LearnedValues<'c>]);
 
 type Sent = std::result::Result<(), SinkError>;
 
-impl EventSink for Broadcast<'_> {
+impl<'c> Collectors<'_, 'c> {
+    fn each(&mut self, send: impl Fn(&mut KeyCollector<'c>) -> Sent) -> Sent {
+        self.0.iter_mut().try_for_each(|values| send(&mut values.collector))
+    }
+}
+
+impl EventSink for Collectors<'_, '_> {
     fn start_json(&mut self) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.start_json())
+        self.each(KeyCollector::start_json)
     }
 
     fn start_element(&mut self, name: &QName) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.start_element(name))
+        self.each(|sink| sink.start_element(name))
     }
 
     fn attribute(&mut self, name: &QName, value: &str, is_id: bool) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.attribute(name, value, is_id))
+        self.each(|sink| sink.attribute(name, value, is_id))
     }
 
     fn end_element(&mut self) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.end_element())
+        self.each(KeyCollector::end_element)
     }
 
     fn text(&mut self, text: &str) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.text(text))
+        self.each(|sink| sink.text(text))
     }
 
     fn comment(&mut self, text: &str) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.comment(text))
+        self.each(|sink| sink.comment(text))
     }
 
     fn processing_instruction(&mut self, target: &str, data: &str) -> Sent {
-        self.0.iter_mut().try_for_each(|sink| sink.processing_instruction(target, data))
+        self.each(|sink| sink.processing_instruction(target, data))
     }
 }

@@ -3,12 +3,14 @@
 //! | file | what |
 //! |---|---|
 //! | `scan` | hands all documents, or the selected ones, to an operator |
-//! | `learner` | builds cached values and the path summary while all documents are being read anyway |
+//! | `learner` | filters documents by their events, and builds cached values and the path summary on the way |
+//! | `parts` | reads only some nodes of each document, from its cover or its blocks |
 //! | `candidates`, `index_lookup`, `cached_values` | the documents that may satisfy the conditions |
 //! | `index_order` | the documents with the first values in some order |
 //! | `json_order` | where the order of an index differs from that of JSON values |
 //! | `path_summary` | counts nodes, or rules out every document |
-//! | `projection` | builds and updates the cached parts of all documents |
+//! | `projection` | streams the parts of documents in segments, and caches those that fit |
+//! | `text_statistics` | the statistics for a ranking, from a text index and cached totals |
 //! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
@@ -17,7 +19,9 @@ pub(crate) mod index_lookup;
 pub(crate) mod index_order;
 mod json_order;
 pub(crate) mod learner;
+pub(crate) mod parts;
 pub(crate) mod path_summary;
 pub(crate) mod projection;
 pub(crate) mod scan;
+pub(crate) mod text_statistics;
 pub(crate) mod word_positions;

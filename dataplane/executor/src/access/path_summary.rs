@@ -10,6 +10,7 @@
 use crate::cache::container::CacheEntry;
 use crate::cache::path_summary::PathSummary;
 use crate::error::{Result, failed};
+use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use phoenixmldb_shard::safe_point;
 use phoenixmldb_xdm::Atomic;
@@ -91,7 +92,7 @@ fn updated(run: &ShardRun<'_>, entry: &CacheEntry<PathSummary>) -> Result<Option
 fn built(run: &ShardRun<'_>) -> Result<Arc<PathSummary>> {
     let mut summary = PathSummary::default();
     run.task.turn.recruit();
-    run.reader.for_each(None, |document| {
+    run.reader.sweep(Selection::After(None), |document| {
         run.examine(document)?;
         document.send(&mut summary.adding())?;
         Ok(!summary.is_full)

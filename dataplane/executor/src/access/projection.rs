@@ -1,107 +1,168 @@
-//! Provides the projection that a fragment runs over: builds it from all documents, or updates the cached one from
-//! those that have changed.
+//! Provides the projection that a fragment runs over, piece by piece.
+//!
+//! ```text
+//!  documents in name order   |── cached, and updated from those that have changed ──|── read, and kept while there is room ──|
+//! ```
+//!
+//! So a container that is too large for the cache costs only the reading of its uncached share, once per query.
 
 use super::learner::Learner;
-use crate::cache::projection::{ProjectionBuilder, ProjectionEntry};
-use crate::error::Result;
-use crate::limits::{PROJECTING_TIME_PART_MAX, PROJECTION_RETRIED_MS};
+use super::parts::PartsReader;
+use crate::cache::projection::{Projection, ProjectionBuilder, ProjectionEntry};
+use crate::error::{Result, failed};
+use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::plan::ProjectionState;
-use crate::replica::reader::View;
+use crate::replica::reader::{Selection, View};
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use tokio::time::Instant;
 
 /// What the cache has for a fragment.
 #[derive(Default)]
 pub(crate) struct ProjectionLookup {
     pub(crate) state: ProjectionState,
-    /// A complete projection, and the documents that have changed since it was cached.
-    cached: Option<(Arc<ProjectionEntry>, BTreeSet<DocumentName>)>,
+    /// The projection of the first documents or of all, and those of them that have changed since it was cached.
+    cached: Option<(Projection, BTreeSet<DocumentName>)>,
 }
+
+impl ProjectionLookup {
+    pub(crate) const fn is_partial(&self) -> bool {
+        self.cached.is_some() && !matches!(self.state, ProjectionState::Cached)
+    }
+}
+
+/// Takes the pieces of a projection in the order of their documents, until it returns false.
+pub(crate) type Visit<'a> = &'a mut dyn FnMut(&Projection) -> Result<bool>;
 
 pub(crate) fn look_up(run: &ShardRun<'_>, view: &View<'_>, parts: &Parts) -> Result<ProjectionLookup> {
     let cache = &run.reader.caches.projections;
     let missing =
         |documents_read| ProjectionLookup { state: ProjectionState::Missing { documents_read }, cached: None };
     let Some(entry) = run.reader.cached(cache, parts) else { return Ok(missing(0)) };
-    Ok(match *entry.value {
-        ProjectionEntry::Complete(_) => match view.changes_since(cache, parts, &entry)? {
-            Some(changed) => ProjectionLookup { state: ProjectionState::Cached, cached: Some((entry.value, changed)) },
-            None => missing(0),
-        },
-        ProjectionEntry::TooLarge if run.reader.replica.read_ts.ms() < entry.at.ms() + PROJECTION_RETRIED_MS => {
-            ProjectionLookup::default()
-        }
-        ProjectionEntry::TooLarge => missing(0),
-        ProjectionEntry::Postponed(documents_read) => missing(documents_read),
-    })
+    let projection = match &*entry.value {
+        ProjectionEntry::Built(projection) => projection,
+        ProjectionEntry::Postponed(documents_read) => return Ok(missing(*documents_read)),
+    };
+    let Some(mut changed) = view.changes_since(cache, parts, &entry)? else { return Ok(missing(0)) };
+    changed.retain(|name| projection.last.as_ref().is_none_or(|last| name <= last));
+    // Reading all documents in their order is faster than looking up so many.
+    if changed.len() > SELECTED_DOCUMENTS_MIN.max(projection.documents() / SELECTED_PART_MAX as usize) {
+        return Ok(missing(0));
+    }
+    let state = if projection.last.is_none() { ProjectionState::Cached } else { missing(0).state };
+    Ok(ProjectionLookup { state, cached: Some((projection.clone(), changed)) })
 }
 
 /// Records that a fragment reads so many candidates instead of building its projection.
 pub(crate) fn postpone(run: &ShardRun<'_>, lookup: &ProjectionLookup, candidates: usize) {
-    if let (ProjectionState::Missing { documents_read }, Some(projected)) = (lookup.state, run.fragment.projected()) {
+    if let (ProjectionState::Missing { documents_read }, Some(projected)) = (lookup.state, run.fragment.projected())
+        && lookup.cached.is_none()
+    {
         let entry = ProjectionEntry::Postponed(documents_read + candidates as u64);
         run.reader.store(&run.reader.caches.projections, &projected.parts, entry);
     }
 }
 
-/// The projection as the reader sees it. If it `is_optional`, the fragment has candidates to fall back on, and must not
-/// fail for lack of time or memory.
-pub(crate) fn current(
+/// Visits the projection of all documents, and caches as much of it as fits.
+pub(crate) fn of_all(
     run: &ShardRun<'_>,
     parts: &Parts,
     lookup: ProjectionLookup,
-    learner: Learner<'_>,
-    is_optional: bool,
-) -> Result<Arc<ProjectionEntry>> {
-    let entry = match lookup.cached.as_ref().map(|(entry, changed)| (entry, &**entry, changed)) {
-        Some((entry, _, changed)) if changed.is_empty() => return Ok(entry.clone()),
-        Some((_, ProjectionEntry::Complete(projection), changed)) => {
-            let view = run.reader.view()?;
-            ProjectionEntry::Complete(projection.updated(parts, changed, |name, sink| {
-                let Some(version) = view.version(name)? else { return Ok(()) };
-                let document = view.document(&version);
-                run.examine(&document)?;
-                document.reserve_memory()?;
-                document.send_parts(parts, sink)
-            })?)
+    mut learner: Learner<'_>,
+    visit: Visit<'_>,
+) -> Result<()> {
+    let cache = &run.reader.caches.projections;
+    let mut kept = Projection::default();
+    if let Some((cached, changed)) = lookup.cached {
+        kept = if changed.is_empty() { cached } else { updated(run, parts, &cached, &changed)? };
+        if !changed.is_empty() {
+            run.reader.store(cache, parts, ProjectionEntry::Built(kept.clone()));
         }
-        _ if is_optional => {
-            let now = Instant::now();
-            let until = now + run.invocation.deadline.saturating_duration_since(now) / PROJECTING_TIME_PART_MAX;
-            build(run, parts, learner, Some(until)).unwrap_or(ProjectionEntry::TooLarge)
+        if !visit(&kept)? || kept.last.is_none() {
+            return Ok(());
         }
-        _ => build(run, parts, learner, None)?,
-    };
-    Ok(run.reader.store(&run.reader.caches.projections, parts, entry))
+        learner = Learner::default();
+    }
+    let after = kept.last.clone();
+    let mut allowance = cache.allowance(run.shards);
+    let mut kept_bytes = kept.bytes();
+    let mut has_room = run.may_cache();
+    let mut is_extended = false;
+    let read = build(run, parts, Selection::After(after.as_ref()), &mut learner, &mut |piece| {
+        kept_bytes += piece.bytes();
+        // The parts of a very large document are covered by the memory that the query has reserved for it.
+        has_room = has_room && allowance.covers(kept_bytes.saturating_sub(run.reader.reserved_bytes()));
+        if has_room {
+            kept.segments.extend(piece.segments.iter().cloned());
+            kept.last.clone_from(&piece.last);
+            is_extended = true;
+        }
+        visit(piece)
+    });
+    // Even a query that has run out of time spares the next one what it has read.
+    if is_extended {
+        run.reader.store(cache, parts, ProjectionEntry::Built(kept));
+    }
+    if read? {
+        learner.finish(run);
+    }
+    Ok(())
 }
 
+/// Visits the projection of the documents with these sorted names. It is not cached.
+pub(crate) fn of_named(run: &ShardRun<'_>, parts: &Parts, names: &[DocumentName], visit: Visit<'_>) -> Result<()> {
+    build(run, parts, Selection::Named(names), &mut Learner::default(), visit).map(drop)
+}
+
+/// Visits the projection of all documents, and leaves the cache alone.
+pub(crate) fn of_uncached(run: &ShardRun<'_>, parts: &Parts, visit: Visit<'_>) -> Result<()> {
+    build(run, parts, Selection::After(None), &mut Learner::default(), visit).map(drop)
+}
+
+fn updated(
+    run: &ShardRun<'_>,
+    parts: &Parts,
+    cached: &Projection,
+    changed: &BTreeSet<DocumentName>,
+) -> Result<Projection> {
+    let view = run.reader.view()?;
+    let mut reader = PartsReader::new(run, parts);
+    cached.updated(run.reader.caches.segment_bytes, changed, |name, sink| {
+        let Some(version) = view.version(name)? else { return Ok(()) };
+        let document = view.document(&version);
+        document.reserve_memory()?;
+        reader.send(run, &document, sink)
+    })
+}
+
+/// Reads documents, and visits each segment as soon as it is full. Returns whether all documents were read.
 fn build(
     run: &ShardRun<'_>,
     parts: &Parts,
-    mut learner: Learner<'_>,
-    until: Option<Instant>,
-) -> Result<ProjectionEntry> {
-    let bytes_max = run.reader.caches.projections.build_bytes_max() as u64;
-    let mut builder = ProjectionBuilder::new(parts);
-    let mut reserved = 0;
-    let is_complete = run.reader.for_each(None, |document| {
-        run.examine(document)?;
-        reserved = document.reserve_memory()?.max(reserved);
-        builder.add(document.name, |sink| {
-            if !learner.is_active() {
-                return document.send_parts(parts, sink);
-            }
-            learner.observe(document.name, Some(sink), |all| document.send(all)).map(drop)
-        })?;
-        Ok(builder.bytes() as u64 <= bytes_max + reserved && until.is_none_or(|until| Instant::now() < until))
+    selection: Selection<'_>,
+    learner: &mut Learner<'_>,
+    visit: Visit<'_>,
+) -> Result<bool> {
+    let mut reader = PartsReader::new(run, parts);
+    let mut builder = ProjectionBuilder::new(run.reader.caches.segment_bytes);
+    let is_complete = run.reader.sweep(selection, |document| {
+        document.reserve_memory()?;
+        if learner.is_learning() {
+            learner.observe(run, document)?;
+        }
+        builder.add(document.name, |sink| reader.send(run, document, sink))?;
+        let Some(segment) = builder.take_full() else { return Ok(true) };
+        visit(&Projection { segments: vec![segment], last: Some(document.name.clone()) })
     })?;
-    if !is_complete {
-        return Ok(ProjectionEntry::TooLarge);
+    if is_complete {
+        visit(&builder.finish())?;
     }
-    learner.finish(run);
-    Ok(ProjectionEntry::Complete(builder.finish()))
+    Ok(is_complete)
+}
+
+/// The names of the documents in a projection.
+pub(crate) fn documents_of(projection: &Projection) -> Result<Vec<DocumentName>> {
+    let names = projection.segments.iter().flat_map(|segment| segment.document_names());
+    names.map(|name| DocumentName::parse(name).map_err(failed)).collect()
 }

@@ -1,9 +1,13 @@
 //! Hands the documents of a shard to an operator, in name order: all of them, or those that an access path has selected.
 
+use super::cached_values::KnownPrefix;
 use super::learner::Learner;
 use crate::error::Result;
-use crate::limits::{AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX};
-use crate::replica::reader::{Content, Document};
+use crate::limits::{
+    AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FILTERED_DOCUMENTS_MAX, FILTERED_DOCUMENTS_MIN,
+    SCAN_PAGE_DOCUMENTS, TREE_PER_TEXT_BYTES,
+};
+use crate::replica::reader::{Content, Document, DocumentVersion, Selection};
 use crate::shard_run::ShardRun;
 use phoenixmldb_coordinator::trees;
 use phoenixmldb_types::DocumentName;
@@ -11,11 +15,25 @@ use phoenixmldb_xdm::{Node, Tree};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub(crate) struct Scan<'a> {
-    pub(crate) run: &'a ShardRun<'a>,
+/// The documents that a scan looks at.
+#[derive(Default)]
+pub(crate) struct Scanned<'a> {
     /// Sorted; `None`: all documents.
     pub(crate) names: Option<Vec<DocumentName>>,
+    /// Stands in for the first of all documents.
+    pub(crate) prefix: Option<KnownPrefix>,
     pub(crate) learner: Learner<'a>,
+}
+
+impl Scanned<'_> {
+    pub(crate) fn named(names: Vec<DocumentName>) -> Self {
+        Self { names: Some(names), ..Self::default() }
+    }
+}
+
+pub(crate) struct Scan<'a> {
+    pub(crate) run: &'a ShardRun<'a>,
+    pub(crate) documents: Scanned<'a>,
     /// For a join within the shard: the trees that the other side has, so that both sides are the same nodes.
     pub(crate) joined_trees: HashMap<DocumentName, Arc<Tree>>,
 }
@@ -28,28 +46,78 @@ pub(crate) fn root_after(roots: &[Node], tree: &Arc<Tree>) -> Node {
     }
 }
 
+/// Calls `visit` with the documents behind `after` that the learner lets pass, until it returns false.
+///
+/// Filtering and visiting take turns, because `visit` may wait for a slow reader, and must hold no cursor then. The turns
+/// start short, because many readers want only the first documents.
+fn each_passing(
+    run: &ShardRun<'_>,
+    learner: &mut Learner<'_>,
+    mut after: Option<DocumentName>,
+    mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
+) -> Result<bool> {
+    let mut delay_max = FILTERED_DOCUMENTS_MIN;
+    loop {
+        let mut passing: Vec<DocumentVersion> = Vec::new();
+        let mut delay = 0;
+        let mut last = None;
+        let is_at_end = run.reader.sweep(Selection::After(after.as_ref()), |document| {
+            run.examine(document)?;
+            if learner.observe(run, document)? {
+                passing.push(document.version());
+            }
+            delay += usize::from(!passing.is_empty());
+            if delay >= delay_max || passing.len() >= SCAN_PAGE_DOCUMENTS {
+                last = Some(document.name.clone());
+            }
+            Ok(last.is_none())
+        })?;
+        if !run.reader.revisit(&passing, &mut visit)? {
+            return Ok(false);
+        }
+        if is_at_end {
+            return Ok(true);
+        }
+        after = last;
+        delay_max = FILTERED_DOCUMENTS_MAX.min(2 * delay_max);
+    }
+}
+
 impl Scan<'_> {
     /// Calls `visit` with each document that may match, until it returns false.
-    pub(crate) fn each_document(
-        mut self,
-        mut visit: impl FnMut(&Document<'_>, Arc<Tree>) -> Result<bool>,
-    ) -> Result<()> {
-        let run = self.run;
+    pub(crate) fn each_document(self, mut visit: impl FnMut(&Document<'_>, Arc<Tree>) -> Result<bool>) -> Result<()> {
+        let Self { run, documents: Scanned { names, prefix, mut learner }, joined_trees } = self;
         let container = &run.request().container_name;
-        let is_complete = run.reader.for_each(self.names.as_deref(), |document| {
+        // Trees beyond the shard's share would only displace each other, and those of other queries.
+        let mut cached_bytes_left = run.reader.caches.documents.bytes_max() / run.shards as u64;
+        let mut with_tree = |document: &Document<'_>| {
             run.examine(document)?;
-            let content = match self.joined_trees.get(document.name) {
+            let content = match joined_trees.get(document.name) {
                 Some(tree) => Content::Tree(tree.clone()),
                 None if run.ignores_content() => Content::Tree(trees::without_content(container, document.name)),
                 None => document.open()?,
             };
-            if self.learner.is_active() && !self.learner.observe(document.name, None, |sink| content.send(sink))? {
-                return Ok(true);
-            }
-            visit(document, document.tree(container, content)?)
-        })?;
-        if is_complete {
-            self.learner.finish(run);
+            let tree = match cached_bytes_left {
+                0 => document.uncached_tree(container, content)?,
+                _ => document.tree(container, content)?,
+            };
+            cached_bytes_left = cached_bytes_left.saturating_sub(document.info.text_bytes * TREE_PER_TEXT_BYTES);
+            visit(document, tree)
+        };
+        if let Some(names) = &names {
+            return run.reader.for_each(Selection::Named(names), with_tree).map(drop);
+        }
+        if let Some(prefix) = &prefix
+            && !run.reader.for_each(Selection::Named(&prefix.names), &mut with_tree)?
+        {
+            return Ok(());
+        }
+        let after = prefix.map(|prefix| prefix.last);
+        if !learner.is_active() {
+            return run.reader.for_each(Selection::After(after.as_ref()), with_tree).map(drop);
+        }
+        if each_passing(run, &mut learner, after, with_tree)? {
+            learner.finish(run);
         }
         Ok(())
     }

@@ -3,8 +3,8 @@
 
 use crate::cache::word_positions::{PositionsEntry, PositionsKey, Segment, SegmentBuilder, WordPositions};
 use crate::error::Result;
-use crate::limits::{POSITIONED_DOCUMENTS_MIN, POSITIONS_PART_MAX, PROJECTING_TIME_PART_MAX, PROJECTION_RETRIED_MS};
-use crate::replica::reader::View;
+use crate::limits::{POSITIONED_DOCUMENTS_MIN, POSITIONS_PART_MAX, POSITIONS_RETRIED_MS, POSITIONS_TIME_PART_MAX};
+use crate::replica::reader::{Selection, View};
 use crate::shard_run::ShardRun;
 use crate::tuples::run_over;
 use phoenixmldb_types::{DocumentName, IndexType};
@@ -22,7 +22,16 @@ pub(crate) struct PositionsLookup<'a> {
     cached: Option<(Arc<PositionsEntry>, BTreeSet<DocumentName>)>,
 }
 
-pub(crate) fn look_up<'a>(run: &ShardRun<'a>, view: &View<'_>) -> Result<Option<PositionsLookup<'a>>> {
+fn bytes_max(run: &ShardRun<'_>) -> u64 {
+    run.reader.caches.positions.bytes_max() / POSITIONS_PART_MAX
+}
+
+/// With `has_alternative`, a text index can give the statistics.
+pub(crate) fn look_up<'a>(
+    run: &ShardRun<'a>,
+    view: &View<'_>,
+    has_alternative: bool,
+) -> Result<Option<PositionsLookup<'a>>> {
     let fragment = run.fragment;
     let is_usable = run.may_cache() && run.request().joined.is_empty();
     let Some(search) = fragment.plan.text_search.as_ref().filter(|_| is_usable) else { return Ok(None) };
@@ -42,17 +51,23 @@ pub(crate) fn look_up<'a>(run: &ShardRun<'a>, view: &View<'_>) -> Result<Option<
                     return Ok(None);
                 }
             }
-            PositionsEntry::TooLarge if run.reader.replica.read_ts.ms() < entry.at.ms() + PROJECTION_RETRIED_MS => {
+            PositionsEntry::TooLarge if run.reader.replica.read_ts.ms() < entry.at.ms() + POSITIONS_RETRIED_MS => {
                 return Ok(None);
             }
             PositionsEntry::TooLarge | PositionsEntry::Wanted => {}
         }
     }
     // Statistics need every document anyway. A search has the index, and pays for the positions only if it recurs.
-    if !matches!(search.goal, Goal::Statistics) {
+    if matches!(search.goal, Goal::Statistics) {
+        // The positions take about as much memory as the text, and those of all shards have to fit together.
+        let fits = |bytes: u64| bytes <= bytes_max(run).min(cache.bytes_max() / run.shards as u64);
+        if has_alternative || run.is_large()? && !fits(run.size()?.1) {
+            return Ok(None);
+        }
+    } else {
         let mut types = run.invocation.indexes.iter().map(|index| index.definition.value_type());
         let has_text_index = types.any(|value_type| matches!(value_type, IndexType::Text { .. }));
-        if !has_text_index || run.is_estimate() || view.count()?.0 < POSITIONED_DOCUMENTS_MIN {
+        if !has_text_index || run.is_estimate() || run.size()?.0 < POSITIONED_DOCUMENTS_MIN || !run.may_build()? {
             return Ok(None);
         }
         if entry.is_none() {
@@ -65,6 +80,8 @@ pub(crate) fn look_up<'a>(run: &ShardRun<'a>, view: &View<'_>) -> Result<Option<
 
 /// The positions as the reader sees them, unless they take too much memory or time.
 pub(crate) fn current(run: &ShardRun<'_>, lookup: &PositionsLookup<'_>) -> Result<Arc<PositionsEntry>> {
+    let now = Instant::now();
+    let until = now + run.invocation.deadline.saturating_duration_since(now) / POSITIONS_TIME_PART_MAX;
     let mut positions = WordPositions::default();
     let mut names = None;
     if let Some((entry, changed)) = &lookup.cached
@@ -78,12 +95,14 @@ pub(crate) fn current(run: &ShardRun<'_>, lookup: &PositionsLookup<'_>) -> Resul
         names = Some(Vec::from_iter(unread));
     }
     let cache = &run.reader.caches.positions;
-    let bytes_max = usize::try_from(cache.bytes_max() / POSITIONS_PART_MAX).unwrap_or(usize::MAX);
-    let entry = match segment(run, lookup, names.as_deref(), bytes_max.saturating_sub(positions.bytes()))? {
+    let bytes_max = usize::try_from(bytes_max(run)).unwrap_or(usize::MAX);
+    let entry = match segment(run, lookup, names.as_deref(), bytes_max.saturating_sub(positions.bytes()), until)? {
         Some(segment) => {
             positions.push(segment);
             PositionsEntry::Complete(positions)
         }
+        // The deadline of one query says nothing about the next.
+        None if Instant::now() >= until => return Ok(Arc::new(PositionsEntry::Wanted)),
         None => PositionsEntry::TooLarge,
     };
     Ok(run.reader.store(cache, &lookup.key, entry))
@@ -95,13 +114,12 @@ fn segment(
     lookup: &PositionsLookup<'_>,
     names: Option<&[DocumentName]>,
     bytes_max: usize,
+    until: Instant,
 ) -> Result<Option<Segment>> {
     run.task.turn.recruit();
-    let now = Instant::now();
-    let until = now + run.invocation.deadline.saturating_duration_since(now) / PROJECTING_TIME_PART_MAX;
     let mut runner = lookup.search.fields.runner(&run.context(&[]));
     let mut builder = SegmentBuilder::new(lookup.key.form);
-    let is_complete = run.reader.for_each(names, |document| {
+    let is_complete = run.reader.sweep(Selection::of(names), |document| {
         run.examine(document)?;
         // A document that is too large to read must not fail a search that the index would keep away from it.
         let Ok(tree) = document.open().and_then(|content| document.tree(&run.request().container_name, content)) else {

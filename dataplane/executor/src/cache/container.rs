@@ -3,11 +3,12 @@
 //! What was true at a timestamp stays true for it. A reader at a later timestamp brings the entry up to date by reading
 //! the documents that have changed since.
 
-use crate::limits::{CONTAINER_ENTRY_BYTES, FRAGMENTS_RUNNING_MAX};
+use crate::limits::{CONTAINER_CACHE_PERCENT_MAX, CONTAINER_ENTRY_BYTES};
 use phoenixmldb_coordinator::cache::Cache;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::hash::Hash;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct CacheEntry<T> {
@@ -34,48 +35,91 @@ impl HeapSize for () {
     }
 }
 
+impl HeapSize for String {
+    fn heap_bytes(&self) -> usize {
+        self.len()
+    }
+}
+
 type Place = (ShardId, ContainerId);
 
 /// `K` tells apart the entries of one container.
-pub(crate) struct ContainerCache<K, T>(Cache<(Place, K), CacheEntry<T>>);
+pub(crate) struct ContainerCache<K, T> {
+    entries: Cache<(Place, K), CacheEntry<T>>,
+    /// The memory of all entries that are being built.
+    building_bytes: AtomicUsize,
+}
+
+/// The memory that one fragment has taken to build an entry. Dropping it gives the memory back.
+pub(crate) struct Allowance<'a> {
+    building_bytes: &'a AtomicUsize,
+    building_bytes_max: usize,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Allowance<'_> {
+    /// Whether the entry may grow to this size.
+    pub(crate) fn covers(&mut self, bytes: usize) -> bool {
+        if bytes <= self.bytes {
+            return true;
+        }
+        // Growing in steps spares the threads a shared write for each document.
+        let more = (bytes + bytes / 8).min(self.bytes_max).saturating_sub(self.bytes);
+        let grow = |all: usize| Some(all + more).filter(|all| *all <= self.building_bytes_max);
+        if self.building_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok() {
+            self.bytes += more;
+        }
+        bytes <= self.bytes
+    }
+}
+
+impl Drop for Allowance<'_> {
+    fn drop(&mut self) {
+        self.building_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
 
 impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self(Cache::new(bytes_max, CONTAINER_ENTRY_BYTES))
+        Self { entries: Cache::new(bytes_max, CONTAINER_ENTRY_BYTES), building_bytes: AtomicUsize::new(0) }
     }
 
-    /// The memory that one fragment may use to build an entry: an equal share for all that run at the same time.
-    pub(crate) fn build_bytes_max(&self) -> usize {
-        usize::try_from(self.0.bytes_max()).unwrap_or(usize::MAX) / FRAGMENTS_RUNNING_MAX
+    /// What one of so many shards may take for its entry, so that the entries of all fit together. All builders of the node
+    /// may take as much as the cache has.
+    pub(crate) fn allowance(&self, shards: usize) -> Allowance<'_> {
+        let building_bytes_max = usize::try_from(self.bytes_max()).unwrap_or(usize::MAX);
+        let bytes_max = building_bytes_max / 100 * CONTAINER_CACHE_PERCENT_MAX / shards;
+        Allowance { building_bytes: &self.building_bytes, building_bytes_max, bytes: 0, bytes_max }
     }
 
     pub(crate) const fn bytes_max(&self) -> u64 {
-        self.0.bytes_max()
+        self.entries.bytes_max()
     }
 
     pub(crate) fn get(&self, place: Place, key: &K, state: u64) -> Option<CacheEntry<T>> {
-        self.0.get(&(place, key.clone())).filter(|entry| entry.state == state)
+        self.entries.get(&(place, key.clone())).filter(|entry| entry.state == state)
     }
 
     /// Stores an entry unless a newer one is cached, which serves more readers.
     pub(crate) fn put(&self, place: Place, key: &K, entry: CacheEntry<T>) {
         let bytes = key.heap_bytes() + size_of::<T>() + entry.value.heap_bytes();
         let key = (place, key.clone());
-        if self.0.peek(&key).is_none_or(|known| known.state != entry.state || known.at <= entry.at) {
-            self.0.insert(key, entry, bytes);
+        if self.entries.peek(&key).is_none_or(|known| known.state != entry.state || known.at <= entry.at) {
+            self.entries.insert(key, entry, bytes);
         }
     }
 
     pub(crate) fn remove(&self, place: Place, key: &K) {
-        self.0.remove(&(place, key.clone()));
+        self.entries.remove(&(place, key.clone()));
     }
 
     pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
-        self.0.retain(|((_, container), _)| !is_deleted(*container));
+        self.entries.retain(|((_, container), _)| !is_deleted(*container));
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.0.bytes()
+        self.entries.bytes()
     }
 }
 
@@ -98,6 +142,17 @@ mod tests {
         cache.evict_containers(&|container| container == ContainerId(2));
         assert_eq!(cache.bytes(), bytes);
         assert!(cache.get(PLACE, &(), 0).is_some());
+    }
+
+    #[test]
+    fn builders_share_the_memory_of_the_cache() {
+        let cache: ContainerCache<(), ()> = ContainerCache::new(1_000);
+        assert!(!cache.allowance(4).covers(200) && cache.allowance(4).covers(150));
+        let mut first = cache.allowance(1);
+        assert!(first.covers(600));
+        assert!(!cache.allowance(1).covers(600));
+        drop(first);
+        assert!(cache.allowance(1).covers(600));
     }
 
     #[test]

@@ -46,6 +46,26 @@ impl Counts {
         Ok(self.tally(view, guard, place, at)?.all)
     }
 
+    /// Counts the newest versions in a view whose commits are complete up to `resolved`. Only the count at that timestamp can be
+    /// cached, so it is brought up to date first, and then corrected by the few later commits.
+    pub fn count_newest(
+        &self,
+        view: &dyn Snapshot,
+        guard: &InstallGuard,
+        place: (ShardId, ContainerId),
+        resolved: Timestamp,
+    ) -> Result<DocumentsAndBytes, KvError> {
+        if self.0.get(place, &(), guard.state()).is_none_or(|entry| entry.at < resolved) {
+            self.tally(view, guard, place, resolved)?;
+        }
+        self.count(view, guard, place, Timestamp::MAX)
+    }
+
+    /// The last count, whenever it was made.
+    pub(crate) fn latest(&self, guard: &InstallGuard, place: (ShardId, ContainerId)) -> Option<Tally> {
+        self.0.get(place, &(), guard.state()).map(|entry| *entry.value)
+    }
+
     /// As [`Self::count`], with separate figures for the documents that are not binary.
     pub(crate) fn tally(
         &self,
@@ -59,8 +79,8 @@ impl Counts {
         let is_settled = at != Timestamp::MAX;
         let corrected = match self.0.get(place, &(), guard.state()).filter(|entry| entry.at <= at) {
             Some(entry) if last_commit <= entry.at => return Ok(*entry.value),
-            Some(entry) if is_settled => corrected(view, guard.commits(), last_commit, place, &entry, at)?,
-            Some(_) | None => None,
+            Some(entry) => corrected(view, guard.commits(), last_commit, place, &entry, at)?,
+            None => None,
         };
         let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
         if is_settled {

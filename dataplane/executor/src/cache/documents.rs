@@ -83,6 +83,10 @@ impl DocumentCache {
         self.0.retain(|(_, container, _)| !is_deleted(*container));
     }
 
+    pub(crate) const fn bytes_max(&self) -> u64 {
+        self.0.bytes_max()
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.0.bytes()
     }

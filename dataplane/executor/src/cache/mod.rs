@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `documents`, `shared_names` | decoded documents | for exactly one version |
 //! | `outlines` | which names a block contains | always: a block never changes |
-//! | `listing`, `counts` | the documents of a container, and their number | see `container` |
+//! | `counts` | the number of documents in a container | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `path_summary` | which paths occur, and how often | see `container` |
 //! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
@@ -15,7 +15,6 @@
 pub(crate) mod container;
 pub(crate) mod counts;
 pub(crate) mod documents;
-pub(crate) mod listing;
 pub(crate) mod outlines;
 pub(crate) mod path_summary;
 pub(crate) mod projection;
@@ -25,15 +24,16 @@ pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
 
+use crate::access::text_statistics::TextTotals;
 use crate::limits::{
-    DECODED_PER_LISTING_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
-    DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
+    DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
+    DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
+    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX, TEXT_TOTALS_BYTES,
 };
 use crate::metrics::Counters;
 use container::ContainerCache;
 use counts::Counts;
 use documents::{CachedDocument, DocumentCache, DocumentRef};
-use listing::Listing;
 use outlines::Outlines;
 use path_summary::PathSummary;
 use phoenixmldb_coordinator::{KeptTree, KeptTrees};
@@ -53,27 +53,35 @@ pub struct Caches {
     pub(crate) names: SharedNames,
     pub outlines: Outlines,
     pub counts: Counts,
-    pub(crate) listings: ContainerCache<(), Listing>,
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub(crate) summaries: ContainerCache<(), PathSummary>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
+    /// By the path to the searched nodes.
+    pub(crate) text_totals: ContainerCache<String, TextTotals>,
+    /// Text of a container on this node up to which its trees are expected to fit into the document cache.
+    pub(crate) small_container_bytes_max: u64,
+    /// The size at which a segment of a projection ends.
+    pub(crate) segment_bytes: usize,
 }
 
 impl Caches {
     /// The other caches get memory in proportion to `decoded_bytes`, the size of the document cache.
     pub(crate) fn new(decoded_bytes: u64, auto_index: bool) -> Self {
+        let projection_bytes = decoded_bytes / DECODED_PER_PROJECTION_BYTES;
         Self {
+            text_totals: ContainerCache::new(TEXT_TOTALS_BYTES),
+            small_container_bytes_max: SMALL_CONTAINER_BYTES_MAX.min(decoded_bytes / DECODED_PER_SMALL_CONTAINER_BYTES),
+            segment_bytes: PROJECTION_SEGMENT_BYTES_MAX.min(projection_bytes / PROJECTION_SEGMENTS_MIN) as usize,
             auto_index,
             counters: Counters::default(),
             documents: DocumentCache::new(decoded_bytes),
             names: SharedNames::default(),
             outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
             counts: Counts::default(),
-            listings: ContainerCache::new(decoded_bytes / DECODED_PER_LISTING_BYTES),
             values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
             summaries: ContainerCache::new(decoded_bytes / DECODED_PER_SUMMARY_BYTES),
-            projections: ContainerCache::new(decoded_bytes / DECODED_PER_PROJECTION_BYTES),
+            projections: ContainerCache::new(projection_bytes),
             positions: ContainerCache::new(decoded_bytes / DECODED_PER_POSITION_BYTES),
         }
     }
@@ -82,7 +90,7 @@ impl Caches {
     pub fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
         self.documents.evict_containers(is_deleted);
         self.outlines.evict_containers(is_deleted);
-        self.listings.evict_containers(is_deleted);
+        self.text_totals.evict_containers(is_deleted);
         self.values.evict_containers(is_deleted);
         self.summaries.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);

@@ -12,8 +12,8 @@
 use super::container::HeapSize;
 use super::sorted_column::SortedColumns;
 use crate::error::failed;
-use crate::limits::{PROJECTION_SEGMENT_BYTES, PROJECTION_SUMMARY_FACTOR};
-use phoenixmldb_coordinator::Projecting;
+use crate::limits::{PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SUMMARY_FACTOR};
+use phoenixmldb_coordinator::Grafting;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::events::SinkError;
@@ -24,18 +24,16 @@ use std::sync::Arc;
 
 /// What the cache knows about a projection.
 pub(crate) enum ProjectionEntry {
-    Complete(Projection),
-    /// There was not enough memory to build it, or not enough time in a query that could do without it.
-    TooLarge,
-    /// Queries have read this many candidate documents instead of builder it.
+    Built(Projection),
+    /// Queries have read this many candidate documents instead of building it.
     Postponed(u64),
 }
 
 impl HeapSize for ProjectionEntry {
     fn heap_bytes(&self) -> usize {
         match self {
-            Self::Complete(projection) => projection.segments.iter().map(|segment| segment.bytes()).sum(),
-            Self::TooLarge | Self::Postponed(_) => 0,
+            Self::Built(projection) => projection.bytes(),
+            Self::Postponed(_) => 0,
         }
     }
 }
@@ -51,6 +49,8 @@ impl HeapSize for Parts {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Projection {
     pub(crate) segments: Vec<Arc<Segment>>,
+    /// The last document that it accounts for; `None`: it reaches to the end of the container.
+    pub(crate) last: Option<DocumentName>,
 }
 
 /// The parts of some neighbouring documents.
@@ -111,6 +111,10 @@ impl Segment {
         self.documents.name(self.documents.ends.partition_point(|(_, last)| *last < row))
     }
 
+    pub(crate) fn document_names(&self) -> impl Iterator<Item = &str> {
+        (0..self.documents.ends.len()).map(|place| self.documents.name(place))
+    }
+
     /// The name of the first document.
     fn first(&self) -> &str {
         self.documents.name(0)
@@ -125,6 +129,15 @@ impl Segment {
 }
 
 impl Projection {
+    pub(crate) fn bytes(&self) -> usize {
+        self.segments.iter().map(|segment| segment.bytes()).sum()
+    }
+
+    /// The number of documents that have any of the parts.
+    pub(crate) fn documents(&self) -> usize {
+        self.segments.iter().map(|segment| segment.documents.ends.len()).sum()
+    }
+
     /// The segment with a document, and the document's place in it.
     fn find(&self, name: &str) -> Option<(&Segment, usize)> {
         let segment =
@@ -142,12 +155,8 @@ impl Projection {
     }
 
     /// The projection of some of its documents, which are given in the order of their names.
-    pub(crate) fn only<'n>(
-        &self,
-        parts: &Parts,
-        names: impl IntoIterator<Item = &'n DocumentName>,
-    ) -> Result<Self, TransportError> {
-        let mut builder = ProjectionBuilder::new(parts);
+    pub(crate) fn only<'n>(&self, names: impl IntoIterator<Item = &'n DocumentName>) -> Result<Self, TransportError> {
+        let mut builder = ProjectionBuilder::new(PROJECTION_SEGMENT_BYTES_MAX as usize);
         for (segment, place) in names.into_iter().filter_map(|name| self.find(name.as_str())) {
             builder.copy(segment, place..place + 1).map_err(failed)?;
         }
@@ -158,11 +167,11 @@ impl Projection {
     /// that is gone.
     pub(crate) fn updated(
         &self,
-        parts: &Parts,
+        segment_bytes: usize,
         changed: &BTreeSet<DocumentName>,
-        mut read: impl FnMut(&DocumentName, &mut dyn EventSink) -> Result<(), TransportError>,
+        mut read: impl FnMut(&DocumentName, &mut Grafting<'_>) -> Result<(), TransportError>,
     ) -> Result<Self, TransportError> {
-        let mut builder = ProjectionBuilder::new(parts);
+        let mut builder = ProjectionBuilder::new(segment_bytes);
         for (at, segment) in self.segments.iter().enumerate() {
             // The first segment begins with all names before it, and the last one ends with all behind it.
             let (first, next) = ((at > 0).then(|| segment.first()), self.segments.get(at + 1).map(|next| next.first()));
@@ -188,17 +197,16 @@ impl Projection {
                 builder.add(name, |sink| read(name, sink))?;
             }
         }
-        Ok(builder.finish())
+        Ok(Self { last: self.last.clone(), ..builder.finish() })
     }
 }
 
 /// Builds a projection from documents in the order of their names.
-pub(crate) struct ProjectionBuilder<'p> {
-    parts: &'p Parts,
+pub(crate) struct ProjectionBuilder {
+    segment_bytes: usize,
     done: Vec<Arc<Segment>>,
     tree: TreeBuilder,
     documents: Places,
-    bytes: usize,
 }
 
 fn opened() -> TreeBuilder {
@@ -207,24 +215,24 @@ fn opened() -> TreeBuilder {
     tree
 }
 
-impl<'p> ProjectionBuilder<'p> {
-    pub(crate) fn new(parts: &'p Parts) -> Self {
-        Self { parts, done: Vec::new(), tree: opened(), documents: Places::default(), bytes: 0 }
+impl ProjectionBuilder {
+    pub(crate) fn new(segment_bytes: usize) -> Self {
+        Self { segment_bytes, done: Vec::new(), tree: opened(), documents: Places::default() }
     }
 
-    /// Estimate of the memory that the projection takes by now, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes + self.tree.held_bytes() * PROJECTION_SUMMARY_FACTOR
+    /// Takes out the segment that the last document has filled, if any.
+    pub(crate) fn take_full(&mut self) -> Option<Arc<Segment>> {
+        self.done.pop()
     }
 
     /// Adds the parts of a document behind all others. `send` sends its events.
     pub(crate) fn add(
         &mut self,
         name: &DocumentName,
-        send: impl FnOnce(&mut dyn EventSink) -> Result<(), TransportError>,
+        send: impl FnOnce(&mut Grafting<'_>) -> Result<(), TransportError>,
     ) -> Result<(), TransportError> {
         let before = self.tree.rows();
-        send(&mut Projecting::new(self.parts, &mut self.tree))?;
+        send(&mut Grafting(&mut self.tree))?;
         self.tree.end_json();
         self.end_document(name.as_str(), before);
         Ok(())
@@ -233,7 +241,7 @@ impl<'p> ProjectionBuilder<'p> {
     fn end_document(&mut self, name: &str, before: u32) {
         if self.tree.rows() > before {
             self.documents.push(name, self.tree.rows() - 1);
-            if self.tree.held_bytes() >= PROJECTION_SEGMENT_BYTES {
+            if self.tree.held_bytes() >= self.segment_bytes {
                 self.close();
             }
         }
@@ -254,7 +262,7 @@ impl<'p> ProjectionBuilder<'p> {
             }
             self.documents.push(segment.documents.name(place), last_row);
         }
-        if self.tree.held_bytes() >= PROJECTION_SEGMENT_BYTES {
+        if self.tree.held_bytes() >= self.segment_bytes {
             self.close();
         }
         Ok(())
@@ -262,13 +270,12 @@ impl<'p> ProjectionBuilder<'p> {
 
     /// Whether a segment is so small that it had better become a part of the one that is being built.
     fn has_room_for(&self, segment: &Segment) -> bool {
-        !self.documents.ends.is_empty() && self.tree.held_bytes() + segment.tree.bytes() < PROJECTION_SEGMENT_BYTES
+        !self.documents.ends.is_empty() && self.tree.held_bytes() + segment.tree.bytes() < self.segment_bytes
     }
 
     /// Takes over a segment as it is.
     fn keep(&mut self, segment: &Arc<Segment>) {
         self.close();
-        self.bytes += segment.bytes();
         self.done.push(segment.clone());
     }
 
@@ -283,12 +290,11 @@ impl<'p> ProjectionBuilder<'p> {
             columns: SortedColumns::default(),
             documents: std::mem::take(&mut self.documents),
         };
-        self.bytes += segment.bytes();
         self.done.push(Arc::new(segment));
     }
 
     pub(crate) fn finish(mut self) -> Projection {
         self.close();
-        Projection { segments: self.done }
+        Projection { segments: self.done, last: None }
     }
 }

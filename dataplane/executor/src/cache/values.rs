@@ -18,6 +18,8 @@ pub(crate) struct CachedValues {
     superseded: BTreeSet<DocumentName>,
     /// An estimate of the documents in the shard, including those without a value.
     pub(crate) documents: usize,
+    /// The last document that it knows about; `None`: it knows about all.
+    pub(crate) last: Option<DocumentName>,
 }
 
 /// Keys with their documents. [`SortedRun::finish`] sorts them.
@@ -126,19 +128,21 @@ impl SortedRun {
 }
 
 impl CachedValues {
-    pub(crate) fn new(run: SortedRun, documents: usize) -> Self {
-        Self { base: Arc::new(run.finish()), recent: SortedRun::default(), superseded: BTreeSet::new(), documents }
+    pub(crate) fn new(run: SortedRun, documents: usize, last: Option<DocumentName>) -> Self {
+        let base = Arc::new(run.finish());
+        Self { base, recent: SortedRun::default(), superseded: BTreeSet::new(), documents, last }
     }
 
     /// The values after some documents have changed. `new` has those that still exist.
     pub(crate) fn updated(&self, changed: &BTreeSet<DocumentName>, new: SortedRun, documents: usize) -> Self {
         let recent = self.recent.merged(changed, new);
         let superseded = &self.superseded | changed;
+        let last = self.last.clone();
         if superseded.len() <= RECENT_VALUES_DOCUMENTS_MAX {
-            return Self { base: self.base.clone(), recent, superseded, documents };
+            return Self { base: self.base.clone(), recent, superseded, documents, last };
         }
         let base = Arc::new(self.base.merged(&superseded, recent));
-        Self { base, recent: SortedRun::default(), superseded: BTreeSet::new(), documents }
+        Self { base, recent: SortedRun::default(), superseded: BTreeSet::new(), documents, last }
     }
 
     /// An upper bound on the documents that [`Self::find`] returns, and a measure of what it costs.

@@ -3,6 +3,7 @@
 
 use crate::access::scan::root_after;
 use crate::error::Result;
+use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::limits::JOINED_BYTES_MAX;
@@ -125,7 +126,7 @@ fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) ->
     }
     let json_key = JsonKey::of(run);
     let mut roots: Vec<Node> = Vec::new();
-    run.reader.for_each(None, |document| {
+    run.reader.for_each(Selection::After(None), |document| {
         run.task.checkpoint()?;
         let root = root_after(&roots, &document.tree(container, document.open()?)?);
         if json_key.as_ref().is_some_and(|key| key.is_respelled_in(&root.tree)) {

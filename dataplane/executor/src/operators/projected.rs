@@ -10,8 +10,11 @@ use super::aggregate::accumulate;
 use super::top_n::TopN;
 use super::writer::{Writer, truncated};
 use crate::access::index_order::by_projection_order;
+use crate::access::projection::documents_of;
 use crate::cache::projection::{Projection, Segment};
 use crate::error::{Result, failed};
+use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
+use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use crate::tuples::{last_member, run_over, tuple};
 use phoenixmldb_coordinator::transport::{Output, TransportError};
@@ -35,129 +38,192 @@ pub(crate) enum Outcome {
 }
 
 /// A tuple whose items are not needed.
-struct Row<'p> {
-    document: &'p str,
+struct Row {
+    document: String,
     keys: SortKeys,
     items: u64,
 }
 
-/// Declines after a query error, so that the fragment runs over the documents and the message names the one to blame.
-pub(crate) fn over_projection(
-    run: &ShardRun<'_>,
-    projected: &Projected,
-    projection: &Projection,
-    joined: &[Sequence],
-) -> Result<Outcome> {
-    let query = match &projected.run {
-        Run::Fragment => &run.fragment.plan.query,
-        Run::Nodes(query) | Run::Tuples(query) => query,
-    };
-    let context = run.context(joined);
-    let mut runner = query.runner(&context);
-    let narrowed = by_projection_order(run, projection, &projected.parts, &mut runner)?;
-    match evaluate(run, narrowed.as_ref().unwrap_or(projection), &mut runner) {
-        Err(TransportError::Query { .. }) => run.task.checkpoint().map(|()| Outcome::Declined),
-        outcome => outcome,
+/// Computes the result of a fragment from the pieces of a projection, in memory that does not grow with their number.
+pub(crate) struct Reducer<'a> {
+    run: &'a ShardRun<'a>,
+    runner: Runner,
+    joined: Vec<Sequence>,
+    /// The results so far: of an aggregate, and of all other fragments.
+    partial: Vec<Atomic>,
+    rows: Vec<Row>,
+    /// The distinct values among the rows, including those that have been sent.
+    seen: HashSet<(String, Option<JsonValue>)>,
+    kinds: Kinds,
+    has_sent: bool,
+    has_declined: bool,
+}
+
+impl<'a> Reducer<'a> {
+    pub(crate) fn new(run: &'a ShardRun<'a>, projected: &Projected, joined: &[Sequence]) -> Self {
+        let query = match &projected.run {
+            Run::Fragment => &run.fragment.plan.query,
+            Run::Nodes(query) | Run::Tuples(query) => query,
+        };
+        Self {
+            run,
+            runner: query.runner(&run.context(joined)),
+            joined: joined.to_vec(),
+            partial: Vec::new(),
+            rows: Vec::new(),
+            seen: HashSet::new(),
+            kinds: Kinds::default(),
+            has_sent: false,
+            has_declined: false,
+        }
     }
-}
 
-fn evaluate(run: &ShardRun<'_>, projection: &Projection, runner: &mut Runner) -> Result<Outcome> {
-    let request = run.request();
-    let segments = projection.segments.iter().map(|segment| {
-        run.task.checkpoint()?;
-        Ok((&**segment, run_over(runner, &segment.tree)?))
-    });
-    let rows = match &run.fragment.plan.reduction {
-        Reduction::Merge => partial_groups(segments, request.sort_keys)?,
-        Reduction::Distinct => distinct(segments)?,
-        Reduction::First(items, sorting) => {
-            let wanted = TopN { items: *items, sorting, current: request.current };
-            let Some(rows) = top_n(segments, request.sort_keys, wanted)? else { return Ok(Outcome::Declined) };
-            if request.output != Output::Keys {
-                let names = rows.chunk_by(|one, other| one.document == other.document);
-                let names = names.map(|rows| DocumentName::parse(rows[0].document).map_err(failed));
-                return names.collect::<Result<_>>().map(Outcome::Selected);
+    pub(crate) const fn has_sent(&self) -> bool {
+        self.has_sent
+    }
+
+    /// Takes the next piece. Returns false if it has declined, and needs no more.
+    ///
+    /// It declines after a query error, so that the fragment runs over the documents and the message names the one to blame.
+    pub(crate) fn add(&mut self, piece: &Projection) -> Result<bool> {
+        let narrowed = by_projection_order(self.run, piece, &mut self.runner)?;
+        for segment in &narrowed.as_ref().unwrap_or(piece).segments {
+            self.run.task.checkpoint()?;
+            match self.add_segment(segment) {
+                Err(error @ TransportError::Query { .. }) if self.has_sent => {
+                    return self.blame(segment).and(Err(error));
+                }
+                Err(TransportError::Query { .. }) => self.has_declined = self.run.task.checkpoint().map(|()| true)?,
+                added => added?,
             }
-            rows
-        }
-        Reduction::None | Reduction::Stop(_) => {
-            let mut partial = Vec::new();
-            for segment in segments {
-                accumulate(run, &mut partial, &segment?.1)?;
+            if self.has_declined {
+                break;
             }
-            return Ok(Outcome::Answered(partial));
         }
-    };
-    let mut writer = Writer::new(run);
-    rows.into_iter().try_for_each(|row| writer.add_keys(row.document, row.keys, row.items))?;
-    writer.flush().map(|()| Outcome::Answered(Vec::new()))
-}
+        Ok(!self.has_declined)
+    }
 
-/// Each segment with the results of the query over it.
-trait Segments<'p>: Iterator<Item = Result<(&'p Segment, Sequence)>> {}
+    /// Fails with the error of the first document of a segment that has one.
+    fn blame(&self, segment: &Arc<Segment>) -> Result<()> {
+        let run = self.run;
+        let names = documents_of(&Projection { segments: vec![segment.clone()], last: None })?;
+        let mut runner = run.fragment.plan.query.runner(&run.context(&self.joined));
+        let visited = run.reader.for_each(Selection::Named(&names), |document| {
+            run.task.checkpoint()?;
+            let tree = document.uncached_tree(&run.request().container_name, document.open()?)?;
+            run_over(&mut runner, &tree).map(|_| true)
+        });
+        visited.map(drop)
+    }
 
-impl<'p, I: Iterator<Item = Result<(&'p Segment, Sequence)>>> Segments<'p> for I {}
+    fn add_segment(&mut self, segment: &Segment) -> Result<()> {
+        let results = run_over(&mut self.runner, &segment.tree)?;
+        match &self.run.fragment.plan.reduction {
+            Reduction::Merge => self.add_groups(segment, &results)?,
+            Reduction::Distinct => self.add_distinct(segment, &results),
+            Reduction::First(items, sorting) => {
+                let wanted = TopN { items: *items, sorting, current: self.run.request().current };
+                return self.add_first(segment, &results, wanted);
+            }
+            Reduction::None | Reduction::Stop(_) => accumulate(self.run, &mut self.partial, &results)?,
+        }
+        if self.rows.len() >= PROJECTED_ROWS_HELD_MAX { self.send_rows() } else { Ok(()) }
+    }
 
-fn partial_groups<'p>(segments: impl Segments<'p>, sort_keys: usize) -> Result<Vec<Row<'p>>> {
-    let mut rows = Vec::new();
-    for segment in segments {
-        let (segment, results) = segment?;
-        for result in results.iter() {
+    fn add_groups(&mut self, segment: &Segment, groups: &Sequence) -> Result<()> {
+        for result in groups.iter() {
             let node = last_member(&result).filter(|node| Arc::ptr_eq(&node.tree, &segment.tree));
-            let document = segment.document_of(node.map_or(1, |node| node.pre));
-            rows.push(Row { document, keys: tuple(&result, sort_keys)?.0, items: 1 });
+            let document = segment.document_of(node.map_or(1, |node| node.pre)).to_owned();
+            self.rows.push(Row { document, keys: tuple(&result, self.run.request().sort_keys)?.0, items: 1 });
         }
+        Ok(())
     }
-    Ok(rows)
-}
 
-fn distinct<'p>(segments: impl Segments<'p>) -> Result<Vec<Row<'p>>> {
-    let mut seen: HashSet<(&'p str, Option<JsonValue>)> = HashSet::new();
-    let mut rows = Vec::new();
-    for segment in segments {
-        let (segment, nodes) = segment?;
+    fn add_distinct(&mut self, segment: &Segment, nodes: &Sequence) {
+        let mut in_segment: HashSet<(&str, Option<JsonValue>)> = HashSet::new();
         let add = |row: u32| {
-            if seen.insert((segment.tree.string_value(row), segment.tree.json_value(row)))
+            let (text, json) = (segment.tree.string_value(row), segment.tree.json_value(row));
+            if !in_segment.insert((text, json)) {
+                return;
+            }
+            let identity = (text.to_owned(), json);
+            if !self.seen.contains(&identity)
                 && let Some(value) = atomize_node(&Node { tree: segment.tree.clone(), pre: row })
             {
-                rows.push(Row { document: segment.document_of(row), keys: vec![vec![value]], items: 1 });
+                self.rows.push(Row {
+                    document: segment.document_of(row).to_owned(),
+                    keys: vec![vec![value]],
+                    items: 1,
+                });
+                if self.seen.len() < DISTINCT_REMEMBERED_MAX {
+                    self.seen.insert(identity);
+                }
             }
         };
-        match &nodes {
+        match nodes {
             Sequence::Nodes(_, pres) => pres.iter().copied().for_each(add),
             nodes => nodes.iter().filter_map(|item| item.as_node().map(|node| node.pre)).for_each(add),
         }
     }
-    Ok(rows)
-}
 
-/// The tuples with the first items, in the order of their documents. `None` if the projection cannot tell.
-fn top_n<'p>(segments: impl Segments<'p>, sort_keys: usize, wanted: TopN<'_>) -> Result<Option<Vec<Row<'p>>>> {
-    let mut kinds = Kinds::default();
-    let mut rows: Vec<Row<'p>> = Vec::new();
-    for segment in segments {
-        let (segment, sorted) = segment?;
+    fn add_first(&mut self, segment: &Segment, sorted: &Sequence, wanted: TopN<'_>) -> Result<()> {
         let mut found = 0;
         for result in sorted.iter() {
-            let (keys, items) = tuple(&result, sort_keys)?;
-            kinds.add(&keys);
+            let (keys, items) = tuple(&result, self.run.request().sort_keys)?;
+            self.kinds.add(&keys);
             if found < wanted.items && !items.is_empty() {
                 // The loop variable can also be an atomic value or a constructed node, which identifies no document.
                 let node = last_member(&result).filter(|node| Arc::ptr_eq(&node.tree, &segment.tree));
-                let Some(node) = node else { return Ok(None) };
+                let Some(node) = node else {
+                    self.has_declined = true;
+                    return Ok(());
+                };
                 let items = items.len() as u64;
                 found += items;
-                rows.push(Row { document: segment.document_of(node.pre), keys: truncated(keys), items });
+                self.rows.push(Row {
+                    document: segment.document_of(node.pre).to_owned(),
+                    keys: truncated(keys),
+                    items,
+                });
             }
         }
+        // How keys of several kinds compare depends on all of them.
+        self.has_declined = !self.kinds.are_uniform();
+        let rows_max = wanted.items.saturating_mul(2).max(FIRST_TUPLES_KEPT_MIN as u64);
+        if !self.has_declined && self.rows.len() as u64 >= rows_max { self.drop_losers(wanted) } else { Ok(()) }
     }
-    // How keys of several kinds compare depends on all of them.
-    if !kinds.are_uniform() {
-        return Ok(None);
+
+    /// Rows with equal keys are in the order of their documents, and stay in it.
+    fn drop_losers(&mut self, wanted: TopN<'_>) -> Result<()> {
+        let keys = self.rows.iter().map(|row| row.keys.clone()).collect();
+        let mut is_winner = wanted.winners(keys, |row| self.rows[row].items)?.into_iter();
+        self.rows.retain(|_| is_winner.next() == Some(true));
+        Ok(())
     }
-    let keys = rows.iter().map(|row| row.keys.clone()).collect();
-    let mut is_winner = wanted.winners(keys, |row| rows[row].items)?.into_iter();
-    rows.retain(|_| is_winner.next() == Some(true));
-    rows.sort_by_key(|row| row.document);
-    Ok(Some(rows))
+
+    fn send_rows(&mut self) -> Result<()> {
+        self.has_sent = true;
+        let mut writer = Writer::new(self.run);
+        self.rows.drain(..).try_for_each(|row| writer.add_keys(&row.document, row.keys, row.items))?;
+        writer.flush()
+    }
+
+    pub(crate) fn finish(mut self) -> Result<Outcome> {
+        if self.has_declined {
+            return Ok(Outcome::Declined);
+        }
+        if let Reduction::First(items, sorting) = &self.run.fragment.plan.reduction {
+            match self.drop_losers(TopN { items: *items, sorting, current: self.run.request().current }) {
+                Err(TransportError::Query { .. }) => return Ok(Outcome::Declined),
+                dropped => dropped?,
+            }
+            self.rows.sort_by(|one, other| one.document.cmp(&other.document));
+            if self.run.request().output != Output::Keys {
+                let names = self.rows.chunk_by(|one, other| one.document == other.document);
+                let names = names.map(|rows| DocumentName::parse(&rows[0].document).map_err(failed));
+                return names.collect::<Result<_>>().map(Outcome::Selected);
+            }
+        }
+        self.send_rows().map(|()| Outcome::Answered(self.partial))
+    }
 }

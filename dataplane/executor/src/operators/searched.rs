@@ -14,6 +14,7 @@ use crate::access::word_positions::PositionsLookup;
 use crate::cache::word_positions::{Hit, WordPositions};
 use crate::error::{Result, query_error};
 use crate::limits::{FIRST_BYTES_KEPT_MAX, SELECTED_DOCUMENTS_MIN};
+use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use crate::tuples::tuple;
 use phoenixmldb_types::DocumentName;
@@ -65,7 +66,7 @@ fn each_tree(
     names: &[DocumentName],
     mut visit: impl FnMut(&DocumentName, Arc<Tree>) -> Result<bool>,
 ) -> Result<()> {
-    let visited = run.reader.for_each_listed(names, |document| {
+    let visited = run.reader.for_each(Selection::Named(names), |document| {
         run.examine(document)?;
         visit(document.name, document.tree(&run.request().container_name, document.open()?)?)
     });

@@ -6,7 +6,7 @@ use crate::limits::{
     FRAGMENT_BYTES_BUFFERED, FRAGMENT_PART_BYTES, FRAGMENT_PART_ITEMS, SELECTED_PART_DELAY_DOCUMENTS,
     SELECTED_PART_DOCUMENTS_MIN,
 };
-use crate::replica::reader::Document;
+use crate::replica::reader::{Document, Selection};
 use crate::shard_run::ShardRun;
 use crate::tuples::run_over;
 use phoenixmldb_coordinator::transport::{DocumentContent, FragmentPart, Output, SelectedDocument};
@@ -21,7 +21,7 @@ pub(crate) fn select(scan: Scan<'_>, runner: &mut Runner) -> Result<()> {
     let mut batch =
         Batch { run, documents: Vec::new(), bytes: 0, documents_max: SELECTED_PART_DOCUMENTS_MIN, delay: 0 };
     if run.fragment.plan.selects_all {
-        run.reader.for_each(scan.names.as_deref(), |document| {
+        run.reader.for_each(Selection::of(scan.documents.names.as_deref()), |document| {
             run.examine(document)?;
             batch.add(document, None).map(|()| true)
         })?;

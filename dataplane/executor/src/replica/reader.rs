@@ -7,25 +7,32 @@ use crate::cache::Caches;
 use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::cache::counts::DocumentsAndBytes;
 use crate::cache::documents::{CachedDocument, DocumentRef};
-use crate::cache::listing::{DocumentVersion, Listing};
 use crate::error::{Result, failed};
-use crate::limits::{OUTLINED_BLOCKS_MIN, RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS, SELECTED_DOCUMENTS_MIN};
+use crate::limits::{
+    OUTLINED_BLOCKS_MIN, RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX, SWEPT_COVERS_MIN,
+    SWEPT_PAGE_DOCUMENTS,
+};
 use crate::metrics::increment;
 use phoenixmldb_coordinator::memory_pool::MemoryReservation;
 use phoenixmldb_coordinator::transport::{Stored, TransportError};
-use phoenixmldb_coordinator::{Coordinator, trees, wanted_names};
+use phoenixmldb_coordinator::{Coordinator, trees};
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::content::{self, DamagedBlock};
+use phoenixmldb_store::cursor::{Caching, ReadAhead};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::mvcc::VersionInfo;
-use phoenixmldb_store::{EncodedDocument, Kv, Snapshot, keyspace, mvcc};
+use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::posting::Attachment;
+use phoenixmldb_store::visible::VisibleVersions;
+use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
-use phoenixmldb_xdm::{EventSink, Node, Tree};
-use phoenixmldb_xquery::distribute::projection::Parts;
+use phoenixmldb_xdm::{EventSink, Tree};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::hash::Hash;
+use std::ops::Deref;
 use std::sync::Arc;
 
 #[must_use]
@@ -70,9 +77,53 @@ pub(crate) struct View<'a> {
     pub(crate) snapshot: Box<dyn Snapshot + 'a>,
 }
 
+pub(crate) struct DocumentVersion {
+    pub(crate) name: DocumentName,
+    pub(crate) info: VersionInfo,
+}
+
+/// Which documents a reader visits.
+#[derive(Clone, Copy)]
+pub(crate) enum Selection<'a> {
+    /// In name order, those behind this one, or all.
+    After(Option<&'a DocumentName>),
+    /// Those of these names that exist. Sorted names are found fastest.
+    Named(&'a [DocumentName]),
+}
+
+impl<'a> Selection<'a> {
+    /// The named documents, or all.
+    pub(crate) fn of(names: Option<&'a [DocumentName]>) -> Self {
+        names.map_or(Self::After(None), Self::Named)
+    }
+}
+
+/// What is left of a selection: these names or, without any, the documents behind `after`.
+struct Remaining<'a> {
+    names: Option<&'a [DocumentName]>,
+    after: Option<DocumentName>,
+}
+
+impl<'a> Remaining<'a> {
+    fn new(selection: Selection<'a>) -> Self {
+        match selection {
+            Selection::After(after) => Self { names: None, after: after.cloned() },
+            Selection::Named(names) => Self { names: Some(names), after: None },
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.names.is_some_and(<[_]>::is_empty)
+    }
+}
+
 /// A document that has been located, but not read yet.
 pub(crate) struct Document<'a> {
-    view: &'a View<'a>,
+    reader: &'a ShardReader,
+    source: &'a dyn Snapshot,
+    /// Whether the summary of the run, and the metrics of the node, have counted it.
+    pub(crate) is_examined: Cell<bool>,
+    is_read: Cell<bool>,
     pub(crate) name: &'a DocumentName,
     pub(crate) info: &'a VersionInfo,
 }
@@ -156,98 +207,89 @@ impl ShardReader {
             .map_err(failed)
     }
 
-    /// Calls `visit` in name order until it returns false: for every document, or for those of the sorted `names` that
-    /// exist. Returns whether all were visited.
+    /// The last count of the whole container, which may be outdated.
+    pub(crate) fn earlier_count(&self) -> Option<DocumentsAndBytes> {
+        let tally = self.caches.counts.latest(&self.replica.guard, self.place()).filter(|_| !self.has_folder());
+        tally.map(|tally| tally.parsed)
+    }
+
+    /// The memory that is reserved for the largest document so far.
+    pub(crate) fn reserved_bytes(&self) -> usize {
+        self.memory.as_ref().map_or(0, |memory| usize::try_from(memory.bytes()).unwrap_or(usize::MAX))
+    }
+
+    /// Calls `visit` with the selected documents until it returns false, and returns whether all were visited. `visit` may
+    /// wait as long as it likes.
     pub(crate) fn for_each(
         &self,
-        names: Option<&[DocumentName]>,
-        visit: impl FnMut(&Document<'_>) -> Result<bool>,
-    ) -> Result<bool> {
-        let listing = match names {
-            Some(names) if names.len() <= SELECTED_DOCUMENTS_MIN => None,
-            _ => self.cached_listing()?,
-        };
-        self.visit_documents(names, listing, visit)
-    }
-
-    /// As [`Self::for_each`], but uses the cached listing however few the names are. That pays for a query that has to
-    /// follow the container's changes anyway.
-    pub(crate) fn for_each_listed(
-        &self,
-        names: &[DocumentName],
-        visit: impl FnMut(&Document<'_>) -> Result<bool>,
-    ) -> Result<bool> {
-        if names.is_empty() { Ok(true) } else { self.visit_documents(Some(names), self.cached_listing()?, visit) }
-    }
-
-    fn visit_documents(
-        &self,
-        names: Option<&[DocumentName]>,
-        listing: Option<Arc<Listing>>,
+        selection: Selection<'_>,
         mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
     ) -> Result<bool> {
-        let mut new_listing = (names.is_none() && listing.is_none() && self.may_cache()).then(Listing::default);
-        let mut start = 0;
-        let mut after: Option<DocumentName> = None;
+        let mut remaining = Remaining::new(selection);
         // Versions at a timestamp never change, so pages from different views fit together.
-        loop {
+        while !remaining.is_empty() {
             let view = self.view()?;
-            let page_of =
-                |length: usize| (start..length.min(start + SCAN_PAGE_DOCUMENTS), start + SCAN_PAGE_DOCUMENTS < length);
-            let loaded: Vec<Arc<DocumentVersion>>;
-            let (page, has_more) = match (names, &listing) {
-                (None, Some(listing)) => {
-                    let (range, has_more) = page_of(listing.versions().len());
-                    (&listing.versions()[range], has_more)
-                }
-                (Some(names), _) => {
-                    let (range, has_more) = page_of(names.len());
-                    let find = |name: &DocumentName| match &listing {
-                        Some(listing) => listing.find(name).cloned().map(Ok),
-                        None => view.version(name).transpose(),
-                    };
-                    loaded = names[range].iter().filter_map(find).collect::<Result<_>>()?;
-                    (&loaded[..], has_more)
-                }
-                (None, None) => {
-                    let (mut listed, has_more) = view.list(after.as_ref())?;
-                    after = listed.last().map(|last| last.name.clone());
-                    listed.retain(|version| version.info.media_type.is_none());
-                    loaded = listed;
-                    (&loaded[..], has_more)
-                }
-            };
-            for version in page {
+            let mut page = Vec::new();
+            view.each_version(&mut remaining, SCAN_PAGE_DOCUMENTS, Caching::Keep, |version| {
+                page.push(version);
+                Ok(true)
+            })?;
+            for version in &page {
                 if !visit(&view.document(version))? {
                     return Ok(false);
                 }
             }
-            new_listing.iter_mut().for_each(|listing| listing.extend(page));
-            new_listing.take_if(|listing| listing.heap_bytes() > self.caches.listings.build_bytes_max());
-            if !has_more {
-                break;
-            }
-            start += SCAN_PAGE_DOCUMENTS;
-        }
-        if let Some(listing) = new_listing {
-            self.store(&self.caches.listings, &(), listing);
         }
         Ok(true)
     }
 
-    fn cached_listing(&self) -> Result<Option<Arc<Listing>>> {
-        let Some(entry) = self.cached(&self.caches.listings, &()) else { return Ok(None) };
+    /// As [`Self::for_each`], and several times faster, because it reads through cursors. These keep the database's write
+    /// buffers in memory, so `visit` must not wait for a client.
+    pub(crate) fn sweep(
+        &self,
+        selection: Selection<'_>,
+        mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
+    ) -> Result<bool> {
+        let families: &[Cf] = match selection {
+            Selection::After(_) => &[Cf::Block, Cf::Index],
+            Selection::Named(names) if names.len() >= SWEPT_COVERS_MIN => &[Cf::Index],
+            Selection::Named(_) => &[],
+        };
+        let (shard, container) = self.place();
+        let mut remaining = Remaining::new(selection);
+        // The first page also brings the indexes of the table files into the cache.
+        let mut documents_max = SWEPT_CACHED_DOCUMENTS_MAX;
+        let mut caching = Caching::Keep;
+        while !remaining.is_empty() {
+            let view = self.view()?;
+            let ahead = ReadAhead::new(&*view.snapshot, families, keyspace::container_range(shard, container), caching);
+            let visit = |version: DocumentVersion| visit(&Document { source: &ahead, ..view.document(&version) });
+            if !view.each_version(&mut remaining, documents_max, caching, visit)? {
+                return Ok(false);
+            }
+            documents_max = SWEPT_PAGE_DOCUMENTS;
+            if matches!(selection, Selection::After(_)) {
+                caching = Caching::Bypass;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Visits documents that a run has examined before.
+    pub(crate) fn revisit(
+        &self,
+        versions: &[DocumentVersion],
+        mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
+    ) -> Result<bool> {
         let view = self.view()?;
-        let Some(changed) = view.changes_since(&self.caches.listings, &(), &entry)? else { return Ok(None) };
-        if changed.is_empty() {
-            return Ok(Some(entry.value));
+        for version in versions {
+            let document =
+                Document { is_examined: Cell::new(true), is_read: Cell::new(true), ..view.document(version) };
+            if !visit(&document)? {
+                return Ok(false);
+            }
         }
-        // Listing the keys again is faster than looking up most of them.
-        if changed.len() > SELECTED_DOCUMENTS_MIN.max(entry.value.versions().len() / 2) {
-            return Ok(None);
-        }
-        let listing = entry.value.updated(&changed, |name| view.version(name))?;
-        Ok(Some(self.store(&self.caches.listings, &(), listing)))
+        Ok(true)
     }
 }
 
@@ -291,33 +333,72 @@ impl<'a> View<'a> {
     }
 
     /// The version that the reader sees; `None` if the document does not exist.
-    pub(crate) fn version(&self, name: &DocumentName) -> Result<Option<Arc<DocumentVersion>>> {
+    pub(crate) fn version(&self, name: &DocumentName) -> Result<Option<DocumentVersion>> {
         self.version_at(name, self.reader.replica.read_ts)
     }
 
-    pub(crate) fn version_at(&self, name: &DocumentName, at: Timestamp) -> Result<Option<Arc<DocumentVersion>>> {
+    pub(crate) fn version_at(&self, name: &DocumentName, at: Timestamp) -> Result<Option<DocumentVersion>> {
         if !self.reader.sees(name) {
             return Ok(None);
         }
         let (shard, container) = self.reader.place();
         let info = read::info(&*self.snapshot, shard, container, name, at).map_err(failed)?;
         let info = info.filter(|info| info.media_type.is_none());
-        Ok(info.map(|info| Arc::new(DocumentVersion { name: name.clone(), info })))
+        Ok(info.map(|info| DocumentVersion { name: name.clone(), info }))
     }
 
-    /// A page of documents, including binary ones, and whether more follow.
-    fn list(&self, after: Option<&DocumentName>) -> Result<(Vec<Arc<DocumentVersion>>, bool)> {
+    /// Takes at most `documents_max` of the remaining documents, and visits those that the reader sees until `visit` returns
+    /// false.
+    fn each_version(
+        &self,
+        remaining: &mut Remaining<'_>,
+        documents_max: usize,
+        caching: Caching,
+        mut visit: impl FnMut(DocumentVersion) -> Result<bool>,
+    ) -> Result<bool> {
         let (shard, container) = self.reader.place();
-        let after = after.map(DocumentName::as_str);
-        let at = self.reader.replica.read_ts;
-        let (page, has_more) =
-            mvcc::list(&*self.snapshot, shard, container, &self.reader.folder, after, SCAN_PAGE_DOCUMENTS, at)
-                .map_err(failed)?;
-        Ok((page.into_iter().map(|(name, info)| Arc::new(DocumentVersion { name, info })).collect(), has_more))
+        let after = remaining.after.as_ref().map(DocumentName::as_str);
+        let range = keyspace::name_range(shard, container, &self.reader.folder, after);
+        let mut versions = VisibleVersions::new(&*self.snapshot, range, self.reader.replica.read_ts, caching);
+        for taken in 1..=documents_max {
+            let found = match &mut remaining.names {
+                Some(names) => {
+                    let Some(name) = names.split_off_first() else { break };
+                    if !self.reader.sees(name) {
+                        continue;
+                    }
+                    let info = versions.find(&keyspace::document(shard, container, name)).map_err(failed)?;
+                    info.map(|info| (name.clone(), info))
+                }
+                None => {
+                    let Some((name, info)) = versions.next_document().map_err(failed)? else {
+                        remaining.names = Some(&[]);
+                        break;
+                    };
+                    if taken == documents_max {
+                        remaining.after = Some(name.clone());
+                    }
+                    Some((name, info))
+                }
+            };
+            if let Some((name, info)) = found.filter(|(_, info)| info.media_type.is_none())
+                && !visit(DocumentVersion { name, info })?
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub(crate) fn document(&'a self, version: &'a DocumentVersion) -> Document<'a> {
-        Document { view: self, name: &version.name, info: &version.info }
+        Document {
+            reader: self.reader,
+            source: &*self.snapshot,
+            name: &version.name,
+            info: &version.info,
+            is_examined: Cell::new(false),
+            is_read: Cell::new(false),
+        }
     }
 }
 
@@ -328,9 +409,9 @@ impl Document<'_> {
 
     /// Reads blocks, and has damaged ones repaired. `read` gets a view and the prefix of the document's keys.
     fn read<T>(&self, read: impl Fn(&dyn Snapshot, &[u8]) -> std::result::Result<T, DamagedBlock>) -> Result<T> {
-        let ShardReader { replica, container, caches, .. } = self.view.reader;
+        let ShardReader { replica, container, caches, .. } = self.reader;
         let document = keyspace::document(replica.shard, *container, self.name);
-        read(&*self.view.snapshot, &document).or_else(|damaged| {
+        read(self.source, &document).or_else(|damaged| {
             let version = StoredVersion {
                 kv: &*replica.kv,
                 guard: &replica.guard,
@@ -346,36 +427,54 @@ impl Document<'_> {
         })
     }
 
+    pub(crate) fn version(&self) -> DocumentVersion {
+        DocumentVersion { name: self.name.clone(), info: self.info.clone() }
+    }
+
+    fn count_read(&self) {
+        if !self.is_read.replace(true) {
+            increment(&self.reader.caches.counters.fragment_documents);
+        }
+    }
+
+    /// The stored cover of this version. A reader that gets none, for whatever reason, reads the blocks.
+    pub(crate) fn cover(&self) -> Option<impl Deref<Target = [u8]>> {
+        let (shard, container) = self.reader.place();
+        let key = Attachment::Cover.key(&keyspace::document(shard, container, self.name), self.info.commit_ts);
+        self.source.get(Cf::Index, &key).ok().flatten()
+    }
+
     /// Reads the encoded content. Beyond `bytes_max` it only refers to most of its blocks.
     pub(crate) fn encoded(&self, bytes_max: usize) -> Result<EncodedDocument> {
-        increment(&self.view.reader.caches.counters.fragment_documents);
+        self.count_read();
         self.read(|view, document| content::load(view, document, self.info, bytes_max))
     }
 
     /// Sends the events of the document, with one block in memory at a time and without a tree.
     pub(crate) fn send(&self, sink: &mut dyn EventSink) -> Result<()> {
-        increment(&self.view.reader.caches.counters.fragment_documents);
-        (0..self.info.content_blocks()).try_for_each(|place| {
-            let block = self.read(|view, document| content::block(view, document, self.info, place))?;
-            decode_block(&block, sink).map_err(failed)
-        })
+        self.each_block(None, |block| decode_block(block, sink).map_err(failed))
     }
 
-    /// As [`Self::send`], to a sink that keeps only these parts. Skips the blocks that are known to have none.
-    pub(crate) fn send_parts(&self, parts: &Parts, sink: &mut dyn EventSink) -> Result<()> {
-        let caches = &self.view.reader.caches;
+    /// Visits the blocks with the content. A large one that is known to have none of the `wanted` names is replaced by its
+    /// stand-in.
+    pub(crate) fn each_block(
+        &self,
+        wanted: Option<&WantedNames>,
+        mut visit: impl FnMut(&[u8]) -> Result<()>,
+    ) -> Result<()> {
+        self.count_read();
+        let caches = &self.reader.caches;
         let blocks = self.info.content_blocks();
-        if blocks < OUTLINED_BLOCKS_MIN {
-            return self.send(sink);
-        }
-        increment(&caches.counters.fragment_documents);
-        let mut wanted = wanted_names(parts);
+        let mut wanted = wanted.filter(|_| blocks >= OUTLINED_BLOCKS_MIN).cloned();
         (0..blocks).try_for_each(|place| {
+            let Some(wanted) = &mut wanted else {
+                return visit(&self.read(|view, document| content::block(view, document, self.info, place))?);
+            };
             let found = self.read(|view, document| {
-                caches.outlines.block(view, (document, self.info, place), &wanted, &caches.counters)
+                caches.outlines.block(view, (document, self.info, place), wanted, &caches.counters)
             })?;
             wanted.pass(&found.outline);
-            decode_block(&found.block, sink).map_err(failed)
+            visit(&found.block)
         })
     }
 
@@ -386,7 +485,7 @@ impl Document<'_> {
             return Ok(0);
         }
         let bytes = self.info.text_bytes * RESERVED_PER_TEXT_BYTES;
-        if let Some(memory) = &self.view.reader.memory {
+        if let Some(memory) = &self.reader.memory {
             let refused = |error| TransportError::Overloaded(format!("while reading {}: {error}", self.name));
             memory.resize(bytes.max(memory.bytes())).map_err(refused)?;
         }
@@ -394,18 +493,18 @@ impl Document<'_> {
     }
 
     fn cache_key(&self) -> DocumentRef<'_> {
-        let (shard, container) = self.view.reader.place();
+        let (shard, container) = self.reader.place();
         DocumentRef { shard, container, name: self.name }
     }
 
     /// The cached tree of the document, or else its blocks.
     pub(crate) fn open(&self) -> Result<Content> {
-        let ShardReader { replica, caches, .. } = self.view.reader;
+        let ShardReader { replica, caches, .. } = self.reader;
         if let Some(cached) = caches.documents.get(self.cache_key())
             && (cached.state, cached.commit_ts) == (replica.guard.state(), self.info.commit_ts)
         {
             increment(&caches.counters.decoded_hits);
-            increment(&caches.counters.fragment_documents);
+            self.count_read();
             return Ok(Content::Tree(cached.tree));
         }
         self.reserve_memory()?;
@@ -414,26 +513,27 @@ impl Document<'_> {
 
     /// The tree of what [`Self::open`] has returned. It is cached for later queries.
     pub(crate) fn tree(&self, container_name: &str, content: Content) -> Result<Arc<Tree>> {
-        let blocks = match content {
-            Content::Tree(tree) if trees::is_of_container(&tree, container_name) => return Ok(tree),
-            Content::Tree(_) => self.reserve_memory().and_then(|_| self.encoded(usize::MAX))?,
-            Content::Blocks(blocks) => blocks,
-        };
-        let ShardReader { replica, caches, .. } = self.view.reader;
-        increment(&caches.counters.decoded_misses);
-        let mut tree = trees::tree(container_name, &self.stored(), &blocks).map_err(failed)?;
+        if let Content::Tree(tree) = &content
+            && trees::is_of_container(tree, container_name)
+        {
+            return Ok(tree.clone());
+        }
+        let mut tree = self.uncached_tree(container_name, content)?;
+        let ShardReader { replica, caches, .. } = self.reader;
         let has_own_names = !caches.names.share(&mut tree);
         let cached = CachedDocument::new(replica.guard.state(), self.info.commit_ts, tree.clone(), None);
         caches.documents.put(self.cache_key(), cached, has_own_names);
         Ok(tree)
     }
-}
 
-impl Content {
-    pub(crate) fn send(&self, sink: &mut dyn EventSink) -> Result<()> {
-        match self {
-            Self::Tree(tree) => Node::root_of(tree).send(sink).map_err(failed),
-            Self::Blocks(content) => content.replay(sink).map_err(failed),
-        }
+    /// As [`Self::tree`], without adding it to the cache.
+    pub(crate) fn uncached_tree(&self, container_name: &str, content: Content) -> Result<Arc<Tree>> {
+        let blocks = match content {
+            Content::Tree(tree) if trees::is_of_container(&tree, container_name) => return Ok(tree),
+            Content::Tree(_) => self.reserve_memory().and_then(|_| self.encoded(usize::MAX))?,
+            Content::Blocks(blocks) => blocks,
+        };
+        increment(&self.reader.caches.counters.decoded_misses);
+        trees::tree(container_name, &self.stored(), &blocks).map_err(failed)
     }
 }

@@ -185,8 +185,13 @@ impl Loader<'_> {
                 )
                 .map_err(|problem| problem.help("send a larger document with PUT").with("line", number))?;
                 body.reserve(self.group.bytes + line.len() + part.len())?;
+                let is_last = part.ends_with(b"\n");
+                if is_last && line.is_empty() {
+                    self.add_line(part).await?;
+                    continue;
+                }
                 line.extend_from_slice(part);
-                if part.ends_with(b"\n") {
+                if is_last {
                     self.add_line(&std::mem::take(&mut line)).await?;
                 }
             }

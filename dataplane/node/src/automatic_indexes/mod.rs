@@ -13,12 +13,14 @@ use crate::limits::{
     AUTOMATIC_INDEX_USES_MIN, INDEX_REPORT_MS_MAX, INDEX_REVIEW_INTERVAL_MS, WELL_INDEXED_DOCUMENTS_MAX,
 };
 use crate::replicas::Replicas;
-use advisor::{Advisor, Candidate, definition_for, is_worthwhile};
+use advisor::{Advisor, Candidate, Purpose, definition_for, is_worthwhile};
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::{ControlPlane, indexed_conditions, run_at_process_priority};
+use phoenixmldb_coordinator::{ControlPlane, has_marks, indexed_conditions, indexed_names, run_at_process_priority};
 use phoenixmldb_executor::{Access, AccessObserver};
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{ClusterMap, ContainerId, Feature, IndexChange, IndexDefinition, IndexKey, MapContainer};
+use phoenixmldb_xdm::ValueRange;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use sample::Sample;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,8 +52,26 @@ impl AccessObserver for AutomaticIndexes {
         let now_ms = self.now_ms();
         let mut advisor = self.advisor.lock();
         for condition in access.conditions {
-            advisor.record(access.shard, access.container, condition, now_ms);
+            advisor.record(access.shard, access.container, condition, Purpose::Filter, now_ms);
         }
+        for values in access.read_values {
+            advisor.record(access.shard, access.container, values, Purpose::Cover, now_ms);
+        }
+    }
+}
+
+/// The indexes that serve the purpose of a candidate.
+fn answering(container: &MapContainer, candidate: &Candidate) -> Vec<IndexKey> {
+    let mut indexes = container.all_indexes();
+    indexes.retain(|index| candidate.purpose == Purpose::Filter || has_marks(index));
+    // Unlike an order or a filter, the mere reading of values depends on neither the type nor the parents in a path.
+    let is_only_read =
+        |values: &&Condition| candidate.purpose == Purpose::Cover && values.values == [ValueRange::Texts(None, None)];
+    match candidate.examples.first().filter(is_only_read).map(sample::covered_name) {
+        Some(name) => {
+            indexes.iter().filter(|index| indexed_names([*index]).contains(&name)).map(|index| index.key).collect()
+        }
+        None => indexed_conditions(&indexes, &candidate.examples).iter().map(|(index, _)| index.key).collect(),
     }
 }
 
@@ -66,10 +86,11 @@ fn worthwhile(
     let sample = Sample::draw(view, first.candidate.shard, container)?;
     let mut wanted = Vec::new();
     for Proposal { candidate, definition } in proposals {
-        if is_worthwhile(candidate.uses, &sample.best_case(shards))
+        if !wanted.contains(definition)
+            && is_worthwhile(candidate.uses, &sample.best_case(shards))
             && is_worthwhile(
                 candidate.uses,
-                &sample.estimate(view, container, definition, &candidate.examples, shards)?,
+                &sample.estimate(view, container, definition, &candidate.examples, candidate.purpose, shards)?,
             )
         {
             wanted.push(definition.clone());
@@ -113,6 +134,8 @@ impl AutomaticIndexes {
         let due = self.advisor.lock().due(self.now_ms());
         for candidate in due {
             let container = map.containers.iter().find(|container| container.id == candidate.container);
+            let container =
+                container.filter(|_| candidate.purpose == Purpose::Filter || map.supports(Feature::CoveringIndexes));
             match container.and_then(|container| self.missing_index(container, &candidate)) {
                 Some(definition) => {
                     proposals.entry(candidate.container).or_default().push(Proposal { candidate, definition })
@@ -126,9 +149,9 @@ impl AutomaticIndexes {
     /// The index that a repeated condition lacks. An existing one counts as used even if a cache answered in its place,
     /// because it would answer after a restart.
     fn missing_index(&self, container: &MapContainer, candidate: &Candidate) -> Option<IndexDefinition> {
-        let answering = indexed_conditions(&container.all_indexes(), &candidate.examples);
+        let answering = answering(container, candidate);
         if !answering.is_empty() {
-            self.used.lock().entry(container.id).or_default().extend(answering.iter().map(|(index, _)| index.key));
+            self.used.lock().entry(container.id).or_default().extend(answering);
             return None;
         }
         let definition = definition_for(candidate.examples.first()?)?;

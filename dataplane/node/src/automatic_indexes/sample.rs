@@ -1,11 +1,13 @@
 //! Estimates the selectivity and size of indexes by building their entries for a random sample of one shard.
 
-use super::advisor::Estimate;
+use super::advisor::{Estimate, Purpose};
 use crate::limits::{SAMPLED_BYTES_MAX, SAMPLED_DOCUMENTS_MAX};
 use crate::maintenance::index_build::postings_of;
-use phoenixmldb_coordinator::indexed_conditions;
+use phoenixmldb_coordinator::{Indexer, indexed_conditions};
+use phoenixmldb_store::cover::{Cover, KeptName};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{self, Posting};
+use phoenixmldb_store::projector::Kept;
 use phoenixmldb_store::{KvError, Snapshot, keyspace};
 use phoenixmldb_types::{
     DeclaredIndex, DocumentName, IndexChanges, IndexDefinition, IndexKey, MapContainer, ShardId, Timestamp,
@@ -15,6 +17,11 @@ use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::slice::from_ref;
+
+/// What a cover needs for the nodes of a condition.
+pub(super) fn covered_name(condition: &Condition) -> KeptName {
+    KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) }
+}
 
 /// Some documents of a container on one shard.
 pub(super) struct Sample {
@@ -74,19 +81,30 @@ impl Sample {
         container: &MapContainer,
         definition: &IndexDefinition,
         examples: &[Condition],
+        purpose: Purpose,
         shards: u64,
     ) -> Result<Estimate, KvError> {
         let index = DeclaredIndex::new(definition.clone(), IndexKey(1), 1);
-        let index = DeclaredIndex { words_version: WORDS_VERSION, is_extended: true, ..index };
+        let index = DeclaredIndex {
+            words_version: WORDS_VERSION,
+            is_extended: true,
+            is_covering: purpose == Purpose::Cover,
+            ..index
+        };
         let prefix = keyspace::container(self.shard, container.id);
         let searches = indexed_conditions(from_ref(&index), examples);
         let index_changes = IndexChanges { added: vec![index], ..IndexChanges::default() };
         let trial = MapContainer { indexes: BTreeSet::new(), index_changes, ..container.clone() };
         let mut selected: Vec<u64> = vec![0; searches.len()];
         let mut index_bytes: u64 = 0;
+        let mut uncovered: u64 = 0;
+        let mut indexer = Indexer::new(&trial);
         for (name, info) in &self.chosen {
             let document = keyspace::document(self.shard, container.id, name);
-            let (postings, _) = postings_of(view, &document, info, &trial).map_err(|damaged| damaged.error)?;
+            let (postings, _) = postings_of(view, &document, info, &mut indexer).map_err(|damaged| damaged.error)?;
+            let cover = postings.cover.as_deref().map(Cover::decode).transpose()?;
+            let is_covered = |example| cover.is_some_and(|cover| cover.has(&covered_name(example)) == Ok(true));
+            uncovered += u64::from(!examples.iter().all(is_covered));
             let keys: Vec<Vec<u8>> = postings.entries.iter().map(|entry| Posting::key(entry, &document)).collect();
             index_bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();
             for (count, (index, values)) in selected.iter_mut().zip(&searches) {
@@ -97,7 +115,10 @@ impl Sample {
         let estimate = self.best_case(shards);
         Ok(Estimate {
             index_bytes: (index_bytes / estimate.sampled.max(1)).saturating_mul(estimate.documents),
-            selected: selected.into_iter().min().unwrap_or(estimate.sampled),
+            selected: match purpose {
+                Purpose::Filter => selected.into_iter().min().unwrap_or(estimate.sampled),
+                Purpose::Cover => uncovered,
+            },
             ..estimate
         })
     }
@@ -129,7 +150,7 @@ mod tests {
         let empty = kv.snapshot();
         let mut overlay = Overlay::new(&*empty);
         for number in 0..1_000 {
-            let xml = format!("<o n='{number}'>word{number} common</o>");
+            let xml = format!("<o n='{number}'>word{number} common<p>{}</p></o>", " ".repeat(400));
             let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
             let key =
                 keyspace::document(ShardId(0), container.id, &DocumentName::parse(&format!("{number:04}")).unwrap());
@@ -149,9 +170,15 @@ mod tests {
         ] {
             let example = condition(path);
             let definition = definition_for(&example).unwrap();
-            let estimate = sample.estimate(&*view, &container, &definition, &[example], 4).unwrap();
+            let estimate = sample.estimate(&*view, &container, &definition, &[example], Purpose::Filter, 4).unwrap();
             assert!(percent.contains(&(estimate.selected * 100 / estimate.sampled)), "{path}: {estimate:?}");
             assert!(estimate.documents == 4_000 && estimate.index_bytes > 4_000, "{path}: {estimate:?}");
+        }
+        for (path, uncovered) in [("/o[@n]", 0), ("/o[p]", SAMPLED_DOCUMENTS_MAX as u64)] {
+            let example = condition(path);
+            let definition = definition_for(&example).unwrap();
+            let estimate = sample.estimate(&*view, &container, &definition, &[example], Purpose::Cover, 4).unwrap();
+            assert_eq!(estimate.selected, uncovered, "{path}");
         }
     }
 }

@@ -4,22 +4,24 @@
 //! The shard remembers the last document of each page. So a new leader, or a restarted one, goes on there.
 
 use crate::error::failed;
-use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS};
+use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_POSTINGS};
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_coordinator::{ValueCollector, catch_panic_async, run_at_process_priority};
+use phoenixmldb_coordinator::{Indexer, catch_panic_async, run_at_process_priority};
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
 use phoenixmldb_store::content::{self, DamagedBlock};
+use phoenixmldb_store::cursor::{Caching, ReadAhead};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
-use phoenixmldb_store::posting::Postings;
-use phoenixmldb_store::{KvError, Snapshot, index_state, keyspace};
-use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId, Timestamp};
+use phoenixmldb_store::posting::{Posting, Postings};
+use phoenixmldb_store::visible::VisibleVersions;
+use phoenixmldb_store::{Cf, DecodeError, KvError, Snapshot, index_state, keyspace};
+use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, Feature, MapContainer, ShardId, Timestamp};
 
 /// Why a page could not be read.
 #[derive(Debug)]
@@ -29,59 +31,94 @@ enum PageError {
     Failed(TransportError),
 }
 
-/// The index entries of a version, and the bytes of its blocks. Reads block by block, because a document may be larger than the memory.
+/// The index entries of a version, and the bytes of its blocks. Reads block by block if the document is large, because it may be
+/// larger than the memory.
 pub(crate) fn postings_of(
     view: &dyn Snapshot,
     document: &[u8],
     info: &VersionInfo,
-    container: &MapContainer,
+    indexer: &mut Indexer,
 ) -> Result<(Postings, usize), DamagedBlock> {
+    let damaged =
+        |place, error: DecodeError| DamagedBlock { place, error: KvError::damaged("block", error.to_string()) };
     let head = content::load(view, document, info, INDEXED_PAGE_BYTES)?;
-    let (mut values, mut bytes) = (ValueCollector::new(container, head.metadata.as_ref()), 0);
-    if info.media_type.is_some() {
-        return Ok((values.finish(), head.encoded_bytes()));
+    if head.is_whole() || info.media_type.is_some() {
+        // The blocks have passed their checksums, so an error here is not one of a particular block.
+        return Ok((indexer.postings(&head).map_err(|error| damaged(0, error))?, head.encoded_bytes()));
     }
+    let values = indexer.collector();
+    values.add_metadata(head.metadata.as_ref());
+    let mut bytes = 0;
     for (place, mut block) in head.blocks.into_iter().enumerate() {
         if block.is_empty() {
             block = content::block(view, document, info, place)?;
         }
         bytes += block.len();
-        decode_block(&block, &mut values)
-            .map_err(|error| DamagedBlock { place, error: KvError::damaged("block", error.to_string()) })?;
+        decode_block(&block, values).map_err(|error| damaged(place, error))?;
     }
-    Ok((values.finish(), bytes))
+    Ok((values.take(), bytes))
 }
 
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
-/// indexes of the map yet.
-fn next_page(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> Result<Option<IndexPage>, PageError> {
+/// indexes of the map yet. With `may_add`, all replicas can add the entries of new indexes to those that a version has.
+fn next_page(
+    view: &dyn Snapshot,
+    shard: ShardId,
+    container: &MapContainer,
+    may_add: bool,
+) -> Result<Option<IndexPage>, PageError> {
     let broken = |error: KvError| PageError::Failed(failed(&error));
     let version = container.index_changes.version;
     let known = index_state::get(view, shard, container.id).map_err(broken)?;
     let Some(known) = known.filter(|known| known.version == version && !known.is_complete()) else { return Ok(None) };
+    let is_new = |index: &DeclaredIndex| !index_state::is_built(&known, index.key);
+    let mut of_new = Indexer::of_some(container, is_new);
+    let mut of_all = Indexer::new(container);
     let after = known.after.as_ref().map(|name| name.as_str());
-    let listed = mvcc::list(view, shard, container.id, "", after, INDEXED_PAGE_DOCUMENTS, Timestamp::MAX);
-    let (found, mut has_more) = listed.map_err(broken)?;
-    let mut page = IndexPage { container: container.id, version, documents: Vec::new(), looked_at: 0, last: None };
+    let names = keyspace::name_range(shard, container.id, "", after);
+    let mut versions = VisibleVersions::new(view, names, Timestamp::MAX, Caching::Keep);
+    // A document's postings are stored behind its content and read before it, so each gets a cursor of its own.
+    let ahead =
+        |families: &[Cf]| ReadAhead::new(view, families, keyspace::container_range(shard, container.id), Caching::Keep);
+    let listed = ahead(&[Cf::Block, Cf::Index]);
+    let view = ahead(&[Cf::Block]);
+    let mut page = IndexPage {
+        container: container.id,
+        version,
+        documents: Vec::new(),
+        additions: Vec::new(),
+        looked_at: 0,
+        last: None,
+    };
     let mut bytes = 0;
-    for (name, info) in found {
-        if bytes >= INDEXED_PAGE_BYTES {
-            has_more = true;
-            break;
+    let mut entries = 0;
+    while let Some((name, info)) = versions.next_document().map_err(broken)? {
+        if page.looked_at == INDEXED_PAGE_DOCUMENTS as u64
+            || bytes >= INDEXED_PAGE_BYTES
+            || entries >= INDEXED_PAGE_POSTINGS
+        {
+            return Ok(Some(page));
         }
         page.looked_at += 1;
         page.last = Some(name.clone());
         let document = keyspace::document(shard, container.id, &name);
-        if !index_state::is_indexed(view, &document, &info, version).map_err(broken)? {
-            let (postings, read_bytes) = match postings_of(view, &document, &info, container) {
+        let present = mvcc::postings(&listed, &document, &info).map_err(broken)?;
+        if present.index_version >= version {
+            continue;
+        }
+        // An entry that matches every condition stands in for values that its writer did not look for, and has to go.
+        let adds = may_add && !present.entries.iter().any(Posting::is_any);
+        let (postings, read_bytes) =
+            match postings_of(&view, &document, &info, if adds { &mut of_new } else { &mut of_all }) {
                 Ok(found) => found,
                 Err(damaged) => return Err(PageError::Damaged(Box::new((name, info, damaged)))),
             };
-            bytes += read_bytes;
-            page.documents.push(IndexedDocument { name, commit_ts: info.commit_ts, postings });
-        }
+        bytes += read_bytes;
+        entries += postings.entries.len();
+        let list = if adds { &mut page.additions } else { &mut page.documents };
+        list.push(IndexedDocument { name, commit_ts: info.commit_ts, postings });
     }
-    Ok(Some(if has_more { page } else { IndexPage { last: None, ..page } }))
+    Ok(Some(IndexPage { last: None, ..page }))
 }
 
 /// Why the build of a container stopped before it was complete.
@@ -161,7 +198,9 @@ impl Replicas {
                 return Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned())));
             }
             let guard = self.state_changes(shard).guard();
-            let page = blocking(|| run_at_process_priority(|| next_page(&*self.kv().snapshot(), shard, &container)));
+            let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
+            let read = || next_page(&*self.kv().snapshot(), shard, &container, may_add);
+            let page = blocking(|| run_at_process_priority(read));
             guard.check().map_err(BuildError::Interrupted)?;
             let page = match page {
                 Ok(Some(page)) => page,
@@ -170,7 +209,9 @@ impl Replicas {
                 Err(PageError::Damaged(found)) => {
                     let (name, info, damaged) = *found;
                     let document = keyspace::document(shard, container.id, &name);
-                    let read = |view: &dyn Snapshot| blocking(|| postings_of(view, &document, &info, &container));
+                    let read = |view: &dyn Snapshot| {
+                        blocking(|| postings_of(view, &document, &info, &mut Indexer::new(&container)))
+                    };
                     let version = self.stored_version(&guard, (shard, container.id, &name), &info);
                     Box::pin(version.repair_and_read(damaged, read)).await.map_err(BuildError::Failed)?;
                     continue;
@@ -226,8 +267,8 @@ mod tests {
     use phoenixmldb_shard::indexes::IndexList;
     use phoenixmldb_shard::{Change, Precondition, WriteOp, apply};
     use phoenixmldb_store::kv::Overlay;
-    use phoenixmldb_store::{Cf, EncodedDocument, Kv, MemoryKv, posting};
-    use phoenixmldb_types::{ContainerName, DeclaredIndex, Epoch, IndexChanges, IndexDefinition, IndexKey};
+    use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv, posting};
+    use phoenixmldb_types::{ContainerName, Epoch, IndexChanges, IndexDefinition, IndexKey};
     use phoenixmldb_xdm::{ParseOptions, ValueRange};
 
     const SHARD: ShardId = ShardId(2);
@@ -243,6 +284,10 @@ mod tests {
 
     #[test]
     fn a_shard_builds_page_by_page_and_is_complete_after_the_last_one() {
+        [false, true].into_iter().for_each(builds_page_by_page);
+    }
+
+    fn builds_page_by_page(may_add: bool) {
         let index = DeclaredIndex::new(IndexDefinition::parse("v").unwrap(), IndexKey(1), 1);
         let container = MapContainer {
             name: ContainerName::parse("c").unwrap(),
@@ -264,7 +309,7 @@ mod tests {
             let (epoch, container, commit_ts) = (Epoch(0), container.id, Timestamp(number + 1));
             carry_out(&kv, &ShardCommand::Write { epoch, container, commit_ts, session: None, ops: vec![put] });
         }
-        let next = || next_page(&*kv.snapshot(), SHARD, &container).unwrap();
+        let next = || next_page(&*kv.snapshot(), SHARD, &container, may_add).unwrap();
         assert_eq!(next(), None, "the shard does not know the index");
         let indexes = container.all_indexes().iter().map(listed).collect();
         let list = IndexList { container: container.id, version: 1, indexes, dropped: vec![] };
@@ -276,6 +321,7 @@ mod tests {
         let mut pages = 0;
         while let Some(page) = next() {
             assert!(!is_usable(u64::MAX));
+            assert_eq!((page.documents.is_empty(), page.additions.is_empty()), (may_add, !may_add));
             carry_out(&kv, &ShardCommand::IndexDocuments(page));
             pages += 1;
         }

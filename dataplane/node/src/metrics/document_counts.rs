@@ -1,8 +1,8 @@
 //! Counts the documents and bytes of the shards led here, in the background.
 //!
-//! Counting reads every version of a shard. So a shard is counted again only after a commit, and the pause grows with
-//! the time that counting takes: it uses at most a twentieth of one thread. Queries that count documents use the same
-//! counts.
+//! A count is corrected by the documents that have changed since. Only the first one, and one after thousands of commits,
+//! reads every version of the shard. The pause grows with the time that counting takes, so that it uses at most a
+//! twentieth of one thread. Queries that count documents use the same counts.
 
 use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX};
 use crate::replicas::Replicas;
@@ -42,12 +42,12 @@ fn count(
     view: &dyn Snapshot,
     guard: &InstallGuard,
     shard: ShardId,
-    at: Timestamp,
+    resolved: Timestamp,
 ) -> Result<ContainerCounts, KvError> {
     let containers = mvcc::containers(view, shard, Cf::Write)?;
     // Directories map names to shards; their entries are no documents.
     let containers = containers.into_iter().filter(|id| !id.is_directory());
-    containers.map(|id| Ok((id, caches.counts.count(view, guard, (shard, id), at)?))).collect()
+    containers.map(|id| Ok((id, caches.counts.count_newest(view, guard, (shard, id), resolved)?))).collect()
 }
 
 impl DocumentCounts {
@@ -59,8 +59,10 @@ impl DocumentCounts {
 
     /// Whether a shard should be counted again.
     fn is_due(&self, shard: ShardId, last_commit: Timestamp) -> bool {
-        self.shards.lock().get(&shard).is_none_or(|count| {
-            let pause = Duration::from_millis(COUNT_INTERVAL_MS_MIN).max(count.took * COUNT_PAUSE_MAX);
+        let shards = self.shards.lock();
+        shards.get(&shard).is_none_or(|count| {
+            let round = count.took.saturating_mul(u32::try_from(shards.len()).unwrap_or(u32::MAX));
+            let pause = Duration::from_millis(COUNT_INTERVAL_MS_MIN).max(round.saturating_mul(COUNT_PAUSE_MAX));
             count.last_commit != Some(last_commit) && count.counted_at.elapsed() >= pause
         })
     }
@@ -90,8 +92,7 @@ impl DocumentCounts {
                     // Commits do not arrive in the order of their timestamps. Up to the resolved one, all are here.
                     let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved)?;
                     let is_settled = last_commit <= resolved;
-                    let at = if is_settled { resolved } else { Timestamp::MAX };
-                    let containers = count(replicas.executor().caches(), &*view, &guard, shard, at)?;
+                    let containers = count(replicas.executor().caches(), &*view, &guard, shard, resolved)?;
                     let last_commit = is_settled.then_some(last_commit);
                     let count = ShardCount { containers, last_commit, counted_at, took: counted_at.elapsed() };
                     this.shards.lock().insert(shard, count);

@@ -14,8 +14,10 @@
 
 use super::combine::Combine;
 use super::document_query::{Compiled, DocumentQuery};
-use super::nodes::constant;
+use super::index_predicates::Condition;
+use super::nodes::{Place, Scope, constant};
 use super::reduction::Reduction;
+use super::typed_values::ComparedAs;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{SearchCall, dependencies, reads};
 use crate::context::DynamicContext;
@@ -28,7 +30,7 @@ use crate::planner::expressions::{are_conditions, each_plan_mut, is_streaming, u
 use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::{Function, Item, Sequence};
+use phoenixmldb_xdm::{Function, Item, Sequence, ValueRange};
 
 /// How a fragment runs on the positions of words.
 #[derive(Debug)]
@@ -43,6 +45,8 @@ pub struct TextSearch {
     pub goal: Goal,
     /// Yields an array with the search, and then one for each score, with its statistics and its search.
     arguments: DocumentQuery,
+    /// Where the fields are.
+    place: Place,
 }
 
 /// The place of a subject among the ancestors of its field.
@@ -82,6 +86,16 @@ pub struct BoundSearch {
 }
 
 impl TextSearch {
+    /// For each phrase that counts for a score, what a document needs to contain it in a field. `None`: an index cannot tell.
+    #[must_use]
+    pub fn phrase_conditions(&self, bound: &BoundSearch) -> Option<Vec<Vec<Condition>>> {
+        let form = Some(bound.words.form()).filter(|form| !form.case_sensitive && !form.diacritics_sensitive)?;
+        let compared_as = form.stems_of.map_or(ComparedAs::Word, ComparedAs::Stem);
+        let only = |term: &String| ValueRange::Texts(Some(term.clone()), Some(term.clone()));
+        let condition = |terms: &[String]| Condition::new(&self.place, compared_as, terms.iter().map(only).collect());
+        bound.words.scored_words().map(|words| words.map(condition).collect()).collect()
+    }
+
     /// `None`: the search needs the texts themselves, or raises an error that the fragment has to report.
     #[must_use]
     pub fn bind(&self, context: &DynamicContext) -> Option<BoundSearch> {
@@ -364,7 +378,9 @@ pub(super) fn text_search(compiled: &Compiled, reduction: &Reduction) -> Option<
         let roots = Plan::from(Op::Local(documents));
         let fields = if steps.is_empty() { roots } else { Plan::from(Op::Path(Some(Box::new(roots)), steps)) };
         let arrays = arguments.into_iter().map(|members| Plan::from(Op::SquareArray(members))).collect();
-        TextSearch { path, fields: query(fields), subject, goal, arguments: query(Plan::from(Op::Sequence(arrays))) }
+        let place = Scope::new(documents).items(&fields).map(|items| items.place).unwrap_or_default();
+        let arguments = query(Plan::from(Op::Sequence(arrays)));
+        TextSearch { path, fields: query(fields), subject, goal, arguments, place }
     };
     if let Some([searched, arguments @ ..]) = arguments_of(body, STATISTICS)
         && let Some(search) = FieldSearch::new(searched, arguments, Start::Variable(documents))

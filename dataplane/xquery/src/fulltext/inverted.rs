@@ -65,6 +65,11 @@ impl WordQuery {
         self.form
     }
 
+    /// For each phrase that counts for a score, the words that it needs, each with the terms of which one will do.
+    pub(crate) fn scored_words(&self) -> impl Iterator<Item = impl Iterator<Item = &[String]>> {
+        self.scored.iter().map(|phrase| self.phrases[*phrase].iter().filter_map(Option::as_deref))
+    }
+
     #[must_use]
     pub fn scored_phrases(&self) -> usize {
         self.scored.len()

@@ -1,0 +1,28 @@
+//! A cursor that lends the keys and values of a RocksDB iterator.
+
+use crate::{Db, RocksEngine};
+use phoenixmldb_store::KvError;
+use phoenixmldb_store::cursor::{Cursor, Entry};
+use rocksdb::DBRawIteratorWithThreadMode;
+
+pub(crate) struct RocksCursor<'a> {
+    pub(crate) engine: &'a RocksEngine,
+    pub(crate) iterator: DBRawIteratorWithThreadMode<'a, Db>,
+}
+
+impl Cursor for RocksCursor<'_> {
+    fn seek(&mut self, key: &[u8]) {
+        self.iterator.seek(key);
+    }
+
+    fn advance(&mut self) {
+        self.iterator.next();
+    }
+
+    fn entry(&self) -> Result<Option<Entry<'_>>, KvError> {
+        match self.iterator.item() {
+            Some(entry) => Ok(Some(entry)),
+            None => self.iterator.status().map(|()| None).map_err(self.engine.failed("scanning")),
+        }
+    }
+}

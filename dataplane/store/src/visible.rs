@@ -1,0 +1,110 @@
+//! The versions that a reader at a timestamp sees, for many documents through one cursor.
+
+use crate::cursor::{Caching, ForwardCursor};
+use crate::keyspace;
+use crate::kv::{Cf, KvError, Snapshot};
+use crate::version::{Record, VersionInfo};
+use phoenixmldb_types::{DocumentName, Timestamp};
+use std::ops::Range;
+
+pub struct VisibleVersions<'a> {
+    records: ForwardCursor<'a>,
+    at: Timestamp,
+    /// Where the next record is looked for.
+    next_key: Vec<u8>,
+}
+
+impl<'a> VisibleVersions<'a> {
+    /// `range` has keys of one container, as from [`keyspace::name_range`].
+    #[must_use]
+    pub fn new(snapshot: &'a dyn Snapshot, range: Range<Vec<u8>>, at: Timestamp, caching: Caching) -> Self {
+        let next_key = range.start.clone();
+        Self { records: ForwardCursor::new(snapshot, Cf::Write, range, caching), at, next_key }
+    }
+
+    /// Passes the key and the value of each visible record to `read`, until it returns something.
+    pub(crate) fn next_with<T>(
+        &mut self,
+        mut read: impl FnMut(&[u8], &[u8]) -> Result<Option<T>, KvError>,
+    ) -> Result<Option<T>, KvError> {
+        while let Some((key, value)) = self.records.at_or_after(&self.next_key)? {
+            let (document, commit_ts) = keyspace::split_version(key)?;
+            document.clone_into(&mut self.next_key);
+            if commit_ts > self.at {
+                self.next_key.extend((!self.at.0).to_be_bytes());
+                continue;
+            }
+            // Sorts after all versions of the document, and before the next one.
+            self.next_key.extend([u8::MAX; size_of::<u64>() + 1]);
+            if let Some(found) = read(key, value)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next document in name order.
+    pub fn next_document(&mut self) -> Result<Option<(DocumentName, VersionInfo)>, KvError> {
+        self.next_with(|key, value| {
+            let Some(info) = Record::decode(value, keyspace::split_version(key)?.1)?.into_put() else {
+                return Ok(None);
+            };
+            Ok(Some((keyspace::parse_version(key)?.1, info)))
+        })
+    }
+
+    /// The version of one document, which is given by [`keyspace::document`]. `None` if it does not exist.
+    pub fn find(&mut self, document: &[u8]) -> Result<Option<VersionInfo>, KvError> {
+        let Some((key, value)) = self.records.at_or_after(&keyspace::version(document, self.at))? else {
+            return Ok(None);
+        };
+        let (found, commit_ts) = keyspace::split_version(key)?;
+        Ok(if found == document { Record::decode(value, commit_ts)?.into_put() } else { None })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::{MemoryKv, change};
+    use crate::{EncodedDocument, Kv, mvcc};
+    use phoenixmldb_types::{ContainerId, ShardId};
+    use phoenixmldb_xdm::ParseOptions;
+    use proptest::prelude::*;
+
+    const NAMES: [&str; 5] = ["a", "a/b", "aa", "b", "é"];
+
+    fn key(name: &str) -> Vec<u8> {
+        keyspace::document(ShardId(1), ContainerId(1), &DocumentName::parse(name).unwrap())
+    }
+
+    proptest! {
+        /// A document gets more versions than a cursor steps over before it seeks.
+        #[test]
+        fn a_cursor_sees_the_versions_that_lookups_see(
+            writes in prop::collection::vec((0..NAMES.len(), prop::bool::weighted(0.8)), 0..120),
+            at in 0u64..125,
+        ) {
+            let kv = MemoryKv::default();
+            let content = EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap();
+            for (commit_ts, (name, is_put)) in (1..).map(Timestamp).zip(writes) {
+                change(&kv, |overlay| match is_put {
+                    true => drop(mvcc::put(overlay, &key(NAMES[name]), &content, commit_ts).unwrap()),
+                    false => mvcc::delete(overlay, &key(NAMES[name]), Timestamp::ZERO, commit_ts),
+                });
+            }
+            let view = kv.snapshot();
+            let range = keyspace::container_range(ShardId(1), ContainerId(1));
+            let mut listed = VisibleVersions::new(&*view, range.clone(), Timestamp(at), Caching::Keep);
+            let mut sought = VisibleVersions::new(&*view, range, Timestamp(at), Caching::Keep);
+            for name in NAMES {
+                let expected = mvcc::record_at(&*view, &key(name), Timestamp(at)).unwrap().and_then(Record::into_put);
+                prop_assert_eq!(&sought.find(&key(name)).unwrap(), &expected);
+                if let Some(info) = expected {
+                    prop_assert_eq!(listed.next_document().unwrap(), Some((DocumentName::parse(name).unwrap(), info)));
+                }
+            }
+            prop_assert_eq!(listed.next_document().unwrap(), None);
+        }
+    }
+}
