@@ -139,6 +139,10 @@ pub const LOG_BUDGET_BYTES_MIN: u64 = 2 << 20;
 /// Largest budget for all logs of a node, in bytes: a follower that lacks more catches up sooner with snapshots.
 pub const LOG_BUDGET_BYTES_MAX: u64 = 2 << 30;
 
+/// Size of all logs of a node from which they are purged of the entries that every member has, in bytes: a larger log is
+/// rewritten by every compaction, and a new replica is built faster from a snapshot.
+pub const LOG_UNNEEDED_BYTES_MAX: u64 = 256 << 20;
+
 /// Size up to which leaders retain the entries that a follower lacks, in multiples of the log budget: a short outage
 /// should not require snapshots.
 pub const LOG_BUDGET_HELD_FACTOR: u64 = 4;

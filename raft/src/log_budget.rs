@@ -9,7 +9,7 @@ use crate::groups::Groups;
 use crate::host::{DiskSpace, write_buffer_bytes};
 use crate::limits::{
     DISK_PER_LOG_BYTES, FLUSH_WRITE_BUFFERS_MAX, LOG_BUDGET_BYTES_MAX, LOG_BUDGET_BYTES_MIN, LOG_BUDGET_HELD_FACTOR,
-    LOG_TRIMMED_BYTES_MIN,
+    LOG_TRIMMED_BYTES_MIN, LOG_UNNEEDED_BYTES_MAX,
 };
 use phoenixmldb_types::boxed;
 
@@ -55,8 +55,9 @@ impl Groups {
         let groups = self.all();
         let sizes: Vec<u64> = groups.iter().map(|group| group.log().bytes()).collect();
         let total_bytes: u64 = sizes.iter().sum();
-        if total_bytes > budget.bytes {
-            let share = largest_share(sizes, budget.bytes / 2);
+        let bytes_max = budget.bytes.min(LOG_UNNEEDED_BYTES_MAX);
+        if total_bytes > bytes_max {
+            let share = largest_share(sizes, bytes_max / 2);
             groups.iter().for_each(|group| group.log().request_trim(share));
         }
         let is_urgent = total_bytes > budget.bytes.saturating_mul(LOG_BUDGET_HELD_FACTOR);
