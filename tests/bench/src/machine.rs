@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use phoenixmldb_local::sibling;
 use phoenixmldb_types::clock::{Clock, SystemClock};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::{File, read_to_string};
 use std::io::{Seek, SeekFrom, Write};
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// What the results depend on.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Machine {
     /// CPU cores that this process may use.
     pub(crate) cores: usize,
@@ -58,7 +58,11 @@ pub(crate) fn describe(folder: &Path) -> Result<Machine> {
 }
 
 fn server_commit() -> Option<String> {
-    let output = Command::new(sibling("phoenixmldb-server").ok()?).arg("--version").output().ok()?;
+    commit_of(&sibling("phoenixmldb-server").ok()?)
+}
+
+pub(crate) fn commit_of(server: &Path) -> Option<String> {
+    let output = Command::new(server).arg("--version").output().ok()?;
     let version = String::from_utf8(output.stdout).ok()?;
     let (_, rest) = version.split_once("(commit ")?;
     let (commit, _) = rest.split_once([',', ')'])?;

@@ -16,7 +16,8 @@
 //! | [`applications`], [`applications_data`] | `--applications`: queries as applications write them, beside BaseX |
 //! | [`search`] | `--search`: full-text searches and folder queries, beside BaseX |
 //! | [`parameterized`] | times the queries of `--applications` and `--search` |
-//! | [`large_document`] | `--large`: one large document is put, got and updated |
+//! | [`large`] | `--large`: a container that exceeds the caches, beside PostgreSQL |
+//! | [`large_document`] | `--large-document`: one large document is put, got and updated |
 //! | [`busy_machine`] | `--busy`: performance on a busy machine |
 //! | [`growth`] | `--grow`: what more nodes, fewer nodes and a backup cost |
 //! | [`logins`] | `--logins`: what a login costs |
@@ -40,6 +41,7 @@ mod failover;
 mod growth;
 mod idle;
 mod index_costs;
+mod large;
 mod large_document;
 mod load;
 mod logins;
@@ -84,7 +86,9 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --collection 60000
   phoenixmldb-bench --applications 20000
   phoenixmldb-bench --search 50000
-  phoenixmldb-bench --large 1000
+  phoenixmldb-bench --large 1000000
+  phoenixmldb-bench --large 1000000 --work large --systems phoenixmldb --steps scans
+  phoenixmldb-bench --large-document 1000
   phoenixmldb-bench --indexes 60000";
 
 /// Measures a cluster, and etcd beside it when it is installed.
@@ -114,7 +118,7 @@ struct Args {
     #[arg(long, conflicts_with = "transactions")]
     logins: bool,
     /// Measure puts and gets over unary gRPC and over HTTP, through the same node of one cluster
-    #[arg(long, conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large", "failover"])]
+    #[arg(long, conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large_document", "failover"])]
     http: bool,
     /// Measure puts beside so many processes that only burn CPU, with the first number of clients
     #[arg(long, value_name = "PROCESSES", conflicts_with = "transactions")]
@@ -131,14 +135,14 @@ struct Args {
     /// Put, get and update one document of so many megabytes on one node, beside BaseX
     #[arg(long, value_name = "MEGABYTES", value_parser = megabytes)]
     #[arg(conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
-    large: Option<u32>,
+    large_document: Option<u32>,
     /// Measure write unavailability over this many node kills and as many graceful shutdowns
     #[arg(long, value_name = "ROUNDS")]
-    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large"])]
+    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large_document"])]
     failover: Option<usize>,
     /// Store so many documents of a billing application on one node, and run its queries and updates, beside BaseX
     #[arg(long, value_name = "DOCUMENTS")]
-    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large", "failover"])]
+    #[arg(conflicts_with_all = ["transactions", "logins", "busy", "grow", "collection", "indexes", "large_document", "failover"])]
     applications: Option<u32>,
     /// Measure the CPU time and memory of three nodes without requests, for each number of shards
     #[arg(long, group = "capacity")]
@@ -149,6 +153,11 @@ struct Args {
     /// Store so many articles on one node, and search them with a full-text index, beside BaseX
     #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
     search: Option<u32>,
+    /// Store so many orders on one node and in PostgreSQL under the same limits, and query them with and without indexes
+    #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
+    #[arg(conflicts_with_all = ["transactions", "logins", "http", "busy", "grow", "collection", "indexes"])]
+    #[arg(conflicts_with_all = ["large_document", "failover", "applications"])]
+    large: Option<u32>,
     /// Compare three nodes with six, each limited to this share of a core; needs root
     #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
     quota: Option<u64>,
@@ -167,6 +176,8 @@ struct Args {
     /// Print JSON instead of the table
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    large_options: large::Options,
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
@@ -237,6 +248,13 @@ async fn main() -> Result<()> {
         let report = Box::pin(search::measure(folder.path(), documents, &args.systems, say)).await?;
         return print(&args, &report, &report.table());
     }
+    if let Some(documents) = args.large {
+        let measure = || large::measure(folder.path(), documents, &args.systems, &args.large_options, say);
+        let report = tokio::task::block_in_place(measure)?;
+        print(&args, &report, &report.table())?;
+        ensure!(report.failures.is_empty(), "some measurements failed:\n{}", report.failures.join("\n"));
+        return Ok(());
+    }
     if let Some(core_percent) = args.quota {
         let report = Box::pin(scaling::measure(folder.path(), core_percent, args.rounds, length)).await?;
         return print(&args, &report, &report.table());
@@ -288,7 +306,7 @@ async fn main() -> Result<()> {
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
-    if let Some(megabytes) = args.large {
+    if let Some(megabytes) = args.large_document {
         let report = Box::pin(large_document::measure(folder.path(), megabytes, &args.systems, say)).await?;
         let text = if args.json { report.json()? } else { report.table() };
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");

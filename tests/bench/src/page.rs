@@ -19,7 +19,7 @@ const ROUNDS_PER_S: f64 = 1_000.0;
 type Section = fn(&Value) -> Result<Vec<String>>;
 
 /// The name of each part, its heading and its renderer.
-const SECTIONS: [(&str, &str, Section); 12] = [
+const SECTIONS: [(&str, &str, Section); 13] = [
     ("throughput", "Write and read throughput", throughput),
     ("failover", "Failover time", failover),
     ("failover256", "Failover time with 256 shards", failover_with_many_shards),
@@ -27,6 +27,7 @@ const SECTIONS: [(&str, &str, Section); 12] = [
     ("scaling", "Horizontal scaling", scaling),
     ("idle", "Idle cost", idle),
     ("bulk", "Bulk transfers", bulk),
+    ("large", "Large containers", large),
     ("applications", "Application queries", applications),
     ("search", "Full-text search and folders", search),
     ("collection", "Collection query latency", collection),
@@ -288,6 +289,10 @@ fn bulk(report: &Value) -> Result<Vec<String>> {
     ])
 }
 
+fn large(report: &Value) -> Result<Vec<String>> {
+    Ok(serde_json::from_value::<crate::large::Report>(report.clone())?.blocks())
+}
+
 fn applications(report: &Value) -> Result<Vec<String>> {
     let time = |system: &str, place: usize| number(report, &format!("/{system}/query_ms/{place}"));
     let mut rows = Vec::new();
@@ -505,6 +510,7 @@ mod tests {
             "| put | 6 | 1,800 | 140 | 1.80 |",
             "the oracle saturates at about 50 nodes",
             "| `export` | 2.00 | 500 |",
+            "| lookup, no index | first | 3.00 | 1.50 | 2.00 | 2.00 | 0.80 | 2.50 |",
             "etcd has the higher throughput in every row.",
             "reaches 50% of etcd's throughput for puts and 80% for gets.",
             "| SIGKILL | Led by the stopped node | 32 | 300 | 340 | 450 |",

@@ -23,15 +23,28 @@ fn programs() -> Option<PathBuf> {
     versions.filter(|programs| programs.join("initdb").exists()).max()
 }
 
-struct Server {
-    programs: PathBuf,
-    home: PathBuf,
-    is_root: bool,
+pub(crate) struct Server {
+    pub(crate) programs: PathBuf,
+    pub(crate) home: PathBuf,
+    pub(crate) is_root: bool,
 }
 
 impl Server {
+    /// Prepares a home for a server in `folder`, or reuses it. `None`: PostgreSQL is not installed.
+    pub(crate) fn in_folder(folder: &Path) -> Result<Option<Self>> {
+        let Some(programs) = programs() else { return Ok(None) };
+        let home = folder.join(NAME);
+        std::fs::create_dir_all(&home)?;
+        let is_root = Path::new("/proc/self").metadata()?.uid() == 0;
+        if is_root {
+            std::fs::set_permissions(folder, PermissionsExt::from_mode(folder.metadata()?.mode() | 0o011))?;
+            ensure!(Command::new("chown").arg("postgres").arg(&home).status()?.success(), "there is no user postgres");
+        }
+        Ok(Some(Self { programs, home, is_root }))
+    }
+
     /// Runs one of its programs, and returns what it prints. They refuse to run as root.
-    fn run(&self, program: &str, args: &[&str]) -> Result<String> {
+    pub(crate) fn run(&self, program: &str, args: &[&str]) -> Result<String> {
         let path = self.programs.join(program);
         let mut command = Command::new(if self.is_root { Path::new("runuser") } else { &path });
         if self.is_root {
@@ -70,19 +83,11 @@ impl Drop for Server {
 
 /// `None`: PostgreSQL is not installed. Its memory is that of many processes, and is not measured.
 pub(crate) fn measure(folder: &Path, documents: u32, queries: &[&str]) -> Result<Option<Measured>> {
-    let Some(programs) = programs() else { return Ok(None) };
-    let home = folder.join(NAME);
-    std::fs::create_dir(&home)?;
-    let is_root = home.metadata()?.uid() == 0;
-    if is_root {
-        std::fs::set_permissions(folder, PermissionsExt::from_mode(0o711))?;
-        ensure!(Command::new("chown").arg("postgres").arg(&home).status()?.success(), "there is no user postgres");
-    }
+    let Some(server) = Server::in_folder(folder)? else { return Ok(None) };
     let mut rows = String::new();
     (0..documents)
         .try_for_each(|number| writeln!(rows, "{}\t{}", orders::name(number), orders::order(number).0.trim_end()))?;
-    std::fs::write(home.join("orders.tsv"), rows)?;
-    let server = Server { programs, home, is_root };
+    std::fs::write(server.home.join("orders.tsv"), rows)?;
     server.run("initdb", &["--encoding", "UTF8", "--locale", "C"])?;
     let options = format!("-c listen_addresses= -k '{}'", server.home.display());
     server.run("pg_ctl", &["start", "--log", "log", "-o", &options])?;
