@@ -97,6 +97,10 @@ pub const LOADED_BYTES_PER_TEXT_BYTE: u64 = 32;
 /// copies of copies could grow exponentially. Beyond the limit, a collection is read without a filter.
 pub const PLANNER_COPIED_OPERATIONS_MAX: usize = 200_000;
 
+/// Longest name of a container, in bytes, as the database limits it. A longer text is resolved as a URI, and may then
+/// name a part of any container.
+pub const CONTAINER_NAME_BYTES_MAX: usize = 128;
+
 /// Largest function that is inlined because it reads or receives a collection, in operations: a page or two of code.
 pub const INLINED_OPERATIONS_MAX: usize = 1_000;
 
@@ -138,8 +142,8 @@ pub const WORD_QUERY_PARTS_MAX: usize = 256;
 /// Cost of a request to all shards, in documents that could be fetched instead.
 pub const REQUEST_COST_DOCUMENTS: usize = 100;
 
-/// Most keys for which an aggregate in a loop is computed on the shards, in keys: each is a request. For more, the
-/// documents are fetched with one request.
+/// Most keys for which an aggregate in a loop is requested key by key, in keys. For more, one
+/// request computes all aggregates or fetches their documents.
 pub const PUSHED_LOOP_ITEMS_MAX: usize = 8;
 
 /// Shortest sequence that is hashed for repeated comparisons, in items: comparing with a shorter one is as fast.

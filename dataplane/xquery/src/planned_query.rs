@@ -351,6 +351,8 @@ impl OperatorTree {
         match (remote, &access.filter) {
             (Some(remote), _) => {
                 details.push(format!("on the shards: {}", remote.fragment.summary()));
+                let keyed = remote.keyed.iter().filter(|_| access.keys.len() == 1);
+                details.extend(keyed.map(|keyed| format!("for many keys at once: {}", keyed.fragment.summary())));
                 for (index, joined) in remote.fragment.joined().iter().enumerate() {
                     let how = if *joined == name {
                         "the documents of the same shard, if it is joined on its shard key"

@@ -181,7 +181,7 @@ impl<'a> Draft<'a> {
     }
 
     fn search(&mut self, node: &str) -> String {
-        let note = below(node, self.pick(&["note", "note/b", "note/text()"]));
+        let note = below(node, self.pick(&["note", "note/b", "note/text()", "note//text()", ".//text()", "*/text()"]));
         let word = self.pick(&WORDS[..6]).to_owned();
         let word = self.constant("string", word);
         match self.random.below(4) {
@@ -196,7 +196,7 @@ impl<'a> Draft<'a> {
         let field = self.field(entity);
         let (nodes, domain) = (self.nodes(node, field), field.domain);
         let variable = self.name("$v");
-        match self.random.below(14) {
+        match self.random.below(16) {
             0 => self.pick(&["#", "exists(#)", "not(empty(#))", "empty(#)", "count(#) > 1"]).replace('#', &nodes),
             1 => format!("{nodes}[{}]", self.test(".", domain)),
             2 => format!("exists({nodes}[{}][{}])", self.test(".", domain), self.test(".", domain)),
@@ -209,6 +209,7 @@ impl<'a> Draft<'a> {
             }
             6 if entity.container == "orders" => self.search(node),
             7 => format!("({} or {})", self.comparison(&nodes, domain, false), self.comparison(&nodes, domain, false)),
+            8 | 9 => self.idiomatic_condition(node, entity),
             _ if field.is_repeated => self.comparison(&nodes, domain, false),
             _ => self.test(&nodes, domain),
         }
@@ -237,7 +238,8 @@ impl<'a> Draft<'a> {
     /// At most one value of a document, to sort or group by.
     pub(crate) fn key(&mut self, node: &str, entity: &Entity) -> String {
         let field = self.random.pick(entity.fields);
-        let nodes = self.nodes(node, field);
+        let root = if self.random.one_in(5) { self.root_element(node) } else { node.to_owned() };
+        let nodes = self.nodes(&root, field);
         let one = if field.is_repeated { format!("({nodes})[1]") } else { nodes.clone() };
         match self.random.below(8) {
             0 => format!("count({nodes})"),
@@ -263,7 +265,7 @@ impl<'a> Draft<'a> {
     /// The root elements of some documents, as an expression that a step or predicate can follow.
     pub(crate) fn some(&mut self, entity: &Entity) -> String {
         let variable = self.name("$v");
-        match self.random.below(20) {
+        match self.random.below(21) {
             0..=2 => self.all(entity),
             3 | 4 => {
                 let all = self.all(entity);
@@ -292,6 +294,7 @@ impl<'a> Draft<'a> {
                 format!("({} {operator} {})", self.some(entity), self.some(entity))
             }
             12 => format!("({})[{}]", self.some(entity), self.condition(".", entity)),
+            13 if ["orders", "products"].contains(&entity.container) => self.identified(entity),
             _ => format!("{}[{}]", self.all(entity), self.condition(".", entity)),
         }
     }

@@ -6,6 +6,7 @@
 
 mod case;
 mod conditions;
+mod idioms;
 mod model;
 mod queries;
 mod random;

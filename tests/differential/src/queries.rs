@@ -123,7 +123,7 @@ impl Draft<'_> {
 
     fn body(&mut self) -> String {
         let entity = entity(self.random);
-        match self.random.below(17) {
+        match self.random.below(22) {
             0 | 1 => format!("{} ! {}", self.some(entity), self.output(".", entity)),
             2 => self.list(entity),
             3..=5 => {
@@ -137,6 +137,9 @@ impl Draft<'_> {
             8 | 9 => self.groups(entity),
             10 => self.shared(entity),
             11 => self.observed(entity),
+            12 | 13 => self.across(entity),
+            14 | 15 => self.facet(entity),
+            16 => self.references(),
             _ => self.join(),
         }
     }
@@ -225,7 +228,7 @@ impl Draft<'_> {
     }
 
     /// An aggregate over a field of some root elements.
-    fn aggregate(&mut self, roots: &str, entity: &Entity) -> String {
+    pub(crate) fn aggregate(&mut self, roots: &str, entity: &Entity) -> String {
         let field = self.random.pick(entity.fields);
         let nodes = self.nodes(roots, field);
         let is_number = matches!(field.domain, Domain::Decimals | Domain::Integers);
@@ -266,6 +269,7 @@ impl Draft<'_> {
         let second = match self.random.below(8) {
             0 => self.output(&format!("{node}[1]"), entity),
             1 => format!("count({node}[count(*) > avg({node}/count(*))])"),
+            2 => format!("count({node}/{})", self.pick(&["root()", "total/root(.)", "lines/line/ancestor::order"])),
             _ => self.aggregate(node, entity),
         };
         let text = format!("{text} return <group key='{{ {group} }}'>{{ {first}, '|', {second} }}</group>");

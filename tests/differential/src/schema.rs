@@ -16,7 +16,7 @@ pub const CONTAINERS: [Container; 5] = [
     Container {
         name: "orders",
         shard_key_path: "",
-        indexes: &["@id", "total", "tag", "@date as date", "note as text"],
+        indexes: &["@id", "total", "tag", "@date as date", "note as text", "@refs as text"],
     },
     Container { name: "customers", shard_key_path: "", indexes: &[] },
     Container { name: "products", shard_key_path: "/product/@category", indexes: &["/product/@sku"] },
@@ -140,8 +140,12 @@ pub(crate) struct Entity {
 
 const ORDER_IDS: Domain = Domain::Keys("o", 60);
 const CUSTOMER_IDS: Domain = Domain::Keys("c", 16);
-const SKUS: Domain = Domain::Keys("p", 12);
+pub(crate) const SKUS: Domain = Domain::Keys("p", 12);
+pub(crate) const XML_IDS: Domain = Domain::Keys("x", 60);
 const CATEGORIES: Domain = Domain::Keys("k", 4);
+
+/// The attribute of an order that lists products as tokens.
+pub(crate) const REFERENCES: &str = "@refs";
 
 const ORDER_ID: Field = single(&["@id", "attribute(id)"], ORDER_IDS);
 const BUYER: Field = single(&["@customer"], CUSTOMER_IDS);
@@ -169,7 +173,7 @@ pub(crate) const ORDERS: Entity = Entity {
         REPLACED,
         ORDERED,
         TAGS,
-        single(&["@xml:id"], Domain::Keys("x", 60)),
+        single(&["@xml:id"], XML_IDS),
         single(&["@status"], Domain::Words),
         single(&["total", "total[1]", "total/text()", "./total"], Domain::Decimals),
         single(&["total"], Domain::Decimals),
@@ -249,6 +253,10 @@ fn order(random: &mut Random, number: usize) -> String {
     text += &some(random, " customer='#'", CUSTOMER_IDS, 1);
     text += &some(random, " status='#'", Domain::Words, 1);
     text += &some(random, " date='#'", Domain::Dates, 1);
+    if !random.one_in(6) {
+        let template = random.pick(&["# ", " #", "#  ", "#&#9;", "#,"]);
+        text += &format!(" refs='{}{}'", some(random, template, SKUS, 3), some(random, "#", SKUS, 1));
+    }
     text += ">";
     text += &some(random, "<total>#</total>", Domain::Decimals, 1);
     text += &some(random, "<score>#</score>", Domain::Scores, 1);
@@ -263,7 +271,9 @@ fn order(random: &mut Random, number: usize) -> String {
         text += &format!("<line sku='{sku}' count='{count}'><price>{}</price></line>", Domain::Decimals.value(random));
     }
     let [first, second, third] = [(); 3].map(|()| random.pick(&WORDS));
-    text + &format!("</lines><note>{first} <b>{second}</b> {third}</note></{root}>")
+    // Inline markup within a word ends a text node, but not the word.
+    let space = random.pick(&[" ", " ", ""]);
+    text + &format!("</lines><note>{first}{space}<b>{second}</b> {third}</note></{root}>")
 }
 
 fn customer(random: &mut Random, number: usize) -> String {
@@ -276,8 +286,9 @@ fn customer(random: &mut Random, number: usize) -> String {
 fn product(random: &mut Random, number: usize) -> String {
     let color = some(random, "<color>#</color>", Domain::Words, 1);
     let stock = some(random, "<stock>#</stock>", Domain::Decimals, 1);
+    let doctype = if random.one_in(4) { "" } else { "<!DOCTYPE product [<!ATTLIST product sku ID #IMPLIED>]>" };
     // A document keeps its shard key.
-    format!("<product sku='p{number}' category='k{}'>{color}{stock}</product>", number % 4)
+    format!("{doctype}<product sku='p{number}' category='k{}'>{color}{stock}</product>", number % 4)
 }
 
 fn json_amount(random: &mut Random) -> String {

@@ -7,7 +7,7 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::atomic::compare::{Comparison, grouping_key};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str};
-use phoenixmldb_xquery::distribute::{FragmentPlan, Runner, joined_variable};
+use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction, Runner, joined_variable};
 use phoenixmldb_xquery::shards::{
     Column, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
@@ -25,6 +25,8 @@ pub struct Cost {
     pub requests: usize,
     /// Requests that no index could have answered.
     pub scans: usize,
+    /// Requests for aggregates, groups or pages that no projection could have answered.
+    pub unprojected: usize,
     /// The fragments, for the message of a failed test.
     pub fragments: Vec<String>,
 }
@@ -94,6 +96,8 @@ impl Sharded {
         let plan = FragmentPlan::analyze(&text).unwrap_or_else(|error| panic!("{text}\n{error}"));
         self.spend(|cost| {
             cost.scans += usize::from(plan.conditions(&request.variables, Moment::DEFAULT).is_empty());
+            let is_reduced = plan.combine.is_some() || !matches!(plan.reduction, Reduction::None);
+            cost.unprojected += usize::from(is_reduced && plan.projected.is_none());
             cost.fragments.push(text.into_owned());
         });
         let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));

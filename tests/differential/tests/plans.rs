@@ -10,8 +10,13 @@ fn shop() -> Model {
         model.apply(&Write { container, name: format!("{number:03}.xml"), text: Some(text) })
     };
     for n in 0..400 {
-        let attributes =
-            format!("id='o{n}' xml:id='x{n}' customer='c{}' date='{}-03-01' status='s{}'", n % 100, 2000 + n, n % 5);
+        let attributes = format!(
+            "id='o{n}' xml:id='x{n}' customer='c{}' date='{}-03-01' status='s{}' refs='r{n} r{}'",
+            n % 100,
+            2000 + n,
+            n % 5,
+            n + 400
+        );
         put(
             "orders",
             n,
@@ -33,7 +38,13 @@ fn shop() -> Model {
         );
     }
     for n in 0..50 {
-        put("products", n, format!("<product sku='p{n}'><price>{n}</price></product>"));
+        put(
+            "products",
+            n,
+            format!(
+                "<!DOCTYPE product [<!ATTLIST product sku ID #IMPLIED>]><product sku='p{n}'><price>{n}</price></product>"
+            ),
+        );
     }
     model
 }
@@ -97,8 +108,93 @@ fn a_lookup_uses_an_index_in_every_spelling() {
         "O[@date = xs:date(concat(2007, '-03-01'))]",
         "O[xs:date(@date) = xs:date('2007-03-01')]",
         "collection('orders')//*[@xml:id = 'x7']",
+        "collection('orders')/id('x7')",
+        "<r>{ collection('products')/id('p7')/price }</r>",
+        "let $found := for $d in collection('orders') return element-with-id('x7', $d) return ($found, $found/note)",
+        r"O[tokenize(@refs, '\s+') = 'r407']",
+        "<r>{ O[tokenize(@refs) = 'r7'] }</r>",
+        "O[contains-token(@refs, 'r7')]",
+        "<r>{ O[contains-token(@refs, 'r7')] }</r>",
+        "O[.//text() contains text 'word7']",
+        "<r>{ collection('orders')//*[text() contains text 'word7'] }</r>",
     ];
     assert_costs(&queries, |cost| cost.scans == 0 && cost.documents <= 1 && cost.requests == 1);
+}
+
+#[test]
+fn each_collection_of_a_union_gets_the_condition() {
+    let queries = [
+        "(collection('orders'), collection('products'))/*[@id = $v]",
+        "(collection('products') | collection('orders'))/*[@id = $v]/total/string()",
+        "(collection('orders'), collection('orders'))/order[@id = $v]",
+        "(O, C)[@id = $v][1]",
+        "(O | C) ! self::*[@id = $v]",
+        "for $r in (O, C) where $r/@id = $v return $r",
+        "some $r in (O | C) satisfies $r/@id = $v",
+        "declare variable $all := (collection('orders'), collection('products')); $all/*[@id = $v]",
+        "let $all := collection('orders') | collection('products') return $all/id('x7')",
+        "let $all := (O, C) return ($all[@id = $v], $all[@id = 'c1'])[2]",
+        "declare function local:all() as element()* { O | C }; local:all()[@id = $v]",
+        "(('orders', 'products') ! collection(.))/*[@id = $v]",
+        "for $r in (for $name in ('orders', 'products') return collection($name))/* where $r/@id = $v return $r",
+        "(if ($v) then collection('orders') else collection('products'))/*[@id = $v]",
+    ];
+    assert_costs(&queries, |cost| cost.scans == 0 && cost.documents <= 2 && cost.requests <= 4);
+}
+
+#[test]
+fn an_aggregate_over_a_union_counts_each_node_as_often_as_the_union_has_it() {
+    let separate = [
+        "count((collection('orders'), collection('products'))/*)",
+        "count((O, O))",
+        "avg((collection('orders') | collection('products'))//(total | price))",
+        "max((O/total, 0))",
+        "sum(for $r in (O, C) return count($r/*))",
+        "distinct-values((C | O)/*/local-name())",
+    ];
+    assert_costs(&separate, |cost| cost.documents == 0);
+    let overlapping = [
+        "count((collection('orders'), collection('orders'))/order)",
+        "count(O[total < 9] | O[total < 5])",
+        "count(O ! (., .) | C)",
+    ];
+    assert_costs(&overlapping, |_| true);
+}
+
+#[test]
+fn an_aggregate_in_a_loop_takes_one_request_for_all_keys() {
+    let queries = [
+        "for $k in distinct-values(O/@customer) return count(O[@customer = $k])",
+        "for $k in distinct-values(O/@customer) let $n := sum(O[total > 9 and @customer eq $k]/total) order by $n return $n",
+        "for $k in (1 to 20) ! ('c' || .) return avg(for $o in O where $o/@customer = $k return $o/total)",
+        "(390 to 410) ! (let $k := . return exists(O[total = $k]))",
+        "for $k in (1 to 20) ! ('r' || .) return max(O[tokenize(@refs) = $k]/total)",
+        "for $k in (1 to 20) ! <k>{ attribute id { 'c' || . }[. != 'c3'] }</k> return count(O[@customer = $k/@id])",
+    ];
+    assert_costs(&queries, |cost| {
+        cost.documents == 0 && cost.requests <= 2 && cost.scans <= 1 && cost.unprojected == 0
+    });
+    let fetched = [
+        "for $k in 1 to 20 return count(O[@customer = ('c' || $k, 'c' || $k + 1)])",
+        "for $k in 1 to 20 return sum(O[@customer = 'c' || $k] ! (total * $k))",
+        // Only the keys that the query does not reach raise an error.
+        "for $k in (1 to 20) ! ('c' || .) return if ($k = 'c1') then 0 else sum(O[@customer = $k] ! (1 idiv (total - 7)))",
+    ];
+    assert_costs(&fetched, |cost| cost.requests <= 2);
+}
+
+#[test]
+fn steps_up_to_the_root_run_on_projections() {
+    let queries = [
+        "count(O/line/root())",
+        "for $l in O/line group by $k := $l/@sku return count(distinct-values($l ! root(.)/order/@customer))",
+        "for $l in O/line group by $k := $l/@sku return count($l/root())",
+        "for $l in O/line group by $k := $l/ancestor::order/@status return sum($l/root()/order/total)",
+        "subsequence(for $l in O/line order by root($l)/order/@date descending return $l, 1, 10)",
+        "declare function local:note($n as node()) as xs:string { string(($n/ancestor-or-self::order//note)[1]) };
+         subsequence(for $l in O/line order by local:note($l) return $l, 1, 10)",
+    ];
+    assert_costs(&queries, |cost| cost.documents <= 10 && cost.requests == 1 && cost.unprojected == 0);
 }
 
 #[test]
@@ -168,6 +264,10 @@ fn a_selective_join_looks_up_keys_whatever_its_order() {
         "C[@id = O[@id = $v]/@customer]",
         "shop:order($v) ! shop:customer(@customer)",
         "for $k in ('o1', 'o2', 'o3') return shop:order($k)/total",
+        "for $k in 1 to 15 return collection('orders')/id('x' || $k)/total",
+        "for $k in 1 to 15 return O[contains-token(@refs, 'r' || $k)]/total",
+        "for $o in O[@customer = 'c3'], $p in collection('products')/id($o/line/@sku) return $p/price",
+        "for $k in 1 to 15 return (O, C)[@id = 'o' || $k]/total",
     ];
     assert_costs(&queries, |cost| cost.documents <= 20 && cost.requests <= 8);
 }

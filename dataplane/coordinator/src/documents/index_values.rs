@@ -98,6 +98,13 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
                     let form = Form { stems_of: language, ..Form::default() };
                     (form, format!("{STEM}{from}"), format!("{STEM}{to}"))
                 }
+                // Whitespace ends every word, so a list has all words of its tokens. In URIs and identifiers, the last
+                // number is usually the rarest.
+                ComparedAs::Token if condition.is_indexable() => {
+                    let word = words(&from).max_by_key(|word| word.contains(|c: char| c.is_ascii_digit()))?;
+                    let word = Form::default().of(word).into_owned();
+                    (Form::default(), word.clone(), word)
+                }
                 _ => return None,
             };
             let is_wanted = |word: &str| {
@@ -595,6 +602,12 @@ mod tests {
             ("note as text in en without stop words", "$D//a[note contains text 'the']", false),
             ("note as text in en without stop words", "$D//a[note contains text 'doing' using stemming]", false),
             ("note as text in en without stop words", "$D//a[ft:contains(note, 'red car')]", true),
+            ("note as text", "$D//note[.//text() contains text 'red']", false),
+            ("note as text", "$D//a[tokenize(note) = 'red']", false),
+            ("@who as text", "$D//a[tokenize(@who) = '#p1']", true),
+            ("@who as text", "$D//a[tokenize(@who) = '#']", false),
+            ("@who", "$D//a[contains-token(@who, '#p1')]", false),
+            ("@Q{http://www.w3.org/XML/1998/namespace}id", "$D/id('x')", false),
             ("note", "$D//a[note contains text 'red']", false),
             ("note as text", "$D//a[note = 'red']", false),
         ] {

@@ -62,6 +62,9 @@ fn without_index(container: &MapContainer, definition: &str) -> String {
 fn describe(container: &MapContainer, condition: &Condition) -> String {
     let answers = |index: &&DeclaredIndex| !indexed_conditions(from_ref(*index), from_ref(condition)).is_empty();
     let definition = definition(condition);
+    if !condition.is_indexable() {
+        return format!("{definition}: cannot use an index; uses values cached by earlier queries");
+    }
     if let Some(index) = container.complete_indexes().iter().find(answers) {
         return format!("{definition}: uses index {}", index.definition.name());
     }
@@ -92,7 +95,10 @@ fn definition(condition: &Condition) -> String {
         ComparedAs::Date => format!("{path} as date"),
         ComparedAs::DateTime => format!("{path} as dateTime"),
         ComparedAs::Boolean => format!("{path} as boolean"),
-        ComparedAs::Word => format!("{path} as text"),
+        ComparedAs::Id => "id()".to_owned(),
+        ComparedAs::TextNodeWord(_) => format!("{path}//text()"),
+        ComparedAs::Token if !condition.is_indexable() => format!("tokens of {path}"),
+        ComparedAs::Word | ComparedAs::Token => format!("{path} as text"),
         ComparedAs::Stem(language) => format!("{path} as text in {}", language.code()),
     }
 }

@@ -5,15 +5,16 @@
 //! | 0 | nothing: the values are too many or unknown | every condition |
 //! | 1 | nothing: a value is not of the type, so comparing it is an error | every condition on numbers |
 //! | 2 | a number, date or boolean | its range |
-//! | 3 | a text or word; of a long one the beginning and a hash | its range |
+//! | 3 | a text, token or word; of a long one the beginning and a hash | its range |
 
 use super::container::HeapSize;
 use crate::key_ranges::KeyRanges;
 use crate::limits::{CACHED_TEXT_BYTES_MAX, CACHED_VALUES_PER_DOCUMENT_MAX};
 use phoenixmldb_xdm::json_escapes::Unescaper;
+use phoenixmldb_xdm::names::is_xml_id;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
+use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs, number_of, tokens};
 use phoenixmldb_xquery::fulltext::Markup;
 use phoenixmldb_xquery::fulltext::words::{Form, words};
 use std::borrow::Cow;
@@ -62,7 +63,11 @@ impl ValueSource {
     pub(crate) fn of(condition: &Condition) -> Option<Self> {
         let fits = |range: &ValueRange| match condition.compared_as {
             ComparedAs::Untyped => true,
-            ComparedAs::Word | ComparedAs::Stem(_) => matches!(range, ValueRange::Texts(Some(_), Some(_))),
+            ComparedAs::Word
+            | ComparedAs::Stem(_)
+            | ComparedAs::Token
+            | ComparedAs::Id
+            | ComparedAs::TextNodeWord(_) => matches!(range, ValueRange::Texts(Some(_), Some(_))),
             ComparedAs::Date | ComparedAs::DateTime | ComparedAs::Boolean => matches!(range, ValueRange::Numbers(..)),
         };
         (!condition.is_metadata && condition.values.iter().all(fits)).then(|| Self {
@@ -77,7 +82,7 @@ impl ValueSource {
 
     fn covers(&self, name: &QName, is_attribute: bool, parent: Option<&QName>) -> bool {
         self.is_attribute == is_attribute
-            && self.name.local == name.local
+            && (self.name.local == name.local || self.name.local == ANY_ELEMENT)
             && (self.any_namespace || self.name.uri == name.uri)
             && self.parent.as_ref().is_none_or(|wanted| parent == Some(wanted))
     }
@@ -90,13 +95,27 @@ impl ValueSource {
         let form = match self.compared_as {
             ComparedAs::Word => Some(Form::default()),
             ComparedAs::Stem(language) => Some(Form { stems_of: Some(language), ..Form::default() }),
-            ComparedAs::Untyped | ComparedAs::Date | ComparedAs::DateTime | ComparedAs::Boolean => None,
+            ComparedAs::TextNodeWord(stems_of) => Some(Form { stems_of, ..Form::default() }),
+            ComparedAs::Untyped
+            | ComparedAs::Date
+            | ComparedAs::DateTime
+            | ComparedAs::Boolean
+            | ComparedAs::Token
+            | ComparedAs::Id => None,
         };
         match (value, form) {
             (None, _) => {}
             (Some(value), Some(form)) => {
                 for word in words(value) {
                     keys.extend(form.terms(word).map(|term| text_key(&term)));
+                    if keys.len() > CACHED_VALUES_PER_DOCUMENT_MAX {
+                        break;
+                    }
+                }
+            }
+            (Some(value), None) if matches!(self.compared_as, ComparedAs::Token | ComparedAs::Id) => {
+                for token in tokens(value) {
+                    keys.insert(text_key(token));
                     if keys.len() > CACHED_VALUES_PER_DOCUMENT_MAX {
                         break;
                     }
@@ -213,7 +232,16 @@ impl<'a> KeyCollector<'a> {
         }
     }
 
+    /// Adds the words of the text node that has just ended, if the source has those of each text node.
+    fn end_text_node(&mut self) {
+        if matches!(self.source.compared_as, ComparedAs::TextNodeWord(_)) && !self.text.is_empty() {
+            self.source.add_keys(Some(&self.text), &mut self.keys);
+            self.text.clear();
+        }
+    }
+
     fn other_child(&mut self) -> Result<(), SinkError> {
+        self.end_text_node();
         if let Some(element) = self.open.last_mut() {
             element.has_only_text = false;
         }
@@ -239,17 +267,22 @@ impl EventSink for KeyCollector<'_> {
         Ok(())
     }
 
-    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+    fn attribute(&mut self, name: &QName, value: &str, is_id: bool) -> Result<(), SinkError> {
         if let Some(markup) = &mut self.markup {
             markup.attribute(name, value);
         }
-        if !self.unescaper.takes(name, value) && self.covers(name, true) {
+        let is_covered = match self.source.compared_as {
+            ComparedAs::Id => is_id || is_xml_id(name),
+            _ => self.covers(name, true),
+        };
+        if !self.unescaper.takes(name, value) && is_covered {
             self.source.add_keys(Some(value), &mut self.keys);
         }
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
+        self.end_text_node();
         self.unescaper.end_element();
         self.parents.pop();
         if let Some(markup) = &mut self.markup {
@@ -293,5 +326,47 @@ impl EventSink for KeyCollector<'_> {
 
     fn processing_instruction(&mut self, _: &str, _: &str) -> Result<(), SinkError> {
         self.other_child()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_store::EncodedDocument;
+    use phoenixmldb_xdm::ParseOptions;
+    use phoenixmldb_xdm::atomic::Moment;
+    use phoenixmldb_xquery::distribute::FragmentPlan;
+
+    /// Whether the cached values of a document satisfy the first condition of a path that starts at the documents.
+    fn is_candidate(xml: &str, path: &str) -> bool {
+        let plan = FragmentPlan::analyze(&format!("$Q{{urn:phoenixmldb:fragment}}documents{path}")).unwrap();
+        let condition = plan.conditions(&[], Moment::DEFAULT).remove(0);
+        let source = ValueSource::of(&condition).unwrap();
+        let mut collector = KeyCollector::new(&source);
+        EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap().replay(&mut collector).unwrap();
+        let accepted = accepted_keys(&condition.values);
+        collector.take().iter().any(|key| accepted.contains(key))
+    }
+
+    #[test]
+    fn ids_tokens_and_the_words_of_text_nodes_are_cached() {
+        let xml = "<!DOCTYPE r [<!ATTLIST p key ID #IMPLIED>]><r xml:id=' x1 '><head>title</head>\
+                   <body><p key='k1' id='k2' who='#a&#9;#b  #c'>har<corr>b</corr>our sea<!---->side</p></body></r>";
+        for (path, expected) in [
+            ("/id('x1')", true),
+            ("/id('k0 k1')", true),
+            ("/id('k2')", false),
+            ("//p[tokenize(@who) = '#b']", true),
+            ("//p[contains-token(@who, 'b')]", false),
+            ("//p[tokenize(.) = 'harbour']", true),
+            ("//body[.//text() contains text 'har']", true),
+            ("//body[.//text() contains text 'sides' using stemming]", true),
+            ("//body[.//text() contains text 'harbour']", false),
+            ("//body[.//text() contains text 'title']", false),
+            ("//*[text() contains text 'title']", true),
+            ("//*[text() contains text 'seaside']", false),
+        ] {
+            assert_eq!(is_candidate(xml, path), expected, "{path}");
+        }
     }
 }

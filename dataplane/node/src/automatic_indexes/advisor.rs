@@ -23,7 +23,7 @@ fn index_type(condition: &Condition) -> (&'static str, &'static str) {
         ComparedAs::Date => (" as date", ""),
         ComparedAs::DateTime => (" as dateTime", ""),
         ComparedAs::Boolean => (" as boolean", ""),
-        ComparedAs::Word => (" as text", ""),
+        ComparedAs::Word | ComparedAs::Token | ComparedAs::Id | ComparedAs::TextNodeWord(_) => (" as text", ""),
         ComparedAs::Stem(language) => (" as text in ", language.code()),
     }
 }
@@ -123,6 +123,9 @@ impl Advisor {
         purpose: Purpose,
         now_ms: u64,
     ) {
+        if !condition.is_indexable() {
+            return;
+        }
         let shape = Shape::of(container, condition, purpose);
         if self.conditions.len() >= TRACKED_CONDITIONS_MAX
             && !self.conditions.contains_key(&shape)

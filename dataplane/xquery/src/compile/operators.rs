@@ -6,7 +6,7 @@
 use super::plan::{Plan, Slot, SortKey};
 use crate::context::StaticContext;
 use crate::fragment::{Fragment, KeyPath};
-use crate::shards::Shape;
+use crate::shards::{Column, Shape};
 use std::sync::Arc;
 
 /// The collection that an operator reads.
@@ -23,6 +23,18 @@ pub(crate) enum Collection {
 pub(crate) struct Remote {
     pub(crate) fragment: Arc<Fragment>,
     pub(crate) parameters: Vec<Parameter>,
+    pub(crate) keyed: Option<KeyedAggregate>,
+}
+
+/// Computes the partial aggregates of a [`Remote`] for many values of one of its parameters, the key.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyedAggregate {
+    /// Takes the same parameters, of which it ignores the key, and then all keys. Each of its rows has the position of a
+    /// key and partial results.
+    pub(crate) fragment: Arc<Fragment>,
+    /// The index of the key among the parameters.
+    pub(crate) parameter: usize,
+    pub(crate) column: Column,
 }
 
 #[derive(Debug, Clone)]
@@ -117,6 +129,8 @@ pub(crate) struct BatchedLookup {
     pub(crate) access: Access,
     /// Whether the shards could aggregate the documents instead of sending them.
     pub(crate) is_aggregated: bool,
+    /// Whether they could do so for all keys with one request.
+    pub(crate) is_keyed: bool,
 }
 
 /// The result of the whole query, which the shards compute and the host streams to the client.

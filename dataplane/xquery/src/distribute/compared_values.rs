@@ -5,7 +5,7 @@
 
 use super::nodes::Conversion;
 use super::requirements::{Relation, Test};
-use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, typed_number};
+use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, tokens, typed_number};
 use crate::fulltext::{NeededWord, Search, needed_words, plain, searched_text};
 use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS_MAX};
 use crate::syntax::parse_selection;
@@ -24,8 +24,9 @@ pub(super) struct Accepted {
 impl Accepted {
     /// Narrows this to the values that another test of the same node accepts too. `None`: they are not one range.
     pub(super) fn intersect(&mut self, other: &Self) -> Option<()> {
-        // One node has many words.
-        let is_words = matches!(self.compared_as, ComparedAs::Word | ComparedAs::Stem(_));
+        // One node has many words or tokens.
+        let is_words =
+            matches!(self.compared_as, ComparedAs::Word | ComparedAs::Stem(_) | ComparedAs::Token | ComparedAs::Id);
         let both = match (self.ranges.as_slice(), other.ranges.as_slice()) {
             _ if is_words || self.compared_as != other.compared_as => return None,
             ([ValueRange::Numbers(from, to)], [ValueRange::Numbers(low, high)]) => {
@@ -54,6 +55,8 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
     }
     let op = match test.relation {
         Relation::Search | Relation::Selection => return words(test, values),
+        Relation::Id => return listed_tokens(test, values, room_bytes),
+        _ if test.conversion == Conversion::Tokens => return listed_tokens(test, values, room_bytes),
         Relation::General(op) | Relation::Value(op) => op,
         // The empty sequence is a prefix of every string.
         Relation::StartsWith if values.iter().any(Sequence::is_empty) => return None,
@@ -86,6 +89,35 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
         }
     }
     Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges }])
+}
+
+/// The tokens of which a node must have one: to be one of these IDs, or for some of its tokens to equal one of these values.
+fn listed_tokens(test: &Test, values: &[Sequence], room_bytes: &mut usize) -> Option<Vec<Accepted>> {
+    let compared_as = match test.relation {
+        Relation::Id => ComparedAs::Id,
+        Relation::General(Op::Eq) | Relation::Value(Op::Eq) | Relation::Key if test.by_codepoints => ComparedAs::Token,
+        _ => return None,
+    };
+    let mut ranges = Vec::new();
+    let mut accept = |token: &str| {
+        *room_bytes = room_bytes.checked_sub(size_of::<ValueRange>() + 2 * token.len())?;
+        ranges.push(ValueRange::Texts(Some(token.to_owned()), Some(token.to_owned())));
+        (ranges.len() <= CONDITION_VALUES_MAX).then_some(())
+    };
+    for item in values.iter().flat_map(Sequence::iter) {
+        let value = match item {
+            Item::Atomic(value) => value,
+            Item::Node(node) => atomize_node(&node)?,
+            Item::Function(_) => return None,
+        };
+        let mut listed = tokens(value.as_text()?);
+        match compared_as {
+            ComparedAs::Id => listed.try_for_each(&mut accept)?,
+            // An equal string has all tokens of the value. Without any, even a missing node may be equal.
+            _ => accept(listed.max_by_key(|token| token.len())?)?,
+        }
+    }
+    Some(vec![Accepted { compared_as, ranges }])
 }
 
 /// The smallest range that includes both.

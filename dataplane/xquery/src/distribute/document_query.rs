@@ -1,5 +1,6 @@
 //! A query that is evaluated many times, each time on other documents.
 
+use super::root_elements::with_root_elements;
 use super::variables::{documents_variable, joined_variable};
 use crate::compile::plan::{Op, Plan, Program, Slot};
 use crate::compile::{children_mut, compile_program, optimize};
@@ -34,7 +35,8 @@ impl Compiled {
         let name = documents_variable();
         let is_documents: Vec<bool> = program.globals.iter().map(|global| global.name == name).collect();
         read_from_slot(&mut program.body, &is_documents, documents);
-        Ok(Self { program, documents })
+        let compiled = Self { program, documents };
+        Ok(with_root_elements(&compiled).unwrap_or(compiled))
     }
 
     /// The same prolog with another body, which uses the same frame.

@@ -5,6 +5,8 @@
 //!  $documents//order[starts-with(@id, 'EU-')]             @id: texts from "EU-" to "EU."
 //!  $documents//order[id = ('a', 'b') or id eq 'c']        id: one of three texts
 //!  $documents/order[dbxml:metadata('status') = 'paid']    metadata status: the text "paid"
+//!  $documents//sp[tokenize(@who) = '#ada']                @who: the token "#ada"
+//!  $documents/id('n1')                                    any ID attribute: the token "n1"
 //! ```
 //!
 //! Soundness: a document without a node that satisfies a condition adds no item to the result. A requirement whose
@@ -52,6 +54,11 @@ pub struct Condition {
 impl Condition {
     /// `None`: the name of the nodes is not known.
     pub(super) fn new(place: &Place, compared_as: ComparedAs, values: Vec<ValueRange>) -> Option<Self> {
+        let compared_as = match (place.kind, compared_as) {
+            (Kind::DescendantText, ComparedAs::Word) => ComparedAs::TextNodeWord(None),
+            (Kind::DescendantText, ComparedAs::Stem(language)) => ComparedAs::TextNodeWord(Some(language)),
+            _ => compared_as,
+        };
         Some(Self {
             name: place.name.clone()?,
             any_namespace: place.any_namespace,
@@ -69,6 +76,17 @@ impl Condition {
     #[must_use]
     pub fn is_untyped_node(&self) -> bool {
         !self.is_metadata && self.compared_as == ComparedAs::Untyped
+    }
+
+    /// Whether any index could list all documents that satisfy it. A text index has the words of each token of an
+    /// attribute, but markup may divide the tokens of an element into other words.
+    #[must_use]
+    pub const fn is_indexable(&self) -> bool {
+        match self.compared_as {
+            ComparedAs::Id | ComparedAs::TextNodeWord(_) => false,
+            ComparedAs::Token => self.is_attribute || self.is_metadata,
+            _ => true,
+        }
     }
 }
 

@@ -184,6 +184,29 @@ fn prefixes_text_nodes_and_nested_predicates_give_conditions() {
 }
 
 #[test]
+fn ids_tokens_and_text_nodes_give_conditions() {
+    let id = "@http://www.w3.org/XML/1998/namespace:id";
+    for (query, expected) in [
+        ("$D/id(' x  y')", format!(r#"{id} "x".."x"|"y".."y" as Id"#).as_str()),
+        ("$D/id('x')[@b = 1]", format!(r#"{id} "x".."x" as Id, @b 1..1"#).as_str()),
+        ("for $d in $D return element-with-id('x', $d)", format!(r#"{id} "x".."x" as Id"#).as_str()),
+        ("$D/a[id('x') and id('y')]", format!(r#"{id} "x".."x" as Id, {id} "y".."y" as Id"#).as_str()),
+        (r"$D/a[tokenize(@b, '\s+') = ('x', 'y')]", r#"@b "x".."x"|"y".."y" as Token"#),
+        ("$D/a[tokenize(normalize-space(b), ' ') = 'x']", r#"b "x".."x" as Token"#),
+        ("$D/a[some $t in @b ! tokenize(.) satisfies $t eq 'x']", r#"@b "x".."x" as Token"#),
+        ("$D/a[normalize-space(b) = 'x yz']", r#"b "yz".."yz" as Token"#),
+        (
+            "$D/a[contains-token(@b, ' x ') and contains-token(@b, 'y')]",
+            r#"@b "x".."x" as Token, @b "y".."y" as Token"#,
+        ),
+        ("$D/a[.//text() contains text 'Red']", r#"a "red".."red" as TextNodeWord(None)"#),
+        ("$D//*[text() contains text 'Red']", r#"*:* "red".."red" as TextNodeWord(None)"#),
+    ] {
+        assert_eq!(found(query).join(", "), expected, "{query}");
+    }
+}
+
+#[test]
 fn a_list_of_values_has_a_condition_up_to_the_limit() {
     let plan = analyzed("declare variable $keys external; $D/a[@id = $keys ! concat('k', .)]");
     let ranges = |count: usize| {
@@ -205,6 +228,7 @@ fn a_condition_knows_where_its_node_is() {
         ("$D/order/*[price > 1]", "price"),
         ("for $o in $D/order, $l in $o/line where $l/@no = 1 return $l", "/order/line/no"),
         ("$D//order[/order/id = 1]", "/order/id"),
+        ("$D//line[root(.)/order/id = 1]", "/order/id"),
         ("$D//b[../c = 1]", "c"),
         ("$D/*:order/line[price > 1]", "line/price"),
         ("$D/order[(buy/line | sell/line)/price > 1]", "line/price"),
@@ -257,7 +281,21 @@ fn optional_nodes_are_no_index_condition() {
         "$D//a[exists(number(b))]",
         "for $a in $D//a, $b allowing empty in $a/b where string($b) = '' return 1",
         // The compared value is not that of the node.
-        "$D//a[normalize-space(b) = 'x']",
+        "$D//a[tokenize(@b, ',') = 'x']",
+        "$D//a[tokenize(@b, ' ', 'x') = 'x']",
+        "$D//a[tokenize(@b, ' ') = ('x', '')]",
+        "$D//a[tokenize(@b) > 'x']",
+        "$D//a[tokenize(substring(@b, 1, 3)) = 'x']",
+        "$D//a[normalize-space(b) = '']",
+        "$D//a[starts-with(normalize-space(b), 'x')]",
+        "$D//a[contains-token(@b, 'x', 'http://www.w3.org/2013/collation/UCA')]",
+        "$D//a[.//text()]",
+        "$D//a[string(.//text()) contains text 'x']",
+        "$D//a/id(@ref)",
+        "$D/id(1)",
+        "$D//a[id('x', $J)]",
+        "$D//a[not(id('x'))]",
+        "$D//a[id('x') or .//@xml:id = 'y']",
         "$D//a[substring(b, 2, 1) = 'x']",
         "$D//a[substring(b, 1, 1) <= 'x']",
         "$D//a[xs:integer(number(b)) = 1]",

@@ -9,7 +9,7 @@
 //! | Which documents can an index rule out? | `requirements.rs`, evaluated by `index_predicates.rs` |
 //! | Which path must a document have? | `leading_path.rs` |
 //! | Do only the first values in some order matter? | `value_order.rs` |
-//! | Which parts of a document are read, if any? | `usage.rs`, interpreted by `needs.rs` and `projection.rs` |
+//! | Which parts of a document are read, if any? | `usage.rs`, interpreted by `needs.rs` and `projection.rs`, after `root_elements.rs` |
 //! | Can the positions of words answer a search? | `text_search.rs` |
 //! | Which results does the coordinator not need? | `reduction.rs`, `combine.rs` |
 //!
@@ -32,6 +32,7 @@ pub mod pragmas;
 pub mod projection;
 mod reduction;
 mod requirements;
+mod root_elements;
 pub mod text_search;
 pub mod typed_values;
 mod usage;

@@ -4,6 +4,8 @@
 //! place in the fragment's document, the converted value of such a node, or, with [`Items::has_default`], the value that
 //! stands in for a missing one. The description may fit more nodes than the expression selects.
 
+use super::root_elements::leads_to_root_element;
+use super::typed_values::ANY_ELEMENT;
 use crate::compile::plan::{Builtin, Clause, Op, Plan, Predicate, SetOp, Slot, Step, StepTest};
 use crate::context::{CODEPOINT_COLLATION, DATABASE_NAMESPACE, FN_NAMESPACE, SLEEPYCAT_NAMESPACE, StaticContext};
 use crate::functions::signature::Depends;
@@ -70,6 +72,8 @@ pub(super) enum Kind {
     Attribute,
     /// Text children of the described element.
     Text,
+    /// Text nodes at any depth below the described element, which may be [`ANY_ELEMENT`].
+    DescendantText,
     /// An entry of the document's metadata. The name is its key.
     Metadata,
     #[default]
@@ -99,17 +103,14 @@ impl Place {
             _ if axis == Axis::SelfNode && self.name.is_some() => return self.clone(),
             Some(NameTest::Name(name)) => (expanded(name), false),
             Some(NameTest::Local(local)) => (QName::local(local.clone()), true),
-            None if (axis, self.kind) == (Axis::Child, Kind::Element)
-                && matches!(test, StepTest::Kind(KindTest::Text)) =>
-            {
-                return Self { kind: Kind::Text, ..self.clone() };
-            }
+            None if matches!(test, StepTest::Kind(KindTest::Text)) => return self.text_nodes(axis),
             _ => return Self::default(),
         };
         let kind = if axis == Axis::Attribute { Kind::Attribute } else { Kind::Element };
         let mut found = Self { kind, name: Some(name), any_namespace, ..Self::default() };
         match (axis, self.kind, &self.name) {
             (Axis::Child, Kind::Document, _) => found.is_rooted = true,
+            (Axis::SelfNode, Kind::Element, None) => found.is_rooted = self.is_rooted,
             (Axis::Child | Axis::Attribute, Kind::Element, Some(parent)) if !self.any_namespace => {
                 found.parents =
                     [parent].into_iter().chain(&self.parents).take(CONDITION_PARENTS_MAX).cloned().collect();
@@ -118,6 +119,20 @@ impl Place {
             _ => {}
         }
         found
+    }
+
+    fn text_nodes(&self, axis: Axis) -> Self {
+        let is_named = self.kind == Kind::Element && self.name.is_some();
+        match axis {
+            Axis::Child if is_named => Self { kind: Kind::Text, ..self.clone() },
+            Axis::Descendant | Axis::DescendantOrSelf if is_named => {
+                Self { kind: Kind::DescendantText, ..self.clone() }
+            }
+            _ => {
+                let name = Some(QName::local(ANY_ELEMENT));
+                Self { kind: Kind::DescendantText, name, any_namespace: true, ..Self::default() }
+            }
+        }
     }
 
     /// A place that includes both.
@@ -143,6 +158,8 @@ pub(super) enum Conversion {
     Text,
     /// A prefix of that string, possibly the empty one.
     Prefix,
+    /// A string that consists of whole tokens of that string, possibly none, and whitespace.
+    Tokens,
     /// Its value cast to a numeric type other than `xs:float`, a date, a date and time, or a boolean.
     Cast(AtomicType),
 }
@@ -226,11 +243,33 @@ impl Items {
             (_, Conversion::Untyped) => return Some(self),
             (Conversion::Node | Conversion::Untyped | Conversion::Text, next) => next,
             (Conversion::Prefix, Conversion::Text | Conversion::Prefix) => Conversion::Prefix,
-            (Conversion::Prefix | Conversion::Cast(_), _) => return None,
+            (Conversion::Tokens, Conversion::Text) => Conversion::Tokens,
+            (Conversion::Prefix | Conversion::Tokens | Conversion::Cast(_), _) => return None,
         };
         let has_default = self.has_default || converting.has_default && !self.is_present;
         let is_single = self.is_single || !converting.occurrence.accepts_many();
         Some(Self { conversion, has_default, is_single, ..self })
+    }
+
+    /// The items after they have been divided at whitespace, or their whitespace has been normalized.
+    pub(super) fn into_tokens(self) -> Option<Self> {
+        let is_whole =
+            matches!(self.conversion, Conversion::Node | Conversion::Untyped | Conversion::Text | Conversion::Tokens);
+        is_whole.then_some(Self { conversion: Conversion::Tokens, ..self })
+    }
+}
+
+/// The usual patterns for `fn:tokenize` that match nothing but whitespace.
+const WHITESPACE_PATTERNS: [&str; 6] = [r"\s+", r"\s", r"[\s]+", " ", " +", "[ ]+"];
+
+/// Whether the arguments that follow the input of `fn:tokenize` divide it only at whitespace.
+fn divides_at_whitespace(arguments: &[Plan]) -> bool {
+    match arguments {
+        [] => true,
+        [pattern] => {
+            constant(pattern).and_then(Atomic::as_text).is_some_and(|text| WHITESPACE_PATTERNS.contains(&text.as_str()))
+        }
+        _ => false,
     }
 }
 
@@ -312,7 +351,9 @@ impl Scope {
                 let is_single = base.is_single || predicates.iter().any(is_position);
                 Some(self.some_of(base, is_single))
             }
-            Op::TreatAs(operand, _) => self.items(operand),
+            Op::TreatAs(operand, _) | Op::Convert(operand, SequenceType { item: ItemType::Kind(_), .. }) => {
+                self.items(operand)
+            }
             Op::Let(slot, _, value, body) => {
                 self.bind(*slot, value);
                 self.items(body)
@@ -337,7 +378,7 @@ impl Scope {
         }
     }
 
-    fn node(&mut self, operand: Option<&Plan>) -> Option<Items> {
+    pub(super) fn node(&mut self, operand: Option<&Plan>) -> Option<Items> {
         self.operand(operand).filter(|items| items.conversion == Conversion::Node)
     }
 
@@ -349,6 +390,9 @@ impl Scope {
             Step::Route(..) => return None,
         };
         let mut found = self.nodes_at(from.place.step(axis, test));
+        if leads_to_root_element(step) {
+            found.place = Place { kind: Kind::Element, is_rooted: true, ..Place::default() };
+        }
         let is_attribute = found.place.kind == Kind::Attribute && !found.place.any_namespace;
         found.is_single = from.is_single && (is_attribute || predicates.iter().any(is_position));
         if predicates.iter().all(is_position) {
@@ -389,6 +433,14 @@ impl Scope {
                 self.items(&args[0]).map(|items| self.some_of(items, name == "head"))
             }
             (FN_NAMESPACE, "root") => self.node(args.first()).map(|_| self.nodes_at(Place::document())),
+            (FN_NAMESPACE, "id" | "element-with-id") => self.node(args.get(1)).map(|_| self.nodes_at(Place::default())),
+            (FN_NAMESPACE, "tokenize") if divides_at_whitespace(&args[1..]) => {
+                self.items(&args[0])?.into_tokens().map(|tokens| self.some_of(tokens, false))
+            }
+            (FN_NAMESPACE, "normalize-space") => {
+                let tokens = self.operand(args.first())?.into_tokens()?;
+                Some(Items { has_default: tokens.has_default || !tokens.is_present, is_single: true, ..tokens })
+            }
             (DATABASE_NAMESPACE | SLEEPYCAT_NAMESPACE, "metadata") | (FN_NAMESPACE, "doc-metadata") => {
                 let (key, node) = args.split_last()?;
                 self.node(node.first())?;

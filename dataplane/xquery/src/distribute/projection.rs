@@ -169,6 +169,18 @@ mod tests {
             ("count($D/order[note contains text 'red'])", "order; note; "),
             ("count($D/order[@c = $J/c[../x]/@id])", "order; ; c"),
             ("declare function local:f($o) as xs:double { $o/total }; max($D/order/local:f(.))", "order; total; "),
+            ("count($D//a/ancestor::b)", "a; ; "),
+            ("max($D//a/parent::b)", "a; b; "),
+            ("max($D//a/ancestor::*[2]/@n)", "a; ; n"),
+            ("count($D//a/root())", "a; ; "),
+            ("count($D//a[/b])", "a b; ; "),
+            ("sum($D//a/root(.)//b, ())", "a; b; "),
+            ("count($D//a[root()/*:r/@k = 1])", "a; ; k"),
+            (
+                "declare function local:id($n as node()) { root($n)/r/id }; \
+                 (#first 1 #) { for $a in $D//a order by local:id($a) return [local:id($a), 1] }",
+                "a r; id; ",
+            ),
         ] {
             assert_eq!(of(fragment).as_deref(), Some(parts), "{fragment}");
         }
@@ -229,10 +241,17 @@ mod tests {
             "count($D//a[b/number()])",
             // Other directions, and what is not in the tree.
             "count($D//a[../b])",
-            "count($D//a/ancestor::b)",
+            "count($D//a/ancestor::node())",
+            "max($D//a/ancestor::*)",
+            "count($D/ancestor-or-self::*/a)",
             "count($D//a[following-sibling::a])",
-            "count($D//a[root()/b])",
-            "count($D//a[/b])",
+            "count($D[root()/b])",
+            "count($D//a ! root())",
+            "count($D//a[root()/node()])",
+            "count($D//a[root()//b[1]])",
+            "count($D//a[root(<b/>)/b])",
+            "count($D//a[root(parse-xml(@xml))/b])",
+            "count($D//a[root($J[1])/b = root()/b])",
             "max($D//a/base-uri())",
             "max($D//a/document-uri(/))",
             "count($D//a[lang('en')])",

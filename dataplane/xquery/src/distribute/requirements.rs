@@ -15,6 +15,7 @@ use crate::limits::{CONDITION_TESTS_MAX, CONDITIONS_MAX};
 use crate::syntax::SELECT;
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::names::XML_NAMESPACE;
 use std::collections::HashMap;
 
 /// How a test relates a node to its value.
@@ -27,6 +28,8 @@ pub(super) enum Relation {
     /// The node is a key of a map, and the value has all its keys.
     Key,
     StartsWith,
+    /// `fn:id`. The node is any ID attribute, and the value has lists of IDs.
+    Id,
     /// `ft:contains`. The value is an array with the search.
     Search,
     /// `contains text`. The value is an array with the selection and its words.
@@ -196,7 +199,7 @@ struct Search {
 }
 
 /// Functions whose result is empty if their first argument is.
-const EMPTY_PRESERVING: [&str; 11] = [
+const EMPTY_PRESERVING: [&str; 12] = [
     "avg",
     "data",
     "distinct-values",
@@ -206,6 +209,7 @@ const EMPTY_PRESERVING: [&str; 11] = [
     "reverse",
     "subsequence",
     "tail",
+    "tokenize",
     "unordered",
     "zero-or-one",
 ];
@@ -289,6 +293,9 @@ impl Search {
             Op::CallBuiltin(..) => match standard_call(plan) {
                 Some((name, [first, ..])) if EMPTY_PRESERVING.contains(&name) => {
                     Facts::of_items(self.facts(first).if_any)
+                }
+                Some(("id" | "element-with-id", [ids, node @ ..])) => {
+                    Facts::of_items(self.identified(ids, node.first()).unwrap_or_default())
                 }
                 _ => Facts::of_test(self.call(plan).unwrap_or_default()),
             },
@@ -423,12 +430,29 @@ impl Search {
     }
 
     fn test(&mut self, node: &Plan, relation: Relation, value: &Plan, by_codepoints: bool) -> Option<Required> {
-        let mut items = self.scope.items(node).filter(|items| items.place.name.is_some())?;
+        let items = self.scope.items(node)?;
+        self.test_of(items, relation, value, by_codepoints)
+    }
+
+    fn test_of(&mut self, mut items: Items, relation: Relation, value: &Plan, by_codepoints: bool) -> Option<Required> {
+        let is_search = matches!(relation, Relation::Search | Relation::Selection);
+        if items.place.name.is_none() || items.place.kind == Kind::DescendantText && !is_search {
+            return None;
+        }
         let value = self.values.add(value).filter(|_| self.tests.len() < CONDITION_TESTS_MAX)?;
         items.is_single |= matches!(relation, Relation::Value(_) | Relation::Key | Relation::StartsWith);
         let Items { conversion, has_default, .. } = items;
         self.tests.push(Test { relation, value, conversion, has_default, by_codepoints });
         Some(Required::node(&items, vec![self.tests.len() - 1]))
+    }
+
+    /// What follows if the document of a node, or else of the context item, has an element with one of these IDs.
+    fn identified(&mut self, ids: &Plan, node: Option<&Plan>) -> Option<Required> {
+        let mut attributes = self.scope.node(node)?;
+        let name = Some(QName::new("", XML_NAMESPACE, "id"));
+        attributes.place = Place { kind: Kind::Attribute, name, ..Place::default() };
+        attributes.is_single = false;
+        self.test_of(attributes, Relation::Id, ids, true)
     }
 
     /// What follows if a call of a built-in function is true.
@@ -437,6 +461,12 @@ impl Search {
         match (builtin.entry.namespace, builtin.entry.local, args.as_slice()) {
             (FN_NAMESPACE, "starts-with", [node, prefix]) => {
                 self.test(node, Relation::StartsWith, prefix, compares_codepoints(context))
+            }
+            (FN_NAMESPACE, "contains-token", [lists, token]) => {
+                let tokens = self.scope.items(lists).and_then(Items::into_tokens);
+                let equal = Relation::General(compare::Op::Eq);
+                let test = tokens.and_then(|tokens| self.test_of(tokens, equal, token, compares_codepoints(context)));
+                Some(self.facts(lists).if_any.and(test.unwrap_or_default()))
             }
             (MAP_NAMESPACE, "contains", [map, node]) => {
                 let keys = builtins::find(&QName::new("", MAP_NAMESPACE, "keys"), 1)?;
@@ -460,6 +490,9 @@ impl Search {
 
 /// The requirement that there is such a node.
 fn existence(mut items: Items) -> Required {
+    if items.place.kind == Kind::DescendantText {
+        return Required::default();
+    }
     if items.place.kind == Kind::Text {
         items.place.kind = Kind::Element;
         items.is_single = false;

@@ -19,6 +19,21 @@ pub enum ComparedAs {
     Word,
     /// Stems of words in a language.
     Stem(Language),
+    /// The [`tokens`] of the value.
+    Token,
+    /// The [`tokens`] of every ID attribute: of `xml:id`, which the condition names, and of those that a DTD declares.
+    Id,
+    /// The words of each text node below the element, or their stems in a language. These are not always words of the
+    /// element, because inline markup ends a text node but not a word. The element may be [`ANY_ELEMENT`].
+    TextNodeWord(Option<Language>),
+}
+
+/// The local name that stands for all elements in a condition with [`ComparedAs::TextNodeWord`].
+pub const ANY_ELEMENT: &str = "*";
+
+/// The parts of a text between whitespace, as `fn:tokenize` with one argument finds them.
+pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
+    text.split([' ', '\t', '\n', '\r']).filter(|token| !token.is_empty())
 }
 
 /// How far the instants of two values without a time zone can be from where an index has them, in seconds: time zones go up to 14
@@ -35,7 +50,9 @@ pub fn number_of(text: &str, compared_as: ComparedAs) -> Option<f64> {
         ComparedAs::Date => AtomicType::Date,
         ComparedAs::DateTime => AtomicType::DateTime,
         ComparedAs::Boolean => AtomicType::Boolean,
-        ComparedAs::Word | ComparedAs::Stem(_) => return None,
+        ComparedAs::Word | ComparedAs::Stem(_) | ComparedAs::Token | ComparedAs::Id | ComparedAs::TextNodeWord(_) => {
+            return None;
+        }
     };
     typed_number(&Atomic::Untyped(text.into()).cast_as(target, &|_| None).ok()?).map(|(_, number)| number)
 }

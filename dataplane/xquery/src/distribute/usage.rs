@@ -2,8 +2,8 @@
 //!
 //! Soundness: if the walk succeeds, the query gives the same result on a document that has only the recorded [`Parts`]
 //! and their ancestors. Such a projection keeps every element and attribute of a recorded name, so downward steps by
-//! name are exact in it, and so are all downward steps inside recorded content. Any other use of a stored node ends the
-//! walk with `None`.
+//! name are exact in it, and so are all downward steps inside recorded content and all upward steps to elements. Any
+//! other use of a stored node ends the walk with `None`.
 
 use super::nodes::{expanded, function_conversion, name_test, reads_focus};
 use crate::compile::children;
@@ -238,6 +238,7 @@ impl<'p> Usage<'p> {
             }
             Op::Lookup(base, Key::Values(key)) => self.read(key).and_then(|()| self.walk(base)),
             Op::TreatAs(operand, wanted) => self.walk(operand)?.tested(Some(wanted)),
+            Op::Convert(operand, wanted) => self.walk(operand).and_then(|stored| self.converted(stored, Some(wanted))),
             Op::InstanceOf(operand, wanted) => self.walk(operand)?.tested(Some(wanted)).map(|_| nothing()),
             Op::Sequence(_) | Op::Set(..) | Op::SquareArray(_) | Op::CurlyArray(_) | Op::Lookup(_, Key::Wildcard) => {
                 self.walk_operands(op)
@@ -331,7 +332,7 @@ impl<'p> Usage<'p> {
 
     fn step(&mut self, from: &Stored, axis: Axis, test: &StepTest, is_exact: bool) -> Option<Stored> {
         if !is_downward(axis) {
-            return None;
+            return self.ancestors(from, axis, test);
         }
         match exact_name(axis, test) {
             Some(name) if axis == Axis::Attribute => {
@@ -343,6 +344,7 @@ impl<'p> Usage<'p> {
                 add(&mut self.parts.places, &expanded(name));
                 Some(Stored { elements: vec![expanded(name)], ..Stored::default() })
             }
+            None if axis == Axis::SelfNode && name_test(axis, test).is_some() && !from.documents => Some(from.clone()),
             None if is_exact => {
                 let documents = from.documents && axis == Axis::DescendantOrSelf && name_test(axis, test).is_none();
                 let enclosing = [&from.elements[..], &from.enclosing[..]].concat();
@@ -350,6 +352,18 @@ impl<'p> Usage<'p> {
             }
             None => self.keep_content(from).map(|()| Stored::complete()),
         }
+    }
+
+    /// A step up to elements. `root_elements.rs` relies on its failure for a step that may start at a document node.
+    fn ancestors(&self, from: &Stored, axis: Axis, test: &StepTest) -> Option<Stored> {
+        let is_upward = matches!(axis, Axis::Parent | Axis::Ancestor | Axis::AncestorOrSelf);
+        if !is_upward || from.documents || self.reading == Reading::Doc {
+            return None;
+        }
+        Some(match name_test(axis, test)? {
+            NameTest::Name(name) => Stored { elements: vec![expanded(name)], ..Stored::default() },
+            _ => Stored { ancestors: true, ..Stored::default() },
+        })
     }
 
     /// Walks the body of a function or the initializer of a variable.

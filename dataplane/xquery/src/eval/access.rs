@@ -6,8 +6,10 @@
 use super::Evaluator;
 use super::context::{CallContext, Env};
 use super::key_table::KeyTable;
-use crate::compile::operators::{Access, BatchedLookup, Collection, Prefetch, Remote};
+use super::keyed_aggregates::KeyBatch;
+use crate::compile::operators::{Access, BatchedLookup, Collection, Parameter, Prefetch, Remote};
 use crate::compile::plan::Plan;
+use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
     FEW_DOCUMENTS_MAX, HELD_DOCUMENTS_BYTES_MAX, PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX,
@@ -31,7 +33,9 @@ pub(super) struct Accesses {
 }
 
 #[derive(Default)]
-struct AccessState {
+pub(super) struct AccessState {
+    /// The keys for which an aggregate is computed with one request.
+    pub(super) key_batch: Option<KeyBatch>,
     held: Option<Arc<HeldDocuments>>,
     /// What the requests of a correlated access have cost so far, in documents.
     cost: usize,
@@ -88,7 +92,7 @@ pub(super) enum Documents {
     Requested(ShardRequest),
 }
 
-fn is_same_value(one: &Sequence, other: &Sequence) -> bool {
+pub(super) fn is_same_value(one: &Sequence, other: &Sequence) -> bool {
     let is_same_item = |pair: (Item, Item)| match pair {
         (Item::Atomic(one), Item::Atomic(other)) => one.identity() == other.identity(),
         (Item::Node(one), Item::Node(other)) => one == other,
@@ -103,13 +107,18 @@ pub(super) fn text_bytes(document: &Node) -> u64 {
 }
 
 /// The external variables of a fragment. `None`: a value cannot be sent.
-fn variables(remote: &Remote, values: &[Sequence], probes: &[Vec<Atomic>]) -> Option<Vec<(QName, Vec<Atomic>)>> {
+pub(super) fn variables(
+    fragment: &Fragment,
+    parameters: &[Parameter],
+    values: &[Sequence],
+    probes: &[Vec<Atomic>],
+) -> Option<Vec<(QName, Vec<Atomic>)>> {
     let lengths = values.iter().map(Sequence::len).chain(probes.iter().map(Vec::len));
     if lengths.fold(0, usize::saturating_add) > PARAMETER_VALUES_MAX {
         return None;
     }
     let mut columns = Vec::with_capacity(values.len() + probes.len());
-    for (parameter, value) in remote.parameters.iter().zip(values) {
+    for (parameter, value) in parameters.iter().zip(values) {
         if !parameter.atomizes && value.iter().any(|item| !matches!(item, Item::Atomic(_))) {
             return None;
         }
@@ -121,7 +130,7 @@ fn variables(remote: &Remote, values: &[Sequence], probes: &[Vec<Atomic>]) -> Op
     if has_names || columns.iter().flatten().map(size::of_atomic).sum::<u64>() > PARAMETER_BYTES_MAX {
         return None;
     }
-    Some(remote.fragment.parameters.iter().map(|name| QName::local(name.clone())).zip(columns).collect())
+    Some(fragment.parameters.iter().map(|name| QName::local(name.clone())).zip(columns).collect())
 }
 
 impl Evaluator {
@@ -138,7 +147,7 @@ impl Evaluator {
         }
     }
 
-    fn state(&mut self, access: &Access) -> &mut AccessState {
+    pub(super) fn state(&mut self, access: &Access) -> &mut AccessState {
         self.accesses.by_id.entry(access.id).or_default()
     }
 
@@ -151,7 +160,7 @@ impl Evaluator {
         collection_uri(&CallContext { static_context: context, focus: None, evaluator: self }, vec![argument])
     }
 
-    fn parameters(&mut self, remote: &Remote, env: &mut Env) -> Result<Option<Vec<Sequence>>> {
+    pub(super) fn parameters(&mut self, remote: &Remote, env: &mut Env) -> Result<Option<Vec<Sequence>>> {
         remote.parameters.iter().map(|parameter| self.speculate(&parameter.value, env)).collect()
     }
 
@@ -192,7 +201,9 @@ impl Evaluator {
     /// The request for a fragment other than a filter. `None`: a parameter cannot be computed or sent.
     pub(crate) fn request(&mut self, access: &Access, remote: &Remote, env: &mut Env) -> Result<Option<ShardRequest>> {
         let collection = self.collection_of(access, env)?;
-        let variables = self.parameters(remote, env)?.and_then(|values| variables(remote, &values, &[]));
+        let variables = self
+            .parameters(remote, env)?
+            .and_then(|values| variables(&remote.fragment, &remote.parameters, &values, &[]));
         Ok(variables.map(|variables| ShardRequest {
             operator: access.id,
             collection,
@@ -232,7 +243,9 @@ impl Evaluator {
                 continue;
             }
             let Some(values) = self.filter_parameters(access, filter, env)? else { continue };
-            if let Some(variables) = variables(remote, &values, probes.as_deref().unwrap_or_default()) {
+            if let Some(variables) =
+                variables(&remote.fragment, &remote.parameters, &values, probes.as_deref().unwrap_or_default())
+            {
                 request.fragment = Some(remote.fragment.clone());
                 request.variables = variables;
                 return Ok(Selection { filter, values, probes, request });
@@ -415,7 +428,7 @@ impl Evaluator {
         if input.len() > PARAMETER_VALUES_MAX || self.dynamic.resolver.shards().is_none() {
             return Ok(input);
         }
-        for BatchedLookup { access, is_aggregated } in &prefetch.lookups {
+        for BatchedLookup { access, is_aggregated, is_keyed } in &prefetch.lookups {
             let holds_all = self.state(access).held.as_ref().is_some_and(|held| held.probes.is_none());
             if holds_all {
                 continue;
@@ -438,15 +451,24 @@ impl Evaluator {
             if !is_worthwhile || self.covering(access, Some(&probes), env)?.is_some() {
                 continue;
             }
-            self.state(access).held = None;
-            if !self.widen(access, seen.len(), env)? {
-                let selection = self.selection(access, Filter::Full, Some(probes), env)?;
-                if selection.probes.is_some() && self.fetch(access, &selection, usize::MAX, env)? {
-                    let state = self.state(access);
-                    state.cost += state.held.as_ref().map_or(0, |held| held.documents.len());
-                }
+            match probes.pop_if(|_| *is_keyed) {
+                Some(keys) => self.announce_keys(access, keys),
+                None => self.fetch_probes(access, probes, env)?,
             }
         }
         Ok(input)
+    }
+
+    /// Fetches and holds the documents for the probes of all passes of a loop.
+    pub(super) fn fetch_probes(&mut self, access: &Access, probes: Vec<Vec<Atomic>>, env: &mut Env) -> Result<()> {
+        self.state(access).held = None;
+        if !self.widen(access, probes.iter().map(Vec::len).sum(), env)? {
+            let selection = self.selection(access, Filter::Full, Some(probes), env)?;
+            if selection.probes.is_some() && self.fetch(access, &selection, usize::MAX, env)? {
+                let state = self.state(access);
+                state.cost += state.held.as_ref().map_or(0, |held| held.documents.len());
+            }
+        }
+        Ok(())
     }
 }

@@ -25,6 +25,7 @@ mod group_partitions;
 mod join_index;
 mod joins;
 mod key_table;
+mod keyed_aggregates;
 mod loop_invariants;
 mod maps_and_arrays;
 mod merge_sort;

@@ -92,6 +92,9 @@ impl Evaluator {
         shape: &Shape,
         env: &mut Env,
     ) -> Result<Option<Sequence>> {
+        if let Some(results) = self.keyed_results(&scan.access, remote, env)? {
+            return self.partial_value(vec![vec![results]], shape).map(Some);
+        }
         let request = self.pushed_request(&scan.access, remote, env)?;
         let (Some(request), Some(shards)) = (request, self.dynamic.resolver.shards()) else { return Ok(None) };
         let results = shards.partial_results(&request, shape, self.dynamic.budget.spent());
@@ -100,13 +103,17 @@ impl Evaluator {
             Some(PartialResults::Partitioned(partitions)) => return Ok(Some(partitions_value(partitions))),
             None => return Ok(None),
         };
+        self.partial_value(rows, shape).map(Some)
+    }
+
+    fn partial_value(&mut self, rows: Vec<Row>, shape: &Shape) -> Result<Sequence> {
         self.hold_rows(&rows)?;
-        Ok(Some(match shape {
+        Ok(match shape {
             Shape::Columns(columns) => rows_as_arrays(merge_groups(rows, columns)),
             Shape::Aggregate | Shape::Exists | Shape::Distinct => {
                 rows.into_iter().flatten().flatten().map(Item::Atomic).collect()
             }
-        }))
+        })
     }
 
     /// A bound of a page. `None`: it is not a number, and the query will find out what that means.

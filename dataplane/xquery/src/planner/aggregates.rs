@@ -17,6 +17,7 @@ use crate::compile::operators::{Choice, Mode, Test};
 use crate::compile::plan::{Clause, Op, Plan};
 use crate::context::{FN_NAMESPACE, StaticContext};
 use crate::shards::{Column, Shape};
+use crate::syntax::ast::Span;
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use std::sync::Arc;
 
@@ -179,8 +180,28 @@ impl Planner {
     fn split_aggregate(&mut self, plan: &mut Plan) {
         let (context, span) = (self.context_of(plan), plan.span);
         let Some((aggregate, operand)) = Aggregate::of(&mut plan.op) else { return };
-        let mut detached = self.detach(take(operand), None);
-        detached.body = Plan { span, ..self.partial(aggregate, detached.body, &context) };
+        let partial = self.partial_scan(aggregate, take(operand), &context, span);
+        self.finish_aggregate(plan, partial);
+    }
+
+    /// Makes an aggregate combine partial results that have been planned, and plans its other arguments.
+    pub(super) fn finish_aggregate(&mut self, plan: &mut Plan, partial: Plan) {
+        self.combine(plan, partial);
+        if let Op::CallBuiltin(_, arguments, _) = &mut plan.op {
+            arguments.iter_mut().skip(1).for_each(|zero| self.scans(zero, false));
+        }
+    }
+
+    /// The partial aggregates of an operand that distributes over a collection.
+    pub(super) fn partial_scan(
+        &mut self,
+        aggregate: Aggregate,
+        operand: Plan,
+        context: &Arc<StaticContext>,
+        span: Span,
+    ) -> Plan {
+        let mut detached = self.detach(operand, None);
+        detached.body = Plan { span, ..self.partial(aggregate, detached.body, context) };
         let row = |value: Plan| Plan::from(Op::SquareArray(vec![value, empty()]));
         let (shape, reduction, shipped) = match aggregate {
             Aggregate::Distinct => {
@@ -196,12 +217,17 @@ impl Planner {
         // Shards combine the minimums of their batches by codepoints.
         let is_collated = matches!(aggregate, Aggregate::Min | Aggregate::Max)
             && context.default_collation != crate::context::CODEPOINT_COLLATION;
-        let remote =
-            if is_collated { None } else { self.remote(&shipped, Shipment::computing(detached.documents, reduction)) };
+        let keyed_column = match aggregate {
+            Aggregate::Count | Aggregate::Sum => Some(Column::Sum),
+            Aggregate::Min => Some(Column::Min),
+            Aggregate::Max => Some(Column::Max),
+            Aggregate::Exists(_) | Aggregate::Average => Some(Column::Listed),
+            // The order of distinct values depends on how the documents of the shards interleave.
+            Aggregate::Distinct => None,
+        };
+        let shipment = Shipment { keyed_column, ..Shipment::computing(detached.documents, reduction) };
+        let remote = if is_collated { None } else { self.remote(&shipped, shipment) };
         let scan = self.scan(detached, Mode::Partial(shape, remote));
-        self.combine(plan, if aggregate == Aggregate::Average { member(scan, 0) } else { scan });
-        if let Op::CallBuiltin(_, arguments, _) = &mut plan.op {
-            arguments.iter_mut().skip(1).for_each(|zero| self.scans(zero, false));
-        }
+        if aggregate == Aggregate::Average { member(scan, 0) } else { scan }
     }
 }

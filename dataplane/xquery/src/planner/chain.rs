@@ -9,12 +9,15 @@
 //! is marked as such. Order and duplicates do not matter.
 
 use super::expressions::{
-    bind_focus, is_call_of, is_empty, is_streaming, local, reads_focus, take, uses_position, with_step,
+    bind_focus, call, id_arguments, is_call_of, is_empty, is_streaming, local, omits_node_argument, reads_focus, take,
+    tokens_of, uses_position, with_step,
 };
 use super::state::Planner;
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
+use crate::context::CODEPOINT_COLLATION;
 use crate::stack::deeper;
+use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::types::{Occurrence, SequenceType};
 use std::collections::{HashMap, HashSet};
 
@@ -50,7 +53,19 @@ fn keeps_tuples(clause: &Clause) -> bool {
 
 /// Whether an operation such as `string()` can only read a variable through `!`, so that it cannot be taken apart.
 fn keeps_focus(plan: &Plan) -> bool {
-    reads_focus(&plan.op) && !matches!(plan.op, Op::ContextItem | Op::Path(..))
+    reads_focus(&plan.op) && !matches!(plan.op, Op::ContextItem | Op::Path(..)) && !omits_node_argument(&plan.op)
+}
+
+/// An equality that holds if a call of `contains-token` is true. Unlike the call, it can be the key of a lookup.
+fn token_equality(condition: &Plan) -> Option<Plan> {
+    let Op::CallBuiltin(_, arguments, context) = &condition.op else { return None };
+    let [lists, token] = &arguments[..] else { return None };
+    if !is_call_of(condition, "contains-token") || context.default_collation != CODEPOINT_COLLATION {
+        return None;
+    }
+    let tokens = Box::new(tokens_of(lists.clone(), context));
+    let wanted = Box::new(call("normalize-space", vec![token.clone()], context));
+    Some(Plan { op: Op::GeneralCompare(compare::Op::Eq, tokens, wanted, None), span: condition.span })
 }
 
 impl Chain<'_> {
@@ -85,7 +100,9 @@ impl Chain<'_> {
             Op::Path(..) | Op::Filter(..) | Op::Convert(..) | Op::CallBuiltin(..)
                 if !self.planner.declarations.traits(&plan).updates =>
             {
-                let is_sequence = !matches!(plan.op, Op::CallBuiltin(..)) || is_call_of(&plan, "data");
+                let is_sequence = !matches!(plan.op, Op::CallBuiltin(..))
+                    || is_call_of(&plan, "data")
+                    || id_arguments(&plan).is_some();
                 if is_sequence {
                     self.bind_each(plan);
                 }
@@ -150,6 +167,11 @@ impl Chain<'_> {
     /// that item in some solution of the chain.
     fn items(&mut self, mut plan: Plan) -> Plan {
         let is_data = is_call_of(&plan, "data");
+        if id_arguments(&plan).is_some() {
+            let exists = |elements: Plan| Link::Where(Plan::from(Op::Exists(Box::new(elements), true)));
+            self.links.extend(self.planner.copy(&plan).map(exists));
+            return plan;
+        }
         deeper(|| match plan.op {
             Op::Local(slot) => match self.lookups.get(&slot).and_then(|lookup| self.planner.copy(lookup)) {
                 Some(lookup) => self.items(lookup),
@@ -220,6 +242,7 @@ impl Chain<'_> {
 
     /// Adds what it takes for a condition to hold.
     fn require(&mut self, condition: Plan) {
+        let condition = token_equality(&condition).unwrap_or(condition);
         let is_nodes = is_nodes(&self.planner.type_of(&condition));
         let span = condition.span;
         deeper(|| match condition.op {
@@ -251,7 +274,9 @@ impl Chain<'_> {
 
     fn exists(&mut self, plan: Plan) {
         let items = self.items(plan);
-        if !matches!(items.op, Op::Local(slot) if self.loops.contains(&slot)) {
+        let is_implied =
+            matches!(items.op, Op::Local(slot) if self.loops.contains(&slot)) || id_arguments(&items).is_some();
+        if !is_implied {
             self.links.push(Link::Where(Plan::from(Op::Exists(Box::new(items), true))));
         }
     }

@@ -8,6 +8,7 @@ use super::expressions::{are_conditions, is_call_of, is_streaming, uses_position
 use super::state::Planner;
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step};
+use crate::context::FN_NAMESPACE;
 use crate::stack::deeper;
 use phoenixmldb_xdm::types::{ItemType, Occurrence};
 
@@ -18,6 +19,10 @@ pub(super) enum Yields {
     OwnNodes,
     Anything,
 }
+
+/// The functions that return some of the items of their first argument.
+const SELECTING_FUNCTIONS: [&str; 9] =
+    ["exactly-one", "head", "innermost", "one-or-more", "outermost", "reverse", "subsequence", "tail", "zero-or-one"];
 
 /// Recognises the input of an expression.
 pub(super) type Input<'a> = &'a dyn Fn(&Plan) -> Option<Yields>;
@@ -63,11 +68,27 @@ fn yields_own_nodes(plan: &Plan, focus_is_own: bool, own: &[Slot]) -> bool {
         Op::Convert(operand, declared) => is_nodes(declared) && same(operand),
         Op::Sequence(parts) | Op::Set(_, parts) => parts.iter().all(same),
         Op::If(_, then, otherwise) => same(then) && same(otherwise),
+        Op::SimpleMap(first, each) => {
+            let is_own = same(first);
+            deeper(|| yields_own_nodes(each, is_own, own))
+        }
+        Op::Let(slot, _, value, body) if same(value) => {
+            deeper(|| yields_own_nodes(body, focus_is_own, &[own, &[*slot]].concat()))
+        }
+        Op::Let(_, _, _, body) => same(body),
+        Op::CallBuiltin(builtin, arguments, _) if builtin.entry.namespace == FN_NAMESPACE => {
+            match (builtin.entry.local, &arguments[..]) {
+                ("root", []) | ("id" | "element-with-id" | "idref", [_]) => focus_is_own,
+                ("root", [node]) | ("id" | "element-with-id" | "idref", [_, node]) => same(node),
+                (name, [nodes, ..]) => SELECTING_FUNCTIONS.contains(&name) && same(nodes),
+                _ => false,
+            }
+        }
         _ => false,
     }
 }
 
-fn keeps_own_nodes(step: &Step, own: &[Slot]) -> bool {
+pub(super) fn keeps_own_nodes(step: &Step, own: &[Slot]) -> bool {
     match step {
         Step::Each(each) => !uses_position(each) && deeper(|| yields_own_nodes(each, true, own)),
         Step::Axis { .. } | Step::Route(..) => true,

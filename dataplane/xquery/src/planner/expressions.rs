@@ -131,6 +131,24 @@ pub(super) fn uses_position(plan: &Plan) -> bool {
     })
 }
 
+/// Whether a call takes the context item in place of a last argument that selects the document.
+pub(super) fn omits_node_argument(op: &Op) -> bool {
+    matches!(op, Op::CallBuiltin(builtin, arguments, _) if builtin.entry.namespace == FN_NAMESPACE
+        && matches!((builtin.entry.local, arguments.len()), ("root", 0) | ("id" | "element-with-id", 1)))
+}
+
+/// The two arguments of a call that finds elements by their IDs: the IDs, and a node of the document.
+pub(super) fn id_arguments(plan: &Plan) -> Option<[&Plan; 2]> {
+    let Op::CallBuiltin(_, arguments, _) = &plan.op else { return None };
+    let [ids, node] = &arguments[..] else { return None };
+    (is_call_of(plan, "id") || is_call_of(plan, "element-with-id")).then_some([ids, node])
+}
+
+/// The whitespace-separated tokens of each of some values.
+pub(super) fn tokens_of(values: Plan, context: &Arc<StaticContext>) -> Plan {
+    simple_map(call("data", vec![values], context), call("tokenize", vec![Plan::from(Op::ContextItem)], context))
+}
+
 /// Makes an expression read its context item from a slot. It must not use the position.
 pub(super) fn bind_focus(plan: &mut Plan, slot: Slot) {
     children_mut(&mut plan.op, &mut |child, scope| {
@@ -138,8 +156,10 @@ pub(super) fn bind_focus(plan: &mut Plan, slot: Slot) {
             deeper(|| bind_focus(child, slot));
         }
     });
+    let omits_node = omits_node_argument(&plan.op);
     match &mut plan.op {
         Op::ContextItem => plan.op = Op::Local(slot),
+        Op::CallBuiltin(_, arguments, _) if omits_node => arguments.push(local(slot)),
         Op::Path(base @ None, _) => *base = Some(Box::new(local(slot))),
         op if reads_focus(op) => *plan = simple_map(local(slot), take(plan)),
         _ => {}

@@ -106,11 +106,12 @@ impl Planner {
         let inner = shipment.probes.iter().copied().chain([shipment.documents]).collect();
         let (parts, mut parameters) = self.extract(plan, inner, shipment.may_join)?;
         let fragment = print(&parts, &self.declarations, shipment, without_indexes)?;
+        let keyed = self.keyed_aggregate(parts, &parameters, shipment);
         for parameter in &mut parameters {
             parameter.value = self.renamed(take(&mut parameter.value));
             self.scans(&mut parameter.value, false);
         }
-        Some(Remote { fragment: Arc::new(fragment), parameters })
+        Some(Remote { fragment: Arc::new(fragment), parameters, keyed })
     }
 
     /// Whether the shards can evaluate an expression in which the slots `inner` are bound.

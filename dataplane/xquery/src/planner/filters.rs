@@ -5,29 +5,50 @@
 //! other side takes in that loop, which holds whenever the original does.
 
 use super::chain::Link;
-use super::expressions::{flwor, for_clause, integer, literal_argument, local, take};
+use super::expressions::{
+    call, flwor, for_clause, id_arguments, integer, literal_argument, local, simple_map, take, tokens_of,
+};
 use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use crate::compile::dependencies;
 use crate::compile::operators::{Access, Collection, LookupKey, Remote};
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest};
+use crate::context::StaticContext;
 use crate::fragment::KeyPath;
 use crate::limits::CHAIN_LINKS_MAX;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::types::NameTest;
 use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
 /// A comparison between the documents of the scan and something that does not depend on them.
+#[derive(Clone)]
 struct Comparison {
     op: compare::Op,
     own: Plan,
     other: Plan,
+    /// Set for `id(other, own)`, which is an equality with the IDs in the document of a node: the context of that call.
+    id_context: Option<Arc<StaticContext>>,
 }
 
 impl Comparison {
     fn into_clause(self) -> Clause {
-        Clause::Where(Plan::from(Op::GeneralCompare(self.op, Box::new(self.own), Box::new(self.other), None)))
+        Clause::Where(Plan::from(match &self.id_context {
+            Some(context) => Op::Exists(Box::new(call("id", vec![self.other, self.own], context)), true),
+            None => Op::GeneralCompare(self.op, Box::new(self.own), Box::new(self.other), None),
+        }))
+    }
+
+    /// The values of the document and of the other side, of which two are equal whenever an equality holds.
+    fn into_key(self) -> LookupKey {
+        let Some(context) = &self.id_context else { return LookupKey { key: self.own, probe: self.other } };
+        // An expression cannot ask which attributes a DTD declares as IDs, so all of them count.
+        let any = |axis| Step::Axis { axis, test: StepTest::Name(NameTest::Any), predicates: Vec::new() };
+        let document = Box::new(call("root", vec![self.own], context));
+        let attributes = Plan::from(Op::Path(Some(document), vec![any(Axis::Descendant), any(Axis::Attribute)]));
+        let trimmed = call("normalize-space", vec![Plan::from(Op::ContextItem)], context);
+        LookupKey { key: simple_map(attributes, trimmed), probe: tokens_of(self.other, context) }
     }
 }
 
@@ -82,6 +103,19 @@ impl Links {
     /// Splits a condition that compares the documents with something else by codepoints.
     fn comparison(&self, condition: &Plan) -> Option<Comparison> {
         use compare::Op::{Eq, Ge, Gt, Le, Lt, Ne};
+        let is_split =
+            |own: &Plan, other: &Plan| !reads_any(own, &self.foreign_slots) && !reads_any(other, &self.own_slots);
+        if let Op::Exists(elements, true) = &condition.op
+            && let (Some([other, own]), Op::CallBuiltin(_, _, context)) = (id_arguments(elements), &elements.op)
+        {
+            let id_context = Some(context.clone());
+            return is_split(own, other).then(|| Comparison {
+                op: Eq,
+                own: own.clone(),
+                other: other.clone(),
+                id_context,
+            });
+        }
         let (Op::GeneralCompare(op, left, right, None) | Op::ValueCompare(op, left, right, None)) = &condition.op
         else {
             return None;
@@ -94,10 +128,8 @@ impl Links {
             Eq | Ne => *op,
         };
         let sides = [(*op, left, right), (flipped, right, left)];
-        let (op, own, other) = sides
-            .into_iter()
-            .find(|(_, own, other)| !reads_any(own, &self.foreign_slots) && !reads_any(other, &self.own_slots))?;
-        Some(Comparison { op, own: Plan::clone(own), other: Plan::clone(other) })
+        let (op, own, other) = sides.into_iter().find(|(_, own, other)| is_split(own, other))?;
+        Some(Comparison { op, own: Plan::clone(own), other: Plan::clone(other), id_context: None })
     }
 
     /// The foreign clauses that are connected with an expression through variables.
@@ -257,7 +289,7 @@ impl Planner {
                         );
                         continue;
                     }
-                    clause = Comparison { op: join.op, own: join.own.clone(), other: join.other.clone() }.into_clause();
+                    clause = join.clone().into_clause();
                     comparison = Some(join);
                 }
                 if let Some(key) = comparison.filter(|key| key.op == compare::Op::Eq)
@@ -295,17 +327,18 @@ impl Planner {
         }
         let mut batched = invariant.clone();
         let mut probe_slots = Vec::new();
-        for Comparison { op, own, mut other } in keys {
-            let mut key = self.renamed(flwor(bindings_for(&invariant, &own), own.clone()));
+        for comparison in keys {
+            let LookupKey { key, mut probe } = comparison.clone().into_key();
+            let mut key = self.renamed(flwor(bindings_for(&invariant, &key), key));
             if !self.substitute(&mut key, documents, &local(access.slot)) {
                 continue;
             }
             let probe_slot = self.new_slot();
             probe_slots.push(probe_slot);
-            batched.push(Comparison { op, own, other: local(probe_slot) }.into_clause());
-            other = self.renamed(other);
-            self.scans(&mut other, false);
-            access.keys.push(LookupKey { probe: other, key });
+            batched.push(Comparison { other: local(probe_slot), ..comparison }.into_clause());
+            probe = self.renamed(probe);
+            self.scans(&mut probe, false);
+            access.keys.push(LookupKey { probe, key });
         }
         access.filter = self.filter(batched, documents, &probe_slots);
     }
@@ -335,5 +368,6 @@ fn self_join_path(links: &Links, join: &Comparison, documents: Slot, name: Optio
         && super::expressions::is_call_of(other_root, "collection")
         && name.is_some()
         && literal_argument(other_root).as_deref() == name;
-    (is_same_collection && join.op == compare::Op::Eq && own_path == other_path).then_some(own_path)
+    let is_equality = join.op == compare::Op::Eq && join.id_context.is_none();
+    (is_same_collection && is_equality && own_path == other_path).then_some(own_path)
 }

@@ -65,7 +65,7 @@ impl Planner {
         let columns = keys.iter().map(column).collect();
         let mut aggregates = Aggregates { grouped, own, bound, parts: self.new_slot(), columns };
         let mut rest = Plan::from(Op::Flwor(behind, result));
-        self.replace_aggregates(&mut rest, &mut aggregates);
+        self.replace_aggregates(&mut rest, &mut aggregates, false);
         let Aggregates { mut grouped, parts, columns, .. } = aggregates;
         if grouped.iter().any(|slot| reads(&rest, *slot).0 > 0) {
             return None;
@@ -105,7 +105,8 @@ impl Planner {
         Some((Test::Succeeds(all, scan), Plan { op: Op::Flwor(behind, result), span: original.span }))
     }
 
-    fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates) {
+    /// `is_counted` says that only the number of items of the expression matters.
+    fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates, is_counted: bool) {
         let context = self.context_of(plan);
         let span = plan.span;
         // A later grouping would have to carry the partial groups along.
@@ -123,14 +124,15 @@ impl Planner {
                 _ => Column::Listed,
             };
             // The order of distinct values depends on how the documents of the shards interleave.
-            if aggregate != Aggregate::Distinct {
+            if aggregate != Aggregate::Distinct || is_counted {
                 let partial = Plan { span, ..self.partial(aggregate, take(operand), &context) };
                 self.combine(plan, member(local(found.parts), found.columns.len()));
                 found.columns.push((column, partial));
                 return;
             }
         }
-        children_mut(&mut plan.op, &mut |child, _| deeper(|| self.replace_aggregates(child, found)));
+        let counts = matches!(plan.op, Op::Count(_));
+        children_mut(&mut plan.op, &mut |child, _| deeper(|| self.replace_aggregates(child, found, counts)));
     }
 
     /// Whether an operand distributes over one grouped variable, and means the same before the grouping.

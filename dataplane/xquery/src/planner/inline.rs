@@ -5,11 +5,12 @@
 //! path, because collections are stable.
 
 use super::expressions::{
-    count_where, each_plan_mut, each_slot, flwor, for_clause, is_call_of, is_pinned, local, size, take, uses_focus,
+    count_where, each_plan_mut, each_slot, flwor, for_clause, is_call_of, is_empty, is_pinned, local, size, take,
+    uses_focus,
 };
 use super::state::Planner;
 use crate::compile::children_mut;
-use crate::compile::plan::{Calling, Clause, Op, Plan, Slot, Step, shifted};
+use crate::compile::plan::{Calling, Clause, Op, Plan, SetOp, Slot, Step, shifted};
 use crate::limits::{INLINED_CALLS_MAX, INLINED_OPERATIONS_MAX, INLINED_SMALL_OPERATIONS_MAX};
 use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
@@ -166,14 +167,9 @@ impl Planner {
         (fits && self.is_whole_collection(&value)).then_some(value)
     }
 
-    /// Whether an expression is a path through a collection without any predicate. Evaluating it in several places
-    /// lets each place add its own conditions.
+    /// Whether an expression is a path through one or more collections without any predicate. Evaluating it in
+    /// several places lets each place add its own conditions.
     pub(super) fn is_whole_collection(&self, plan: &Plan) -> bool {
-        let is_named = |argument: &Plan| {
-            let is_simple =
-                |plan: &Plan| matches!(plan.op, Op::Const(_) | Op::Global(_) | Op::Local(_) | Op::Concat(_));
-            count_where(argument, &is_simple) == size(argument)
-        };
         is_unfiltered(plan, &|head| match &head.op {
             Op::CallBuiltin(_, arguments, _) if !arguments.iter().all(is_named) => false,
             _ => self.declarations.is_collection(head),
@@ -204,13 +200,31 @@ impl Planner {
     }
 }
 
-/// Whether an expression follows axis steps without predicates from something that `is_head` accepts.
+/// Whether an expression that names collections costs next to nothing.
+fn is_named(names: &Plan) -> bool {
+    let is_simple = |plan: &Plan| {
+        matches!(
+            plan.op,
+            Op::Const(_) | Op::Global(_) | Op::Local(_) | Op::ContextItem | Op::Concat(_) | Op::Sequence(_)
+        )
+    };
+    count_where(names, &is_simple) == size(names)
+}
+
+/// Whether an expression follows axis steps without predicates from one or more things that `is_head` accepts.
 fn is_unfiltered(mut plan: &Plan, is_head: &dyn Fn(&Plan) -> bool) -> bool {
     let is_plain = |step: &Step| matches!(step, Step::Axis { predicates, .. } if predicates.is_empty());
     loop {
         plan = match &plan.op {
             Op::Path(Some(base), steps) if steps.iter().all(is_plain) => base,
             Op::Convert(operand, declared) if declared.occurrence == Occurrence::Any => operand,
+            Op::SimpleMap(names, each) if is_named(names) => each,
+            Op::Flwor(clauses, result) if matches!(&clauses[..], [Clause::For { input, .. }] if is_named(input)) => {
+                result
+            }
+            Op::Sequence(parts) | Op::Set(SetOp::Union, parts) => {
+                return parts.iter().all(|part| is_empty(part) || deeper(|| is_unfiltered(part, is_head)));
+            }
             _ => return is_head(plan),
         };
     }

@@ -141,7 +141,9 @@ impl Planner {
         };
         let is_aggregated = matches!(&scan.mode, Mode::Partial(_, Some(_)))
             || matches!(&scan.mode, Mode::Page(page) if page.remote.is_some() && !page.order.is_empty());
-        let mut lookups = vec![BatchedLookup { access, is_aggregated }];
+        let is_keyed =
+            access.keys.len() == 1 && matches!(&scan.mode, Mode::Partial(_, Some(remote)) if remote.keyed.is_some());
+        let mut lookups = vec![BatchedLookup { access, is_aggregated, is_keyed }];
         // A chain of lookups: the keys of the next one are in the documents that this one has prefetched.
         let (slot, access) = (scan.slot, scan.access.clone());
         let over_documents =

@@ -6,8 +6,8 @@
 //! | pass | what it does |
 //! |---|---|
 //! | `inline` | replaces calls and global variables that hide a collection or a condition |
-//! | `normalize` | substitutes variables that name a collection, and moves other bindings out of the way |
-//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `groups`, `ranking`, `sharing` |
+//! | `normalize` | substitutes variables that name a collection, moves other bindings out of the way, and moves steps into `unions` |
+//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `keyed_aggregates`, `groups`, `ranking`, `sharing` |
 //! | `lookups` | batches the lookups of a loop, which turns nested loops into index nested-loop joins |
 //!
 //! The operators rest on three analyses. `distributive` finds the expression that can be evaluated batch by batch,
@@ -24,6 +24,7 @@ mod extract;
 mod filters;
 mod groups;
 mod inline;
+mod keyed_aggregates;
 mod lookups;
 mod normalize;
 mod pages;
@@ -34,6 +35,7 @@ mod sharing;
 mod shipment;
 mod state;
 mod static_types;
+mod unions;
 
 use crate::compile::plan::{FunctionPlan, Op, Plan, Program, SortKey};
 use crate::compile::{children_mut, prune_groups};

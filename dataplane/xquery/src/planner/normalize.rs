@@ -107,7 +107,7 @@ impl Planner {
     pub(super) fn is_movable(&self, slot: Slot, value: &Plan, body: &Plan) -> bool {
         let traits = self.declarations.traits(value);
         traits.reads_collections
-            && self.is_planned_sequence(value)
+            && (self.is_planned_sequence(value) || self.is_union(value))
             && !(traits.has_effects || traits.updates || uses_focus(value))
             && !(is_pinned(body, slot) || is_read_under_try(body, slot))
     }
@@ -118,8 +118,8 @@ impl Planner {
             return false;
         }
         let (count, is_once) = reads(body, slot);
-        let is_wanted =
-            count > 0 && self.is_whole_collection(value) || count == 1 && (is_once || dependencies(value).pure);
+        let may_repeat = || self.is_planned_sequence(value) && dependencies(value).pure;
+        let is_wanted = count > 0 && self.is_whole_collection(value) || count == 1 && (is_once || may_repeat());
         is_wanted && self.substitute(body, slot, value)
     }
 
@@ -147,7 +147,7 @@ impl Planner {
     }
 
     /// Normalizes an operation whose operands have been normalized.
-    fn normalize_operation(&mut self, plan: &mut Plan) {
+    pub(super) fn normalize_operation(&mut self, plan: &mut Plan) {
         if let Some(first) = first_operand(&mut plan.op)
             && matches!(first.op, Op::Let(..))
             && self.declarations.traits(first).reads_collections
@@ -182,6 +182,7 @@ impl Planner {
                 if conditions > 0 && conditions < predicates.len() {
                     let conditions = predicates.drain(..conditions).collect();
                     **base = Plan { span: base.span, op: Op::Filter(Box::new(take(base)), conditions) };
+                    self.push_into_union(base);
                 }
             }
             Op::Quantified(every, clauses, condition) => {
@@ -198,6 +199,7 @@ impl Planner {
             }
             _ => {}
         }
+        self.push_into_union(plan);
     }
 
     /// Marks the predicates that are known to be conditions now that functions are inlined.
@@ -215,7 +217,7 @@ impl Planner {
 
     /// Nodes in place of a condition only have to exist.
     fn test_existence(&self, condition: &mut Plan) {
-        if self.is_driven(condition) && is_nodes(&self.type_of(condition)) {
+        if (self.is_driven(condition) || self.is_union(condition)) && is_nodes(&self.type_of(condition)) {
             *condition = Plan { span: condition.span, op: Op::Exists(Box::new(take(condition)), true) };
         }
     }

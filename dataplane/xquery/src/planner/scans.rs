@@ -8,7 +8,9 @@
 //! would raise goes unreported, as XQuery 3.1 §2.3.4 allows.
 
 use super::distributive::input_of;
-use super::expressions::{call, flwor, for_clause, integer, is_streaming, local, member, size, take, uses_focus};
+use super::expressions::{
+    call, flwor, for_clause, integer, is_streaming, local, member, simple_map, size, take, uses_focus, uses_position,
+};
 use super::extract::{Use, uses_of};
 use super::state::{Planner, Site};
 use super::static_types::is_atomic;
@@ -26,6 +28,9 @@ pub(super) struct Detached {
     pub(super) access: Access,
 }
 
+/// The variable that goes through an expression, with the later clauses and the result of its FLWOR expression.
+pub(super) type Consumer = (Slot, Vec<Clause>, Plan);
+
 impl Planner {
     /// `is_result` says that the value of the expression is the result of the query.
     pub(super) fn scans(&mut self, plan: &mut Plan, is_result: bool) {
@@ -39,6 +44,7 @@ impl Planner {
             && (is_result && self.plan_delivery(plan)
                 || self.plan_page(plan)
                 || self.plan_aggregate(plan)
+                || self.plan_union_aggregate(plan)
                 || self.plan_statistics(plan)
                 || self.plan_groups(plan)
                 || self.plan_sharing(plan, is_result)
@@ -94,6 +100,11 @@ impl Planner {
                 }
                 self.plan_operands(plan, used);
             }
+            Op::SimpleMap(union, each) if self.is_union(union) && !uses_position(each) => {
+                let item = self.new_slot();
+                self.scan_members(union, &(item, Vec::new(), simple_map(local(item), Plan::clone(each))));
+                self.plan_operands(plan, used);
+            }
             _ => self.plan_operands(plan, used),
         }
     }
@@ -131,13 +142,15 @@ impl Planner {
         for at in 0..clauses.len() {
             let (clause, later) = clauses[at..].split_first_mut().expect("the index is in range");
             match &mut *clause {
-                Clause::For { slot, allowing_empty: false, position: None, input, .. } if self.is_driven(input) => {
+                Clause::For { slot, allowing_empty: false, position: None, input, .. }
+                    if self.is_driven(input) || self.is_union(input) =>
+                {
                     // Bindings and conditions are enough, and a constructor can be large.
                     let may_filter =
                         matches!(result.op, Op::If(..) | Op::Path(..) | Op::Filter(..) | Op::Flwor(..) | Op::Let(..));
                     let consumer = (*slot, later.to_vec(), if may_filter { result.clone() } else { integer(1) });
-                    let detached = self.detach(take(input), Some(consumer));
-                    *input = self.scan(detached, Mode::Items);
+                    self.scan_members(input, &consumer);
+                    self.scans(input, false);
                 }
                 Clause::Let { slot, value, .. } => self.plan_binding(*slot, value),
                 Clause::GroupBy { keys, others } => {
@@ -159,9 +172,8 @@ impl Planner {
         self.frame.repeats = outer;
     }
 
-    /// Takes the collection out of an expression, and derives its access. `consumer` is the variable that goes through
-    /// the expression, with the rest of its FLWOR expression.
-    pub(super) fn detach(&mut self, mut body: Plan, consumer: Option<(Slot, Vec<Clause>, Plan)>) -> Detached {
+    /// Takes the collection out of an expression, and derives its access.
+    pub(super) fn detach(&mut self, mut body: Plan, consumer: Option<Consumer>) -> Detached {
         let documents = self.new_slot();
         let input = input_of(&mut body);
         self.record_type(documents, self.type_of(input));

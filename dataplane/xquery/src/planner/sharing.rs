@@ -20,7 +20,7 @@ impl Planner {
     pub(super) fn plan_sharing(&mut self, plan: &mut Plan, is_result: bool) -> bool {
         let Op::Let(slot, None, value, body) = &mut plan.op else { return false };
         let slot = *slot;
-        if !self.is_movable(slot, value, body) || self.varies(value, &|_| false) {
+        if !self.is_planned_sequence(value) || !self.is_movable(slot, value, body) || self.varies(value, &|_| false) {
             return false;
         }
         let is_counted = |plan: &Plan| matches!(&plan.op, Op::Count(operand) | Op::Exists(operand, _) if matches!(operand.op, Op::Local(read) if read == slot));

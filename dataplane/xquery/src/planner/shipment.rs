@@ -1,6 +1,7 @@
 //! The options of a fragment.
 
 use crate::compile::plan::Slot;
+use crate::shards::Column;
 
 /// What is sent besides the expression.
 #[derive(Clone, Copy)]
@@ -15,11 +16,13 @@ pub(super) struct Shipment<'a> {
     pub(super) may_join: bool,
     /// Whether the shards serialize the items.
     pub(super) is_serialized: bool,
+    /// For an aggregate that may also be computed for many keys at once: how its partial results are reduced.
+    pub(super) keyed_column: Option<Column>,
 }
 
 impl Shipment<'_> {
     pub(super) const fn of(documents: Slot) -> Self {
-        Self { documents, probes: &[], reduction: None, may_join: false, is_serialized: false }
+        Self { documents, probes: &[], reduction: None, may_join: false, is_serialized: false, keyed_column: None }
     }
 
     /// For a fragment that computes results, rather than selecting documents.

@@ -82,6 +82,11 @@ impl Planner {
         self.copied_operations <= PLANNER_COPIED_OPERATIONS_MAX
     }
 
+    /// Whether the planner may still copy anything.
+    pub(super) const fn may_copy(&self) -> bool {
+        self.copied_operations <= PLANNER_COPIED_OPERATIONS_MAX
+    }
+
     /// A copy with slots of its own. `None`: the planner has copied too much, and the caller does without.
     pub(super) fn copy(&mut self, plan: &Plan) -> Option<Plan> {
         (self.afford(0) && self.afford(size(plan))).then(|| self.renamed(plan.clone()))

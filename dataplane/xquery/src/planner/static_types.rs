@@ -2,7 +2,7 @@
 
 use super::expressions::{is_call_of, is_streaming};
 use super::state::Planner;
-use crate::compile::plan::{Clause, Construct, Naming, Op, Plan, Slot, Step, StepTest};
+use crate::compile::plan::{Clause, Construct, Naming, Op, Plan, SetOp, Slot, Step, StepTest};
 use crate::compile::{children, clause_children};
 use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
@@ -116,6 +116,10 @@ impl Planner {
             Op::If(_, then, otherwise) => either(of(then), of(otherwise)),
             Op::Sequence(parts) => many(parts.iter().map(of).reduce(either).map_or(ItemType::Item, |all| all.item)),
             Op::Flwor(_, last) | Op::SimpleMap(_, last) | Op::Filter(last, _) => many(of(last).item),
+            Op::Set(SetOp::Union, parts) => {
+                let nodes = parts.iter().map(of).reduce(either).filter(is_nodes);
+                many(nodes.map_or(ItemType::Kind(KindTest::Node), |nodes| nodes.item))
+            }
             Op::Set(..) => many(ItemType::Kind(KindTest::Node)),
             Op::Path(_, steps) => many(match steps.last() {
                 Some(Step::Axis { test: StepTest::Kind(kind), .. }) => ItemType::Kind(kind.clone()),
