@@ -6,10 +6,11 @@
 use crate::error::storage_fault;
 use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller};
 use bytes::Bytes;
+use phoenixmldb_coordinator::run_at_process_priority;
 use phoenixmldb_executor::StateChanges;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_shard::clock::ClockState;
-use phoenixmldb_shard::txn::TxnCommand;
+use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply};
 use phoenixmldb_store::apply_cache::ApplyCache;
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -48,6 +49,12 @@ impl ShardMachine {
     fn position_key(&self) -> Vec<u8> {
         keyspace::meta(self.shard, MetaTag::Position)
     }
+
+    fn write(&mut self, batch: Batch) -> Result<(), KvError> {
+        self.cache.record(&batch);
+        self.installer.changes.record(&batch);
+        if self.kv.write_now(&batch)? { Ok(()) } else { blocking(|| self.kv.write(batch)) }
+    }
 }
 
 /// True for a command that reads whole containers or removes many entries. Before such a command is applied, the
@@ -82,6 +89,12 @@ fn is_slow(command: &ShardCommand) -> bool {
     }
 }
 
+/// Runs a part of a large commit. The threads of Raft have a raised priority, with which the shards of one commit would
+/// take the cores from the heartbeats.
+fn aside<T>(work: impl FnOnce() -> T) -> T {
+    blocking(|| run_at_process_priority(work))
+}
+
 impl ReplicatedState for ShardMachine {
     fn position(&mut self) -> Result<Option<Bytes>, StateFault> {
         self.kv
@@ -96,6 +109,7 @@ impl ReplicatedState for ShardMachine {
         let cached = self.cache.over(&*view);
         let mut overlay = Overlay::new(&cached);
         let mut replies = Vec::with_capacity(entries.len());
+        let mut has_large_step = false;
         for entry in entries {
             let command = ShardCommand::from_bytes(&entry.command).map_err(&broken)?;
             if let ShardCommand::Transaction(step) = &command
@@ -103,7 +117,15 @@ impl ReplicatedState for ShardMachine {
             {
                 blocking(|| crash_point::reach(&format!("applying-{}", step.verb())));
             }
+            let is_large = match &command {
+                ShardCommand::Transaction(step) => {
+                    participant::is_large(&overlay, self.shard, step).map_err(&broken)?
+                }
+                _ => false,
+            };
+            has_large_step |= is_large;
             let outcome = match is_slow(&command) {
+                _ if is_large => aside(|| apply(&mut overlay, self.shard, &command)),
                 true => blocking(|| apply(&mut overlay, self.shard, &command)),
                 false => apply(&mut overlay, self.shard, &command),
             };
@@ -116,11 +138,8 @@ impl ReplicatedState for ShardMachine {
         overlay.put(Cf::Meta, self.position_key(), position.to_vec());
         let batch = overlay.into_batch();
         drop(view);
-        self.cache.record(&batch);
-        self.installer.changes.record(&batch);
-        if !self.kv.write_now(&batch).map_err(&broken)? {
-            blocking(|| self.kv.write(batch)).map_err(&broken)?;
-        }
+        let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
+        written.map_err(&broken)?;
         Ok(replies)
     }
 

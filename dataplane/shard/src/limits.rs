@@ -50,6 +50,10 @@ pub const OUTCOME_KEPT_MS: u64 = OUTCOME_LIFETIME_MS + 600_000;
 /// elections, and short enough that the locks of a dead coordinator are gone after ten seconds.
 pub const COMMIT_PHASE_MS: u64 = 6_000;
 
+/// Documents from which a step of a transaction is long work, in documents: checking or applying it takes several
+/// milliseconds, for which heartbeats and other shards must not wait.
+pub const LARGE_STEP_DOCUMENTS_MIN: usize = 256;
+
 /// How far back a shard can be read, in milliseconds: the longest timeout of a transaction, and the longest deadline of
 /// a query that the transaction starts in its last moment.
 pub const HISTORY_MS: u64 = 1_200_000;

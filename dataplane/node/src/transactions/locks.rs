@@ -18,6 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
+use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
 use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::recovery::{LockAction, Requester, action_on_lock};
 use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, TxnStatus, lock};
@@ -93,7 +94,11 @@ impl Replicas {
         own: Option<TxnId>,
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
-        for (container, name) in documents {
+        for (checked, (container, name)) in documents.iter().enumerate() {
+            // Without locks this loop never waits, and a large commit would keep the thread to itself.
+            if (checked + 1).is_multiple_of(LARGE_STEP_DOCUMENTS_MIN) {
+                tokio::task::yield_now().await;
+            }
             for (_, _, lock) in self.locks_in(shard, LockScope::Document(*container, name))? {
                 let found = (*container, name, &lock);
                 if let Some(refusal) = self.resolve_lock(shard, group, found, own, timestamps).await? {

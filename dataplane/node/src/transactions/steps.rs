@@ -16,7 +16,7 @@ use phoenixmldb_coordinator::crash_point::reach;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
-use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, proposal, validation};
+use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
 
@@ -122,8 +122,11 @@ impl Replicas {
 
     /// Refuses a step that contradicts what is known of its transaction. In the log such a step could not be undone.
     pub(crate) fn check_step(&self, shard: ShardId, step: &TxnCommand) -> Result<(), TransportError> {
-        let objection = proposal::objection(&*self.kv().snapshot(), shard, step).map_err(|error| failed(&error))?;
-        let Some(objection) = objection else { return Ok(()) };
+        let view = self.kv().snapshot();
+        let check = || proposal::objection(&*view, shard, step);
+        let is_large = participant::is_large(&*view, shard, step).map_err(|error| failed(&error))?;
+        let objection = if is_large { blocking(check) } else { check() };
+        let Some(objection) = objection.map_err(|error| failed(&error))? else { return Ok(()) };
         let txn = step.txn().map(|txn| txn.to_string()).unwrap_or_default();
         let reason = format!("shard {shard} cannot {} transaction {txn}: {objection}", step.verb());
         tracing::error!(%reason, "rejected an invalid transaction step");

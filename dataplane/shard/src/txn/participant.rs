@@ -5,6 +5,7 @@
 //! has ended here.
 
 use crate::change::{Change, SessionStamp};
+use crate::limits::LARGE_STEP_DOCUMENTS_MIN;
 use crate::meta::raise_last_commit;
 use crate::outcome::{Committed, Outcome, Refusal, Written};
 use crate::session;
@@ -84,6 +85,27 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
             Ok(Outcome::Done)
         }
     }
+}
+
+/// Whether a step works on many documents. The size of its entry does not tell: a deletion takes a few bytes, and
+/// `Resolve` names none of the documents that it publishes.
+pub fn is_large(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> Result<bool, KvError> {
+    let documents = match step {
+        TxnCommand::Prepare { intents, .. }
+        | TxnCommand::CommitOnePhase { intents, .. }
+        | TxnCommand::CommitLast { intents, .. } => intents.len(),
+        TxnCommand::Resolve { txn, .. } => match ParticipantState::load(snapshot, shard, *txn)? {
+            Some(ParticipantState::Prepared { documents, .. }) => documents.len(),
+            Some(ParticipantState::Finished { .. }) | None => 0,
+        },
+        TxnCommand::Finish { .. }
+        | TxnCommand::Decide { .. }
+        | TxnCommand::DecideOnce { .. }
+        | TxnCommand::Abort { .. }
+        | TxnCommand::Push { .. }
+        | TxnCommand::Forget { .. } => 0,
+    };
+    Ok(documents >= LARGE_STEP_DOCUMENTS_MIN)
 }
 
 /// The answer to an earlier attempt at the same write. Transactions of users have no stamp, and so no such answer.
@@ -325,4 +347,29 @@ fn resolve(
     }
     ParticipantState::Finished { commit_ts }.store(overlay, shard, txn);
     Ok(Ok(requested))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_store::{Kv, MemoryKv};
+    use phoenixmldb_types::{ContainerId, DocumentName};
+
+    #[test]
+    fn resolving_many_locks_is_a_large_step() {
+        let shard = ShardId(0);
+        let txn = TxnId { anchor: shard, start_ts: Timestamp(5) };
+        let resolve = TxnCommand::Resolve { txn, commit_ts: Some(Timestamp(6)), last: false };
+        let kv = MemoryKv::default();
+        let view = kv.snapshot();
+        let mut overlay = Overlay::new(&*view);
+        assert!(!is_large(&overlay, shard, &resolve).unwrap(), "nothing is locked");
+        for (locks, expected) in [(LARGE_STEP_DOCUMENTS_MIN - 1, false), (LARGE_STEP_DOCUMENTS_MIN, true)] {
+            let document = |number: usize| (ContainerId(1), DocumentName::parse(&number.to_string()).unwrap());
+            let documents = (0..locks).map(document).collect();
+            let prepared = ParticipantState::Prepared { deadline: Timestamp(9), documents, stamp: None };
+            prepared.store(&mut overlay, shard, txn);
+            assert_eq!(is_large(&overlay, shard, &resolve).unwrap(), expected, "{locks}");
+        }
+    }
 }
