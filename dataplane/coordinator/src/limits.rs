@@ -132,6 +132,13 @@ pub const BUFFERED_BYTES_MAX: u64 = 16 * phoenixmldb_types::limits::TRANSACTION_
 /// clock, in milliseconds. For an older transaction the clock group is asked, because the two clocks drift apart.
 pub const LOCAL_CLOCK_MS_MAX: u64 = 1_000;
 
+/// Documents for which a commit gets another millisecond beyond `COMMIT_PHASE_MS`, in documents: a busy node prepares
+/// several times as many.
+pub const COMMITTED_PER_MS_DOCUMENTS: u64 = 2;
+
+/// Changes for which a commit gets another millisecond, in bytes: 4 MB per second, which a slow network still replicates.
+pub const COMMITTED_PER_MS_BYTES: u64 = 4 << 10;
+
 /// Open transactions of a node, in transactions.
 pub const OPEN_TRANSACTIONS_MAX: usize = 100_000;
 

@@ -64,6 +64,11 @@ impl Buffer {
         Self { writes, first_written, reads, calls, memory: Arc::new(pool.reservation()), automatic_bytes: 0 }
     }
 
+    /// The size of all changes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.memory.bytes()
+    }
+
     /// Makes room for the entries that a change has in the automatic indexes with these keys, and for its cover. Once the
     /// allowance is used up, replaces them by entries that match every condition, and drops the cover.
     pub(crate) fn allow_for_automatic(&mut self, change: &mut Change, keys: &[IndexKey]) {

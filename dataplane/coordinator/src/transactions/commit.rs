@@ -4,7 +4,7 @@ use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::error::CoordinatorError;
-use crate::limits::{FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
+use crate::limits::{COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
 use crate::shards::retry::MAY_STILL_HAPPEN;
 use crate::shards::transport::{ContentWanted, Read, ReadRequest};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
@@ -31,6 +31,14 @@ fn by_shard(changes: Vec<(ShardId, ShardChange)>, all: &mut ChangesByShard) {
     for (shard, change) in changes {
         all.entry(shard).or_default().push(change);
     }
+}
+
+/// How long a commit may take before others may abort it. A large one gets more time, because aborting it would only make
+/// its client do all the work again. That time ends with the caller's `limit`, because it is also how long the locks of a
+/// dead coordinator stay.
+fn commit_phase_ms(documents: usize, bytes: u64, limit: Duration) -> u64 {
+    let needed_ms = COMMIT_PHASE_MS + documents as u64 / COMMITTED_PER_MS_DOCUMENTS + bytes / COMMITTED_PER_MS_BYTES;
+    needed_ms.min(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)).max(COMMIT_PHASE_MS)
 }
 
 impl Coordinator {
@@ -100,7 +108,8 @@ impl Coordinator {
         buffer: &Buffer,
         limit: Duration,
     ) -> Result<CommitDriver, CoordinatorError> {
-        let deadline = Instant::now() + limit.min(Duration::from_millis(COMMIT_PHASE_MS));
+        let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
+        let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
         self.check_names(buffer.writes.keys().map(|key| &key.name)).await?;
         let (start_ts, is_serializable) = (transaction.read_ts(), transaction.is_serializable());
         let documents_read = is_serializable.then_some(&buffer.reads.documents).into_iter().flat_map(BTreeMap::keys);
@@ -145,7 +154,8 @@ impl Coordinator {
             writes,
             changes,
             reads,
-            expires: now.plus_ms(COMMIT_PHASE_MS),
+            phase_ms,
+            expires: now.plus_ms(phase_ms),
             deadline,
             stamp: None,
             commit_stamp,
@@ -274,6 +284,7 @@ impl Coordinator {
             writes,
             changes,
             reads: BTreeMap::new(),
+            phase_ms: COMMIT_PHASE_MS,
             expires: start_ts.plus_ms(COMMIT_PHASE_MS),
             deadline: deadline.min(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS)),
             stamp: stamp.map(|stamp| (anchor, stamp)),
@@ -308,5 +319,23 @@ impl Coordinator {
             CoordinatorError::TransactionUnknown { reason, .. } => unavailable(format!("{reason}; {MAY_STILL_HAPPEN}")),
             error => error,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_commit_gets_more_time_within_the_limit_of_its_caller() {
+        for (documents, bytes, limit_s, expected_ms) in [
+            (1, 1_000, 30, COMMIT_PHASE_MS),
+            (10_000, 0, 30, COMMIT_PHASE_MS + 5_000),
+            (1, 64 << 20, 30, COMMIT_PHASE_MS + 16_384),
+            (100_000, 0, 30, 30_000),
+            (100_000, 0, 1, COMMIT_PHASE_MS),
+        ] {
+            assert_eq!(commit_phase_ms(documents, bytes, Duration::from_secs(limit_s)), expected_ms, "{documents}");
+        }
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct CommitDriver {
     pub(crate) changes: BTreeMap<ShardId, Vec<ShardChange>>,
     /// What must not have changed on each shard; for serializable transactions.
     pub(crate) reads: BTreeMap<ShardId, ReadSet>,
+    /// How long the commit may take.
+    pub(crate) phase_ms: u64,
     /// From this time on others may abort the commit.
     pub(crate) expires: Timestamp,
     pub(crate) deadline: Instant,
@@ -57,8 +59,8 @@ pub(crate) struct Findings {
     pub(crate) failure: Mutex<Option<CoordinatorError>>,
 }
 
-fn expired(txn: TxnHandle) -> CoordinatorError {
-    let reason = format!("the commit took longer than {COMMIT_PHASE_MS} ms");
+fn expired(txn: TxnHandle, phase_ms: u64) -> CoordinatorError {
+    let reason = format!("the commit took longer than {phase_ms} ms");
     CoordinatorError::TransactionAborted { txn, reason }
 }
 
@@ -155,7 +157,7 @@ impl CommitDriver {
         match verdict {
             Verdict::Committed(commit_ts) => Ok(commit_ts),
             Verdict::Refused(refusal) => Err(self.refusal_error(refusal)),
-            Verdict::Expired => Err(expired(txn)),
+            Verdict::Expired => Err(expired(txn, self.phase_ms)),
             Verdict::Unreachable(reason) => Err(CoordinatorError::TransactionAborted { txn, reason }),
             Verdict::Unknown => Err(CoordinatorError::TransactionUnknown {
                 txn,
@@ -185,7 +187,7 @@ impl CommitDriver {
                 txn,
                 reason: "a concurrent request for its outcome aborted it".to_owned(),
             },
-            Refusal::Expired => expired(txn),
+            Refusal::Expired => expired(txn, self.phase_ms),
             refusal @ (Refusal::Exists(_)
             | Refusal::NotFound(_)
             | Refusal::Version(..)
@@ -448,7 +450,7 @@ impl CommitDriver {
 
     /// How long the work after the decision is tried. After that it is left to recovery.
     fn cleanup_deadline(&self) -> Instant {
-        self.deadline.max(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS))
+        self.deadline.max(Instant::now() + Duration::from_millis(self.phase_ms))
     }
 
     async fn prepare(&self, shard: ShardId, participants: &[ShardId]) -> Event {
