@@ -9,6 +9,9 @@ use phoenixmldb_xdm::error::Location;
 use phoenixmldb_xquery::syntax::locate;
 use std::time::Duration;
 
+/// The advice for an update that is too large for one transaction.
+pub(crate) const USE_BATCHES: &str = "run a large update in batches with query --bulk or POST /v1/bulk-update";
+
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CoordinatorError {
     /// The name of a container or document breaks the rules for names.
@@ -456,7 +459,9 @@ impl CoordinatorError {
             Self::TransactionNotFound { .. } | Self::TransactionOver { .. } => "phoenixmldb-cluster txn list",
             Self::TransactionElsewhere { node, .. } => return format!("send the request to {node}"),
             Self::TransactionReadOnly { .. } => "begin a read-write transaction",
-            Self::TransactionTooLarge { .. } => "commit the changes made so far and continue in a new transaction",
+            Self::TransactionTooLarge { .. } => {
+                return format!("{USE_BATCHES}; or commit the changes made so far and continue in a new transaction");
+            }
             Self::Internal { .. } => "please report this bug and include the node's log",
         };
         text.to_owned()

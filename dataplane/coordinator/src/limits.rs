@@ -292,3 +292,17 @@ pub const SHARED_PAGE_DEVIATIONS: u64 = 6;
 /// Longest number that an index takes for a valid decimal without casting it, in bytes. Queries read the documents with
 /// longer ones.
 pub const DECIMAL_TEXT_BYTES_MAX: usize = 40;
+
+/// Documents of an update from which on its size is estimated before it is applied, in documents: eight times the sample,
+/// which then adds little work.
+pub const UPDATE_SAMPLED_DOCUMENTS_MIN: usize = 8 * UPDATE_SAMPLE_DOCUMENTS;
+
+/// Documents that are encoded for that estimate, in documents: a few hundredths of a second.
+pub const UPDATE_SAMPLE_DOCUMENTS: usize = 512;
+
+/// The largest documents of that sample, which count as empty, in documents: the margin for an unlucky sample.
+pub const UPDATE_SAMPLE_IGNORED_DOCUMENTS: usize = UPDATE_SAMPLE_DOCUMENTS / 8;
+
+/// Assumed size of a change with its index entries, as a multiple of the document's text. An update that fits even then
+/// needs no estimate.
+pub const UPDATE_GROWTH_FACTOR: u64 = 4;

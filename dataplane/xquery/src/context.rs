@@ -8,6 +8,7 @@ use crate::shards::Shards;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
+use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Item, Node, QName, QueryBudget, Sequence, Str};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -245,6 +246,11 @@ pub trait Resolver: Send + Sync {
     /// the other updates. Error: FOUP0002.
     fn accepts_put(&self, uri: &str) -> Result<()> {
         Err(fail("FOUP0002", format!("cannot store a document at {uri}")))
+    }
+    /// Sees the pending updates while a scan adds to them. An error ends a query whose updates could not be stored.
+    fn accepts_updates(&self, updates: &PendingUpdates) -> Result<()> {
+        let _ = updates;
+        Ok(())
     }
     /// The text at an absolute URI. Errors: FOUT1170, FOUT1190, FOUT1200.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {

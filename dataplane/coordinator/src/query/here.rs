@@ -11,7 +11,7 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
-use crate::error::{CoordinatorError, engine_error};
+use crate::error::{CoordinatorError, USE_BATCHES, engine_error};
 use crate::memory_pool::EvaluationMemory;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
@@ -125,7 +125,13 @@ impl QueryRun<'_> {
         if request.profile && ended.is_ok() {
             output.summary.plan = profile(compiled, request, reader).await?;
         }
-        ended
+        match ended {
+            // An update holds every document that it changes.
+            Err(CoordinatorError::QueryLimit { what }) if reader.scope.is_updating => {
+                Err(CoordinatorError::QueryLimit { what: format!("{what}; {USE_BATCHES}") })
+            }
+            ended => ended,
+        }
     }
 
     /// A parameter document, which cannot be read yet, may also select the method.

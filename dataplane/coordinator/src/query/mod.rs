@@ -18,6 +18,7 @@
 //! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
 //! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
+//! | `update_size` | rejects an update early if it cannot fit into a transaction |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `interface` | compiles a module without running it |
@@ -61,6 +62,7 @@ mod spill;
 pub(crate) mod start;
 mod statistics;
 pub mod trees;
+mod update_size;
 mod updates;
 pub(crate) mod uris;
 pub(crate) mod variables;

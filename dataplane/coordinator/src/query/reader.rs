@@ -31,7 +31,7 @@ use phoenixmldb_xdm::{Node, Tree};
 use phoenixmldb_xquery::fragment::error_with_code;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -92,6 +92,8 @@ pub(crate) struct ClusterReader {
     pub(crate) statistics: Mutex<QueryStatistics>,
     /// Whether the query has got a document or a collection that it has asked for.
     pub(crate) has_fetched: AtomicBool,
+    /// The number of pending updates at which their size is estimated again.
+    pub(crate) next_size_check: AtomicU64,
     failure: Mutex<Option<CoordinatorError>>,
 }
 
@@ -123,6 +125,7 @@ impl ClusterReader {
             reads: Mutex::default(),
             statistics: Mutex::default(),
             has_fetched: AtomicBool::new(false),
+            next_size_check: AtomicU64::new(0),
             failure: Mutex::default(),
         }
     }

@@ -17,6 +17,7 @@ use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
+use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::Resolver;
 use phoenixmldb_xquery::distribute::documents_variable;
@@ -225,6 +226,10 @@ impl Resolver for ClusterResolver {
 
     fn accepts_put(&self, uri: &str) -> Result<()> {
         self.reader().address(uri, Permission::Put).map(drop)
+    }
+
+    fn accepts_updates(&self, updates: &PendingUpdates) -> Result<()> {
+        self.reader().check_growing_update(updates)
     }
 }
 

@@ -256,6 +256,7 @@ impl ClusterReader {
         if updates.is_empty() {
             return Ok(Vec::new());
         }
+        self.check_update_size(updates)?;
         let applied = updates.apply(inherit)?;
         let documents = DocumentUpdates::new(self, updates, &applied.stored)?;
         let mut edited = BTreeMap::new();
@@ -293,7 +294,12 @@ impl ClusterReader {
 
     /// The change that stores new content of a document, with its postings and its placement. Blocks of the content
     /// `before` are not written again.
-    fn put(&self, address: &Address, content: EncodedDocument, before: Option<&EncodedDocument>) -> Result<Change> {
+    pub(super) fn put(
+        &self,
+        address: &Address,
+        content: EncodedDocument,
+        before: Option<&EncodedDocument>,
+    ) -> Result<Change> {
         let placed = self.container_at(address).and_then(|container| {
             let document = DocumentRef { container: &container, name: &address.key.name };
             let content = with_placement(document, with_postings(&container, content)?)?;
@@ -327,7 +333,7 @@ fn check_keys(before: Option<&Arc<Tree>>, after: &Arc<Tree>, uri: &str) -> Resul
 /// Encodes a node as a document of its own, as a put of its text would. A JSON document must still be JSON after the
 /// update. What was declared to be an ID in the tree before the update still is: by the DOCTYPE of the document, or, if
 /// there is none because a release that did not keep it has stored the document, by one that is made for this.
-fn encode_node(node: &Node, before: Option<&Tree>, uri: &str, is_json: bool) -> Result<EncodedDocument> {
+pub(super) fn encode_node(node: &Node, before: Option<&Tree>, uri: &str, is_json: bool) -> Result<EncodedDocument> {
     if is_json {
         let document = EncodedDocument::from_json_tree(node);
         return document

@@ -92,6 +92,10 @@ impl Evaluator {
             if !batch.is_empty() && !run(self, env, Sequence::from(batch))? {
                 return Ok(false);
             }
+            // A `catch` may still discard the updates.
+            if self.open_tries == 0 && !self.pending.is_empty() {
+                resolver.accepts_updates(&self.pending)?;
+            }
             batch_documents = BATCH_DOCUMENTS_MAX.min(2 * batch_documents);
         }
         Ok(true)
