@@ -11,13 +11,14 @@ use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::document_service_server::{DocumentService, DocumentServiceServer};
 use phoenixmldb_proto::v1::query_service_server::{QueryService, QueryServiceServer};
 use phoenixmldb_proto::v1::{
-    CompileRequest, CompileResponse, ContainerOptions, CreateContainerRequest, CreateContainerResponse,
-    DeleteContainerRequest, DeleteContainerResponse, DeleteDocumentRequest, DeleteDocumentResponse,
-    DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse,
-    GetContainerRequest, GetContainerResponse, GetDocumentRequest, GetDocumentResponse, KillQueryRequest,
-    KillQueryResponse, ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse,
-    ListQueriesRequest, ListQueriesResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest,
-    PutDocumentsResponse, QuerySummary, RenameContainerRequest, RenameContainerResponse,
+    BulkUpdateProgress, CompileRequest, CompileResponse, ContainerOptions, CreateContainerRequest,
+    CreateContainerResponse, DeleteContainerRequest, DeleteContainerResponse, DeleteDocumentRequest,
+    DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse,
+    ExplainRequest, ExplainResponse, GetContainerRequest, GetContainerResponse, GetDocumentRequest,
+    GetDocumentResponse, KillQueryRequest, KillQueryResponse, ListContainersRequest, ListContainersResponse,
+    ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest, ListQueriesResponse, PrepareBulkUpdateRequest,
+    PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
+    QuerySummary, RenameContainerRequest, RenameContainerResponse, RunBulkUpdateRequest,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -169,6 +170,7 @@ impl ContainerService for Node {
 
 #[tonic::async_trait]
 impl QueryService for Node {
+    type RunBulkUpdateStream = futures::stream::Empty<Result<BulkUpdateProgress, Status>>;
     type ExecuteStream = tokio_stream::Once<Result<ExecuteResponse, Status>>;
 
     async fn execute(&self, _: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
@@ -190,6 +192,20 @@ impl QueryService for Node {
     }
 
     async fn kill_query(&self, _: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {
+        unused()
+    }
+
+    async fn prepare_bulk_update(
+        &self,
+        _: Request<PrepareBulkUpdateRequest>,
+    ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
+        unused()
+    }
+
+    async fn run_bulk_update(
+        &self,
+        _: Request<RunBulkUpdateRequest>,
+    ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
         unused()
     }
 }

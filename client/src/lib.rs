@@ -26,6 +26,7 @@
 //! |---|---|
 //! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | requests, by topic |
 //! | [`transaction`] | atomic changes to multiple documents |
+//! | [`bulk`] | updates of any number of documents, in resumable batches |
 //! | [`streams`] | streaming for documents of up to 1 GiB |
 //! | [`options`], `connection_string` | configuration and connection strings |
 //! | [`error`] | error types |
@@ -54,6 +55,7 @@ pub mod access;
 pub mod admin;
 mod attempt;
 pub mod binary;
+pub mod bulk;
 mod client;
 mod confirmed;
 mod connection;

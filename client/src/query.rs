@@ -70,7 +70,7 @@ impl QueryStream {
     }
 }
 
-fn queries(channel: Channel) -> QueryServiceClient<Channel> {
+pub(crate) fn queries(channel: Channel) -> QueryServiceClient<Channel> {
     QueryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 

@@ -74,6 +74,9 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("Compile", container(&[Query])),
             ("ListQueries", cluster(Monitor)),
             ("KillQuery", cluster(Operate)),
+            ("PrepareBulkUpdate", container(&[Query])),
+            // `put` and `delete` are checked for each document that a batch changes.
+            ("RunBulkUpdate", container(&[Query])),
         ],
     ),
     (

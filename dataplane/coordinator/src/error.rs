@@ -163,6 +163,9 @@ pub enum CoordinatorError {
     /// The query needs more memory than one query may have.
     #[error("{what}")]
     QueryLimit { what: String },
+    /// A query cannot run in batches, or a token cannot resume it.
+    #[error("{reason}")]
+    BulkUpdate { reason: String, help: &'static str },
     /// No transaction has this id, or its outcome has been forgotten.
     #[error("transaction {txn} does not exist or is more than a day old")]
     TransactionNotFound { txn: TxnHandle },
@@ -316,6 +319,7 @@ impl CoordinatorError {
         match self {
             Self::Name(_) | Self::KeyPath(_) | Self::Field { .. } => Code::InvalidArgument,
             Self::BinaryDocument { .. } | Self::DistortedTime { .. } => Code::InvalidArgument,
+            Self::BulkUpdate { .. } => Code::InvalidArgument,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
             Self::Malformed { .. } => Code::MalformedDocument,
@@ -374,6 +378,7 @@ impl CoordinatorError {
             Self::KeyPath(error) => return error.help(),
             Self::Denied(denied) => return denied.help(),
             Self::Control { help, .. } => help,
+            Self::BulkUpdate { help, .. } => *help,
             // The message contains the rule, or is shown with the place of the error in the query.
             Self::Field { .. } | Self::Query { .. } => "",
             Self::Malformed { error, .. } if error.is_no_document => {

@@ -306,3 +306,26 @@ pub const UPDATE_SAMPLE_IGNORED_DOCUMENTS: usize = UPDATE_SAMPLE_DOCUMENTS / 8;
 /// Assumed size of a change with its index entries, as a multiple of the document's text. An update that fits even then
 /// needs no estimate.
 pub const UPDATE_GROWTH_FACTOR: u64 = 4;
+
+/// Largest batch of a bulk update when its caller names none, in documents: enough that the log entries of a commit cost
+/// little beside its documents, and few enough that they are locked only briefly.
+pub const BULK_BATCH_DOCUMENTS_DEFAULT: u32 = 1_000;
+
+/// Largest batch that a caller can ask for, in documents: a larger one is not faster, and meets more conflicts.
+pub const BULK_BATCH_DOCUMENTS_MAX: u32 = 10_000;
+
+/// Size to which the batches of a bulk update grow, in bytes: an eighth of a transaction, because the next documents may
+/// be larger than the last ones.
+pub const BULK_BATCH_BYTES: u64 = 8 << 20;
+
+/// The first batch of a bulk update, in documents: few enough to fit into memory even if they are large.
+pub const BULK_FIRST_BATCH_DOCUMENTS: usize = 16;
+
+/// Growth from one batch to the next, as a multiple: the fourth batch has the default size.
+pub const BULK_BATCH_GROWTH_FACTOR: usize = 4;
+
+/// Selected names that a bulk update writes to its temporary file at a time, in bytes: about ten batches.
+pub const BULK_NAMES_PAGE_BYTES: usize = 256 << 10;
+
+/// Longest time between two progress messages of a bulk update, in milliseconds: a person sees that it is alive.
+pub const BULK_PROGRESS_MS: u64 = 1_000;

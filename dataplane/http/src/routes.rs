@@ -4,7 +4,7 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
-    batch, bulk, cluster, containers, documents, indexes, metadata, queries, sources, transactions,
+    batch, bulk, bulk_update, cluster, containers, documents, indexes, metadata, queries, sources, transactions,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -41,6 +41,8 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "getQuery" => queries::query,
     "query" => queries::query,
     "update" => queries::update,
+    "bulkUpdate" => bulk_update::run,
+    "prepareBulkUpdate" => bulk_update::prepare,
     "explain" => queries::explain,
     "listQueries" => queries::list,
     "killQuery" => queries::kill,
@@ -66,7 +68,7 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
 };
 
 /// The operations that take `var.NAME` parameters, which OpenAPI cannot describe.
-const TAKE_VARIABLES: &[&str] = &["getQuery", "query", "update", "explain"];
+const TAKE_VARIABLES: &[&str] = &["getQuery", "query", "update", "bulkUpdate", "prepareBulkUpdate", "explain"];
 
 pub(crate) struct Operation {
     pub(crate) handler: Handler,

@@ -7,7 +7,7 @@ use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
 use phoenixmldb_types::Code;
 use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// The query casts a value of this type to the type that it declares for the variable.
 pub(crate) const UNTYPED: &str = "xs:untypedAtomic";
@@ -53,6 +53,21 @@ pub(crate) fn from_json(raw: Option<&RawValue>) -> Result<Vec<Variable>, Problem
         Ok(Variable { name, values })
     };
     variables.into_iter().map(variable).collect()
+}
+
+/// The variables of a JSON body, and those of the URL that the body does not have.
+pub(crate) fn from_request<'a>(
+    body: Option<&RawValue>,
+    parameters: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<Vec<Variable>, Problem> {
+    let mut variables = from_json(body)?;
+    let mut in_url = from_parameters(parameters);
+    if !in_url.is_empty() {
+        let in_body: HashSet<&str> = variables.iter().map(|variable| variable.name.as_str()).collect();
+        in_url.retain(|variable| !in_body.contains(variable.name.as_str()));
+    }
+    variables.extend(in_url);
+    Ok(variables)
 }
 
 /// A repeated name becomes a sequence.

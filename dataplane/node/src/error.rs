@@ -102,6 +102,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::TooOld { .. }
         | CoordinatorError::TooManyResults { .. }
         | CoordinatorError::QueryLimit { .. }
+        | CoordinatorError::BulkUpdate { .. }
         | CoordinatorError::QueryKilled { .. }
         | CoordinatorError::QueryNotFound { .. }
         | CoordinatorError::QueryOutOfReach { .. }

@@ -8,6 +8,10 @@ pub const SESSION_LIFETIME_MS: u64 = REPEATED_AFTER_MS_MAX + 600_000;
 /// longest deadline of a request.
 pub const REPEATED_AFTER_MS_MAX: u64 = 3_600_000;
 
+/// How long a bulk update can run and be resumed, in milliseconds: a week, so that one that fails before a holiday can
+/// be continued after it. Its session is kept this much longer than others.
+pub const BULK_UPDATE_LIFETIME_MS: u64 = 7 * 86_400_000;
+
 /// Most sessions that one command forgets, in sessions: applying the command must not hold up the writes behind it.
 pub const SESSIONS_FORGOTTEN_MAX: usize = 256;
 

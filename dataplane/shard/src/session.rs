@@ -23,11 +23,12 @@
 //! - A session that nobody has used for `limits::SESSION_LIFETIME_MS` is forgotten as a whole. After that, a repetition
 //!   would look like a new write. Therefore nodes refuse a repetition from a client once its first attempt is older
 //!   than `limits::REPEATED_AFTER_MS_MAX`, which is shorter.
+//! - The session of a bulk update records its progress, and is kept `limits::BULK_UPDATE_LIFETIME_MS` longer.
 //!
 //! Number 0 is no write. Under it the shard stores the session's own record.
 
 use crate::change::SessionStamp;
-use crate::limits::SESSION_OUTCOMES_MAX;
+use crate::limits::{BULK_UPDATE_LIFETIME_MS, SESSION_OUTCOMES_MAX};
 use crate::outcome::{Outcome, Refusal};
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT};
@@ -111,6 +112,10 @@ pub fn unused(
         let range = keyspace::session(shard, next, 0)..keyspace::shard_range(shard).end;
         let Some(pair) = snapshot.scan(Cf::Session, range).next() else { return Ok((found, None)) };
         let session = keyspace::parse_session(&pair?.0)?;
+        let since = match session.is_bulk_update() {
+            true => Timestamp::from_ms(since.ms().saturating_sub(BULK_UPDATE_LIFETIME_MS)),
+            false => since,
+        };
         if is_unused(snapshot, shard, session, since)? {
             found.push(session);
         }
@@ -175,4 +180,26 @@ pub fn store_answer(
     overlay.put(Cf::Session, keyspace::session(shard, stamp.session, 0), record);
     overlay.put(Cf::Session, keyspace::session(shard, stamp.session, stamp.sequence), encode_answer(stamp, outcome));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_store::{Kv, MemoryKv};
+
+    #[test]
+    fn the_session_of_a_bulk_update_outlives_other_sessions() {
+        let shard = ShardId(0);
+        let used = Timestamp::from_ms(1_000);
+        let sessions = [SessionId(1), SessionId::of_bulk_update(1)];
+        let kv = MemoryKv::default();
+        let view = kv.snapshot();
+        let mut overlay = Overlay::new(&*view);
+        for session in sessions {
+            store_answer(&mut overlay, shard, &SessionStamp::new(session, 1, 1), used, &Outcome::Done).unwrap();
+        }
+        let expired = |ms| unused(&overlay, shard, used.plus_ms(ms), SessionId(0), 10).unwrap().0;
+        assert_eq!(expired(BULK_UPDATE_LIFETIME_MS), sessions[..1]);
+        assert_eq!(expired(BULK_UPDATE_LIFETIME_MS + 1), sessions);
+    }
 }

@@ -10,6 +10,7 @@
 //! Knows no storage and no network: documents come through a [`context::Resolver`]. `functions/signature.rs` has the
 //! table of all built-in functions.
 
+pub mod bulk_query;
 mod compile;
 pub mod context;
 pub mod distribute;

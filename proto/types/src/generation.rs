@@ -50,6 +50,8 @@ pub enum Feature {
     DatedConflicts,
     /// [Covering](crate::DeclaredIndex::is_covering) indexes, and index builds that rewrite no block.
     CoveringIndexes,
+    /// Bulk updates, whose progress the leaders of shards keep for longer than other sessions.
+    BulkUpdates,
 }
 
 impl Feature {
@@ -68,6 +70,7 @@ impl Feature {
             Self::WordsVersion2 => 11,
             Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
+            Self::BulkUpdates => 12,
         }
     }
 
@@ -93,6 +96,7 @@ impl Feature {
             Self::WordsVersion2 => "a full-text search on the shards",
             Self::StoredResults => "a result that is stored with its commit",
             Self::DatedConflicts => "retrying an idempotency key after a conflict",
+            Self::BulkUpdates => "a bulk update",
         }
     }
 }

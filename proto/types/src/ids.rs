@@ -156,6 +156,23 @@ impl std::str::FromStr for TxnHandle {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(pub u128);
 
+impl SessionId {
+    /// The upper half of the sessions of bulk updates. A random session practically never has it.
+    const BULK_UPDATE: u64 = u64::from_be_bytes(*b"bulk-job");
+
+    /// The session under which the batches of a bulk update commit.
+    #[must_use]
+    pub const fn of_bulk_update(number: u64) -> Self {
+        Self(((Self::BULK_UPDATE as u128) << 64) | number as u128)
+    }
+
+    /// Whether [`Self::of_bulk_update`] has made this session.
+    #[must_use]
+    pub const fn is_bulk_update(self) -> bool {
+        self.0 >> 64 == Self::BULK_UPDATE as u128
+    }
+}
+
 impl fmt::Debug for SessionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "session:{:032x}", self.0)

@@ -16,6 +16,7 @@ pub(crate) struct RunningQueries;
 #[tonic::async_trait]
 impl QueryService for RunningQueries {
     type ExecuteStream = tokio_stream::Once<Result<ExecuteResponse, Status>>;
+    type RunBulkUpdateStream = tokio_stream::Once<Result<BulkUpdateProgress, Status>>;
 
     /// Every query is ended by an operator.
     async fn execute(&self, _: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
@@ -56,6 +57,20 @@ impl QueryService for RunningQueries {
             },
         ];
         Ok(Response::new(ListQueriesResponse { queries, missing_nodes: vec!["node2".to_owned()] }))
+    }
+
+    async fn prepare_bulk_update(
+        &self,
+        _: Request<PrepareBulkUpdateRequest>,
+    ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
+        Err(Status::unimplemented("no script runs a bulk update"))
+    }
+
+    async fn run_bulk_update(
+        &self,
+        _: Request<RunBulkUpdateRequest>,
+    ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
+        Err(Status::unimplemented("no script runs a bulk update"))
     }
 
     async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {

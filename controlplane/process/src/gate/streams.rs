@@ -101,9 +101,9 @@ pub(super) fn checked_answer(body: Body, refusal: impl Fn() -> Option<PublicErro
     Body::new(Checked { body, interrupt: Some(interrupt) })
 }
 
-/// Whether a call answers with the result of a query.
+/// Whether a call answers with the result or the progress of a query.
 pub(super) fn is_query(path: &str) -> bool {
-    path.ends_with("/Execute") || path.ends_with("/TransactionExecute")
+    path.ends_with("/Execute") || path.ends_with("/TransactionExecute") || path.ends_with("/RunBulkUpdate")
 }
 
 /// A body that tells once how it has ended.

@@ -71,10 +71,14 @@ impl ClusterReader {
             let name = self.coordinator.meant_name(&known, &name, self.scope.deadline).await?;
             Ok::<_, CoordinatorError>(DocumentKey { container: known.id, name })
         });
-        match found {
-            Err(error @ CoordinatorError::Denied(_)) => Err(self.query_error(error)),
-            found => Ok(Address { key: found.map_err(|error| invalid(&error))?, container }),
+        let key = match found {
+            Err(error @ CoordinatorError::Denied(_)) => return Err(self.query_error(error)),
+            found => found.map_err(|error| invalid(&error))?,
+        };
+        if let Some(batch) = self.batch_scope.get() {
+            batch.check_change(&container, &key).map_err(|error| self.query_error(error))?;
         }
+        Ok(Address { key, container })
     }
 
     /// Error: the container has been deleted or renamed since the query found the document.

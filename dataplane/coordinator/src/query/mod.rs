@@ -19,6 +19,7 @@
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
 //! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
 //! | `update_size` | rejects an update early if it cannot fit into a transaction |
+//! | `bulk`, `batch_scope` | runs an update in resumable batches; what such a batch may read and change |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
 //! | `interface` | compiles a module without running it |
@@ -28,7 +29,9 @@
 
 mod addresses;
 pub(crate) mod batch;
+mod batch_scope;
 mod binary;
+pub(crate) mod bulk;
 pub(crate) mod compiled;
 mod csv;
 mod deep_pages;

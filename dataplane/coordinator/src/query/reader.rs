@@ -9,6 +9,7 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::error::{CoordinatorError, byte_offset};
 use crate::kept_trees::{KeptTree, KeptTrees};
 use crate::limits::{FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
+use crate::query::batch_scope::BatchScope;
 use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
 use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
@@ -30,8 +31,8 @@ use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::{Node, Tree};
 use phoenixmldb_xquery::fragment::error_with_code;
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -94,6 +95,8 @@ pub(crate) struct ClusterReader {
     pub(crate) has_fetched: AtomicBool,
     /// The number of pending updates at which their size is estimated again.
     pub(crate) next_size_check: AtomicU64,
+    /// Set for a batch of a bulk update, once its own documents have been fetched.
+    pub(crate) batch_scope: OnceLock<BatchScope>,
     failure: Mutex<Option<CoordinatorError>>,
 }
 
@@ -126,6 +129,7 @@ impl ClusterReader {
             statistics: Mutex::default(),
             has_fetched: AtomicBool::new(false),
             next_size_check: AtomicU64::new(0),
+            batch_scope: OnceLock::new(),
             failure: Mutex::default(),
         }
     }
@@ -172,7 +176,11 @@ impl ClusterReader {
     }
 
     pub(crate) async fn find_container(&self, name: &ContainerName) -> Fetched<MapContainer> {
-        self.coordinator.find_container_in(self.scope.transaction.as_deref(), name).await
+        let container = self.coordinator.find_container_in(self.scope.transaction.as_deref(), name).await?;
+        if let Some(batch) = self.batch_scope.get() {
+            batch.check_read(&container)?;
+        }
+        Ok(container)
     }
 
     /// The only shard that the client lets the query read of a container; `None`: all shards.

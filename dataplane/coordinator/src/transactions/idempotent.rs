@@ -120,7 +120,11 @@ impl Coordinator {
         answer.await
     }
 
-    async fn recall(&self, stamp: SessionStamp, deadline: Instant) -> Result<Option<Committed>, CoordinatorError> {
+    pub(crate) async fn recall(
+        &self,
+        stamp: SessionStamp,
+        deadline: Instant,
+    ) -> Result<Option<Committed>, CoordinatorError> {
         let shard = self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id;
         match self.stored_answer(shard, stamp, deadline).await? {
             Outcome::Done => Ok(None),

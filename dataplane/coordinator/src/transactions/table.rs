@@ -113,6 +113,10 @@ impl TransactionTable {
         !self.unfinished.is_closed()
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.entries.lock().is_closed
+    }
+
     /// Keeps [`Self::finished`] pending until the returned value is dropped.
     pub(crate) fn delay_shutdown(&self) -> watch::Receiver<()> {
         self.unfinished.subscribe()

@@ -22,7 +22,6 @@ use phoenixmldb_xdm::serialize::csv_layout::Layout;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use std::collections::HashSet;
 
 const METHODS: [&str; 8] = ["auto", "xml", "json", "text", "adaptive", "html", "xhtml", "csv"];
 
@@ -114,13 +113,7 @@ impl Query {
             field_delimiter: field_delimiter.unwrap_or_default(),
             escape_formulas: members.escape_formulas.or(escapes_in_url),
         };
-        let mut variables = variables::from_json(members.variables.as_deref())?;
-        let mut in_url = variables::from_parameters(url.variables());
-        if !in_url.is_empty() {
-            let in_body: HashSet<&str> = variables.iter().map(|variable| variable.name.as_str()).collect();
-            in_url.retain(|variable| !in_body.contains(variable.name.as_str()));
-        }
-        variables.extend(in_url);
+        let variables = variables::from_request(members.variables.as_deref(), url.variables())?;
         let isolation = members.isolation.or(url.string("isolation"));
         Ok(Self { text: members.query, variables, options, offset, isolation, is_json_request })
     }

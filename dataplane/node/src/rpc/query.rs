@@ -2,26 +2,32 @@
 //! queries of all nodes.
 
 use super::query_limits::QueryLimits;
-use super::wire::{consistency_from_wire, for_caller, note_query, peer_address, read_info};
+use super::wire::{consistency_from_wire, for_caller, invalid, note_query, peer_address, read_info};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
 use phoenixmldb_coordinator::items::Style;
 use phoenixmldb_coordinator::limits::VARIABLES_BYTES_MAX;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryInfo, QueryRequest, ResultPart, Summary, Value};
+use phoenixmldb_coordinator::{
+    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, QueryInfo, QueryRequest,
+    ResultPart, Summary, Value,
+};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::{
-    CompileRequest, CompileResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse,
-    ExternalVariable, ItemRun, KillQueryRequest, KillQueryResponse, ListQueriesRequest, ListQueriesResponse,
-    OutputForm, PackedItems, QueryOptions, QuerySummary, ResultItem, RunningQuery, ShardStats, Variable,
+    BulkUpdate, BulkUpdateProgress, BulkUpdateState, CompileRequest, CompileResponse, ExecuteRequest, ExecuteResponse,
+    ExplainRequest, ExplainResponse, ExternalVariable, ItemRun, KillQueryRequest, KillQueryResponse,
+    ListQueriesRequest, ListQueriesResponse, OutputForm, PackedItems, PrepareBulkUpdateRequest,
+    PrepareBulkUpdateResponse, QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats,
+    Variable,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::types::Occurrence;
 use phoenixmldb_xquery::interface::{self, Interface};
+use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -243,9 +249,36 @@ fn running_to_wire(query: QueryInfo, now_ms: u64) -> RunningQuery {
     }
 }
 
+/// Errors: the update is missing, or has an invalid variable.
+fn bulk_request_from_wire(update: Option<BulkUpdate>, now_ms: u64) -> Result<BulkRequest, Status> {
+    let BulkUpdate { query, mut variables, default_container, shard_key, start_after } =
+        update.ok_or_else(|| invalid("update", "is required"))?;
+    variables.sort_by(|one, other| one.name.cmp(&other.name));
+    let encoded_variables = variables.iter().flat_map(Message::encode_length_delimited_to_vec).collect();
+    let options = QueryOptions { default_container, shard_key, ..QueryOptions::default() };
+    Ok(BulkRequest { query: query_from_wire(query, variables, Some(options), now_ms)?, encoded_variables, start_after })
+}
+
+fn progress_to_wire(progress: BulkProgress) -> BulkUpdateProgress {
+    let state = match progress.state {
+        BulkState::Selecting => BulkUpdateState::Selecting,
+        BulkState::Changing => BulkUpdateState::Changing,
+        BulkState::Complete => BulkUpdateState::Complete,
+    };
+    BulkUpdateProgress {
+        state: state.into(),
+        batches: progress.batches,
+        documents_processed: progress.documents_processed,
+        documents_changed: progress.documents_changed,
+        documents_remaining: progress.documents_remaining,
+        last_document: progress.last_document,
+    }
+}
+
 #[tonic::async_trait]
 impl QueryService for QueryRpc {
     type ExecuteStream = Pin<Box<dyn Stream<Item = Result<ExecuteResponse, Status>> + Send>>;
+    type RunBulkUpdateStream = Pin<Box<dyn Stream<Item = Result<BulkUpdateProgress, Status>> + Send>>;
 
     async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         // The stream counts the query. A query that cannot start is counted here.
@@ -299,6 +332,46 @@ impl QueryService for QueryRpc {
             Ok(Response::new(KillQueryResponse {}))
         };
         self.counters.observe(Method::RunningQueries, killed).await
+    }
+
+    async fn prepare_bulk_update(
+        &self,
+        request: Request<PrepareBulkUpdateRequest>,
+    ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
+        let prepared = async {
+            let limit = self.limits.time_for(&request);
+            let coordinator = for_caller(&self.coordinator, &request)?;
+            let update = bulk_request_from_wire(request.into_inner().update, self.clock.wall_ms())?;
+            coordinator.call().note_query(&update.query.text);
+            let prepared = coordinator.prepare_bulk_update(update, limit).await.map_err(status)?;
+            let container = prepared.container.to_string();
+            Ok(Response::new(PrepareBulkUpdateResponse { token: prepared.token, container }))
+        };
+        self.counters.observe(Method::Explain, prepared).await
+    }
+
+    async fn run_bulk_update(
+        &self,
+        request: Request<RunBulkUpdateRequest>,
+    ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
+        let started = async {
+            let limits = BulkLimits {
+                batch_documents: request.get_ref().batch_size,
+                batch: self.limits.time_for(&request),
+                selection: self.limits.time_for_selection(),
+            };
+            let coordinator = for_caller(&self.coordinator, &request)?;
+            let peer_address = peer_address(&request);
+            let RunBulkUpdateRequest { update, token, .. } = request.into_inner();
+            let mut update = bulk_request_from_wire(update, self.clock.wall_ms())?;
+            update.query.peer_address = peer_address;
+            coordinator.call().note_query(&update.query.text);
+            let messages = coordinator.run_bulk_update(update, token, limits).await.map_err(status)?;
+            let messages = ReceiverStream::new(messages).map(|message| message.map(progress_to_wire).map_err(status));
+            Ok(Response::new(messages.boxed()))
+        };
+        // Counts the time until the stream starts, because the rest can take days.
+        self.counters.observe(Method::Query, started).await
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::error::{public_error, status};
 use phoenixmldb_coordinator::{CoordinatorError, QueryRequest};
 use phoenixmldb_proto::deadline::limit;
+use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
 use std::time::Duration;
 use tonic::{Request, Status};
 
@@ -24,6 +25,11 @@ impl QueryLimits {
             Some(timeout) => timeout,
             None => limit(request),
         }
+    }
+
+    /// How long a bulk update can take to select its documents. The caller's deadline is for a single batch.
+    pub(super) fn time_for_selection(self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_millis(REQUEST_DEADLINE_MS_MAX))
     }
 
     pub(super) fn apply(self, mut query: QueryRequest) -> QueryRequest {

@@ -66,6 +66,10 @@ pub(super) fn session_stamp(id: Option<v1::WriteId>) -> Result<Option<SessionSta
     let Some(id) = id else { return Ok(None) };
     let session: [u8; 16] =
         id.session.as_ref().try_into().map_err(|_| invalid("write_id.session", "must be 16 bytes long"))?;
+    let session = SessionId(u128::from_be_bytes(session));
+    if session.is_bulk_update() {
+        return Err(invalid("write_id.session", "is reserved for bulk updates; use 16 random bytes"));
+    }
     if id.sequence == 0 {
         return Err(invalid("write_id.sequence", "must be 1 or greater"));
     }
@@ -76,7 +80,7 @@ pub(super) fn session_stamp(id: Option<v1::WriteId>) -> Result<Option<SessionSta
             .help("read the document before retrying the write")
             .into());
     }
-    Ok(Some(SessionStamp::new(SessionId(u128::from_be_bytes(session)), id.sequence, id.acknowledged_below)))
+    Ok(Some(SessionStamp::new(session, id.sequence, id.acknowledged_below)))
 }
 
 /// Error: a key breaks a rule.

@@ -18,7 +18,7 @@ fn adapts(item: &Item, declared: &SequenceType) -> bool {
 
 impl Evaluator {
     /// Sets the initial focus: from the host, or from the declaration in the prolog. Error: XPTY0004.
-    pub(super) fn set_context_item(&mut self, program: &Program) -> Result<()> {
+    pub(crate) fn set_context_item(&mut self, program: &Program) -> Result<()> {
         let as_focus = |item: Item| Focus { item, position: 1, size: 1 };
         self.initial = self.dynamic.context_item.clone().map(as_focus);
         if let Some(declared) = &program.context_item {
