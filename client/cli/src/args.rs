@@ -73,7 +73,7 @@ pub const COMMANDS: &[Row] = &[
     row::<rm::Rm>("rm", &["ListDocuments", "DeleteDocument"]),
     row::<transfer::Cp>("cp", &["ListDocuments", "BeginTransaction", "TransactionExecute", "CommitTransaction"]),
     row::<transfer::Mv>("mv", &["ListDocuments", "BeginTransaction", "TransactionExecute", "CommitTransaction"]),
-    row::<query::Query>("query", &["Execute", "Explain"]),
+    row::<query::Query>("query", &["Execute", "Explain", "PrepareBulkUpdate", "RunBulkUpdate"]),
     row::<queries::Queries>("queries", &["ListQueries"]),
     row::<kill::Kill>("kill", &["KillQuery"]),
     row::<module::Module>(

@@ -70,6 +70,7 @@ fn prepare(folder: &Path) {
         ("feed.xml", "<feed><entry/></feed>"),
         ("orders.zip", "<order id='o1'/>"),
         ("shop.xqm", "module namespace shop = 'urn:shop';"),
+        ("migrate.xq", "delete nodes collection('orders')/order/note"),
         ("report.xq", "declare variable $year external; $year"),
     ] {
         std::fs::write(folder.join(name), text).unwrap();

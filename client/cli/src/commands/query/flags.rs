@@ -18,12 +18,14 @@ Examples:
   phoenixmldb-cluster query --container orders --timing 'sum(collection()//total)'
   phoenixmldb-cluster query --input order.xml '//total/string()'
   phoenixmldb-cluster query --local -o json 'map { \"a\": 1 }'
+  phoenixmldb-cluster query --bulk \"delete nodes collection('orders')[order/@year < 2020]\"
 Variables: --var n=5 is cast to the type that the query declares for $n;
 --var 'd:=xs:date(\"2024-02-29\")' is evaluated as an expression.
 Examples:
   phoenixmldb-cluster query \"count(collection('orders')//order)\"
   phoenixmldb-cluster query --file report.xq -v year=2026 --method json
-  phoenixmldb-cluster query --explain \"collection('orders')//order[total > 1000]\"")]
+  phoenixmldb-cluster query --explain \"collection('orders')//order[total > 1000]\"
+  phoenixmldb-cluster query --bulk --file migrate.xq --resume 65a1c0de4200001-19687037908-9f3c5a7e12d04b68")]
 pub(crate) struct Query {
     /// Query text, or - for standard input
     #[arg(required_unless_present = "file")]
@@ -64,6 +66,8 @@ pub(crate) struct Query {
     #[command(flatten)]
     pub(super) cluster: ClusterFlags,
     #[command(flatten)]
+    pub(super) bulk: BulkFlags,
+    #[command(flatten)]
     pub(super) local: LocalFlags,
 }
 
@@ -92,6 +96,26 @@ pub(crate) struct ClusterFlags {
     /// Print one JSON object per item, with the fields text, kind and document
     #[arg(long, conflicts_with = "local_only")]
     pub(super) records: bool,
+}
+
+#[derive(clap::Args)]
+#[command(next_help_heading = "Bulk update options")]
+pub(crate) struct BulkFlags {
+    /// Run an update of any number of documents in atomic, resumable batches; --timeout applies to each batch
+    #[arg(long = "bulk", id = "bulk", conflicts_with_all = [
+        "local_only", "explain", "indent", "max_results", "truncate", "timing", "profile", "method", "consistency", "at",
+        "allow_partial", "records",
+    ])]
+    pub(super) is_on: bool,
+    /// Maximum number of documents in a batch, up to 10000 [default: 1000]
+    #[arg(long, value_name = "DOCUMENTS", requires = "bulk", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) batch_size: Option<u32>,
+    /// Continue the bulk update that printed this token; the query and its variables must be the same
+    #[arg(long, value_name = "TOKEN", requires = "bulk")]
+    pub(super) resume: Option<String>,
+    /// Skip the documents up to and including this name
+    #[arg(long, value_name = "NAME", requires = "bulk")]
+    pub(super) start_after: Option<String>,
 }
 
 #[derive(clap::Args)]

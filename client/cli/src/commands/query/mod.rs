@@ -1,6 +1,7 @@
 //! `query`: prints the items of a result as they arrive. Queries in a cluster are run here, those on this machine in
 //! `local`.
 
+mod bulk;
 mod flags;
 mod local;
 mod printer;
@@ -49,6 +50,9 @@ impl Command for Query {
         }
         let source = self.source()?;
         let variables = self.variables.iter().map(|given| variables::wire(given)).collect::<Result<Vec<_>, _>>()?;
+        if self.bulk.is_on {
+            return Box::pin(bulk::run(&self, &global, variables, &source, refused)).await;
+        }
         let options = QueryOptions {
             shard_key: self.cluster.shard_key.clone(),
             default_container: self.cluster.container.clone(),
