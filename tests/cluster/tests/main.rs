@@ -11,6 +11,7 @@ mod backup;
 mod backup_secrets;
 mod batch;
 mod binary_documents;
+mod bulk_updates;
 mod client;
 mod closed;
 mod compose;
