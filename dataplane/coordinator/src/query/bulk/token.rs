@@ -46,8 +46,8 @@ impl Token {
         Err(CoordinatorError::BulkUpdate {
             reason: "the token belongs to another query, other variables or options, or another container or cluster"
                 .to_owned(),
-            help: "repeat the original request with its token; to continue with a different query, omit the token and \
-                   start after the last document that was reported",
+            help: "repeat the original request with its token; to continue with a corrected query, see \
+                   docs/develop/bulk-updates.md",
         })
     }
 
