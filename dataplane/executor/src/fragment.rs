@@ -16,7 +16,7 @@ use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::projection::{Parts, Projected, Run};
 use phoenixmldb_xquery::distribute::text_search::BoundSearch;
-use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
+use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
 use std::sync::{Arc, OnceLock};
@@ -118,8 +118,8 @@ fn covering_indexes(indexes: &[DeclaredIndex], parts: &Parts) -> Vec<DeclaredInd
 pub(crate) struct ValueCondition {
     pub(crate) source: ValueSource,
     pub(crate) accepted: KeyRanges,
-    /// The nodes that have the values.
-    pub(crate) nodes: KeptName,
+    /// The nodes that have the values. `None` if they can have any name.
+    pub(crate) nodes: Option<KeptName>,
 }
 
 pub(crate) struct BoundFragment {
@@ -181,7 +181,9 @@ impl BoundFragment {
     /// Computed on first use, because an index often makes them unnecessary.
     pub(crate) fn value_conditions(&self) -> &[ValueCondition] {
         let bind = |condition: &Condition| {
-            let nodes = KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) };
+            let has_one_name = condition.compared_as != ComparedAs::Id && condition.name.local != ANY_ELEMENT;
+            let nodes = has_one_name
+                .then(|| KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) });
             Some(ValueCondition {
                 source: ValueSource::of(condition)?,
                 accepted: accepted_keys(&condition.values),
@@ -214,7 +216,16 @@ impl BoundFragment {
         };
         let elements = parts.contents.iter().map(|name| condition(name, false));
         let all: Vec<Condition> = elements.chain(parts.attributes.iter().map(|name| condition(name, true))).collect();
-        let is_searched = |value: &Condition| matches!(value.compared_as, ComparedAs::Word | ComparedAs::Stem(_));
+        let is_searched = |value: &Condition| {
+            matches!(
+                value.compared_as,
+                ComparedAs::Word
+                    | ComparedAs::Stem(_)
+                    | ComparedAs::Token
+                    | ComparedAs::Id
+                    | ComparedAs::TextNodeWord(_)
+            )
+        };
         if all.len() > COVERED_VALUES_MAX || all.iter().any(is_searched) { Vec::new() } else { all }
     }
 

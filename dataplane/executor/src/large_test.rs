@@ -51,6 +51,19 @@ fn later_runs_read_only_the_documents_that_did_not_fit() {
 }
 
 #[test]
+fn a_scan_filters_by_ids_and_text_nodes_of_any_name() {
+    let declared = "<!DOCTYPE o [<!ATTLIST n key ID #IMPLIED>]><o><n key='declared'>green</n></o>";
+    for fragment in ["$D/id('declared')/string()", "$D//*[text() contains text 'green']/string()"] {
+        let mut replica = orders(&[]);
+        replica.write(ORDERS, Some(declared));
+        for _ in 0..2 {
+            let result = replica.answer(&items(fragment), replica.now).result;
+            assert!(result.as_ref().is_ok_and(|found| found.contains("green")), "{fragment}: {result:?}");
+        }
+    }
+}
+
+#[test]
 fn covering_indexes_answer_without_documents() {
     let replica = orders(&["o/v as number", "s as string"]);
     let page = |key, modifiers| request(&first(300, "for $o in $D/o", &[(key, modifiers)], "1"), Output::Keys);

@@ -17,6 +17,7 @@ pub enum Precondition {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[allow(clippy::large_enum_variant, reason = "most changes are puts, and a box would cost each an allocation")]
 pub enum Change {
     Put(EncodedDocument),
     Delete,

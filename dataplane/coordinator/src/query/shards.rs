@@ -13,7 +13,6 @@ use crate::query::requests::{Target, is_static_error};
 use crate::query::results::Partials;
 use crate::query::selection::Selection;
 use crate::query::statistics::Work;
-use crate::shards::transport::{FragmentRequest, Output};
 use parking_lot::Mutex;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node};

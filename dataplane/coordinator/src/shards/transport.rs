@@ -283,6 +283,7 @@ pub struct SelectedDocument {
 }
 
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "a box would cost each document an allocation")]
 pub enum DocumentContent {
     /// From a replica in this process. Other queries share the tree, so take a [`Tree::handle`].
     Tree(Arc<Tree>),

@@ -45,8 +45,8 @@ impl<'a> Learner<'a> {
                 values.push(LearnedValues { condition, collector, run: SortedRun::default() });
             }
         }
-        let names = values.iter().map(|values| values.condition.nodes.clone()).collect();
-        let reader = (!values.is_empty()).then(|| PartsReader::of_names(names));
+        let names: Option<_> = values.iter().map(|values| values.condition.nodes.clone()).collect();
+        let reader = (!values.is_empty()).then(|| names.map_or_else(PartsReader::of_all, PartsReader::of_names));
         Self { values, reader, ..Self::default() }
     }
 

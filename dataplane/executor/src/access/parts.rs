@@ -57,6 +57,11 @@ impl<'a> PartsReader<'a> {
         Self { projector: Projector::new(move |name| kept_in(&names, name)), outlined: None, covers: None }
     }
 
+    /// For the whole root element.
+    pub(crate) fn of_all() -> Self {
+        Self { projector: Projector::new(|_| Kept::CONTENT), outlined: None, covers: None }
+    }
+
     pub(crate) fn send(
         &mut self,
         run: &ShardRun<'_>,

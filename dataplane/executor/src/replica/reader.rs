@@ -129,6 +129,7 @@ pub(crate) struct Document<'a> {
 }
 
 /// A whole document in memory.
+#[allow(clippy::large_enum_variant, reason = "a box would cost each document an allocation")]
 pub(crate) enum Content {
     Tree(Arc<Tree>),
     Blocks(EncodedDocument),

@@ -152,6 +152,7 @@ pub(crate) struct Choice {
 }
 
 #[derive(Debug, Clone)]
+#[allow(clippy::large_enum_variant, reason = "a plan has few tests")]
 pub(crate) enum Test {
     /// The access selects few documents. It keeps them for its scan.
     Few(Access),

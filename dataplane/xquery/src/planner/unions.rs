@@ -109,14 +109,16 @@ impl Planner {
                 }
             }
             Op::Filter(union, predicates) if are_conditions(predicates) && self.is_union(union) => {
-                if self.apply_to_members(union, &Plan { op: Op::Filter(hole(), predicates.clone()), span }) {
+                let operation = Plan { op: Op::Filter(hole(), predicates.clone()), span };
+                if self.apply_to_members(union, &operation) {
                     *plan = take(union);
                 }
             }
             Op::Convert(union, declared)
                 if declared.occurrence == Occurrence::Any && is_nodes(declared) && self.is_union(union) =>
             {
-                if self.apply_to_members(union, &Plan { op: Op::Convert(hole(), declared.clone()), span }) {
+                let operation = Plan { op: Op::Convert(hole(), declared.clone()), span };
+                if self.apply_to_members(union, &operation) {
                     *plan = take(union);
                 }
             }
