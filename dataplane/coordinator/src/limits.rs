@@ -287,7 +287,7 @@ pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
 
 /// What a shard is asked for beyond its expected share of a page, in standard deviations: by chance, a second request is
 /// practically never needed.
-pub const SHARED_PAGE_DEVIATIONS: u64 = 6;
+pub const SHARED_PAGE_DEVIATION_FACTOR: u64 = 6;
 
 /// Longest number that an index takes for a valid decimal without casting it, in bytes. Queries read the documents with
 /// longer ones.

@@ -2,7 +2,7 @@
 
 use crate::{Db, RocksEngine};
 use phoenixmldb_store::KvError;
-use phoenixmldb_store::cursor::{Cursor, Entry};
+use phoenixmldb_store::kv::{Cursor, Entry};
 use rocksdb::DBRawIteratorWithThreadMode;
 
 pub(crate) struct RocksCursor<'a> {

@@ -15,8 +15,7 @@ mod reclaim;
 
 use bytes::Bytes;
 use cursor::RocksCursor;
-use phoenixmldb_store::cursor::{Caching, Cursor};
-use phoenixmldb_store::kv::{Batch, Cf, Kv, KvError, Scan, Snapshot, Write};
+use phoenixmldb_store::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, FlushOptions,
     IteratorMode, MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,

@@ -1,6 +1,5 @@
 //! A fragment with the values of one request. It is bound once, and shared by all shards of the node.
 
-use crate::access::parts::kept_names;
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
@@ -97,6 +96,13 @@ impl IndexCondition {
         }
         self.bounds.push(other);
     }
+}
+
+/// The local names in the parts.
+pub(crate) fn kept_names(parts: &Parts) -> Vec<KeptName> {
+    let lists = [(&parts.places, Kept::PLACE), (&parts.contents, Kept::CONTENT), (&parts.attributes, Kept::ATTRIBUTE)];
+    let named = |name: &QName, kept| KeptName { local: name.local.clone(), kept };
+    lists.into_iter().flat_map(|(names, kept)| names.iter().map(move |name| named(name, kept))).collect()
 }
 
 /// The indexes that put the values of these parts into covers. Empty if they lack one.

@@ -90,7 +90,7 @@ fn a_range_reads_its_hits_and_the_documents_with_several_values() {
 }
 
 #[test]
-fn a_ranking_reads_the_documents_with_its_words_and_those_that_have_changed() {
+fn a_ranking_reads_only_changed_documents_and_those_with_its_words() {
     let mut replica = orders(&["n as text"]);
     let statistics = items("ft:statistics($D/o/n, '{0}', 'red pen')");
     assert_eq!(cost(&replica, &statistics).1, ORDERS as u64 + 100, "the first one counts all words");

@@ -131,7 +131,7 @@ proptest! {
         let conditions = [
             "v = '3'", "v = 3", "v > 7", "v = ('3', 'x') or v = '40'", "v", "v < '2'", "v/text() = '3'", "*:v = '3'",
             ".//v = '3'", "v = ''", "v = '1' and w = '2'", "v = xs:date('2026-01-02')",
-            "v >= 2 and v < 4", "v > '1' and v <= '3'", "v = 3 and v = '3'", "v = 1 and v = 3",
+            "v >= 2 and v < 4", "v > '1' and v <= '3'", "v = '3' and v = 3", "v = 1 and v = 3",
             &format!("v = '{long}'"), &format!("v >= '{long}'"), &format!("v <= '{long}' and v > 'y'"),
         ];
         let requests = conditions.map(|condition| request(&format!("count($D//o[{condition}]/..)"), Output::Items));

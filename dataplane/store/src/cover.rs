@@ -36,7 +36,6 @@ fn flags(kept: Kept) -> u8 {
     u8::from(kept.place) | u8::from(kept.content) << 1 | u8::from(kept.attribute) << 2
 }
 
-/// A stored cover.
 #[derive(Clone, Copy)]
 pub struct Cover<'a> {
     /// Covers with equal lists have the same names.

@@ -1,64 +1,10 @@
 //! Reads many keys in ascending order through one iterator of the database, instead of looking each one up.
 
-use crate::kv::{Cf, KvError, Scan, Snapshot};
+use crate::kv::{Caching, Cf, Cursor, Entry, KvError, Scan, Snapshot};
 use crate::limits::{CURSOR_BLOCK_STEPS_MAX, CURSOR_STEPS_MAX};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
-
-/// Whether the pages that a cursor reads are worth keeping in the database's cache.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Caching {
-    Keep,
-    /// For a long scan, which would displace everything else.
-    Bypass,
-}
-
-/// A key and its value, valid until the cursor moves.
-pub type Entry<'a> = (&'a [u8], &'a [u8]);
-
-/// A position in a range of keys. It has none until the first seek.
-pub trait Cursor: Send {
-    /// Moves to the first key at or after this one.
-    fn seek(&mut self, key: &[u8]);
-    /// Moves to the next key. The cursor must be at an entry.
-    fn advance(&mut self);
-    /// `None` at the end of the range.
-    fn entry(&self) -> Result<Option<Entry<'_>>, KvError>;
-}
-
-/// The cursor of a database that has none of its own. Every move starts a scan.
-pub(crate) struct ScanCursor<'a, S: ?Sized> {
-    snapshot: &'a S,
-    cf: Cf,
-    range: Range<Vec<u8>>,
-    entry: Result<Option<(Bytes, Bytes)>, KvError>,
-}
-
-impl<'a, S: ?Sized> ScanCursor<'a, S> {
-    pub(crate) fn new(snapshot: &'a S, cf: Cf, range: Range<Vec<u8>>) -> Self {
-        Self { snapshot, cf, range, entry: Ok(None) }
-    }
-}
-
-impl<S: Snapshot + ?Sized> Cursor for ScanCursor<'_, S> {
-    fn seek(&mut self, key: &[u8]) {
-        let rest = key.max(&self.range.start).to_vec()..self.range.end.clone();
-        self.entry = if rest.is_empty() { Ok(None) } else { self.snapshot.scan(self.cf, rest).next().transpose() };
-    }
-
-    fn advance(&mut self) {
-        if let Ok(Some((key, _))) = &self.entry {
-            let successor = [key.as_ref(), &[0]].concat();
-            self.seek(&successor);
-        }
-    }
-
-    fn entry(&self) -> Result<Option<Entry<'_>>, KvError> {
-        let entry = self.entry.as_ref().map_err(Clone::clone)?;
-        Ok(entry.as_ref().map(|(key, value)| (key.as_ref(), value.as_ref())))
-    }
-}
 
 /// Finds keys in any order, and is fastest when each closely follows the one before.
 pub struct ForwardCursor<'a> {

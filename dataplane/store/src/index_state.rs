@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn added_entries_rewrite_no_block_and_go_with_the_last_version_that_has_them() {
+    fn added_entries_rewrite_no_block_and_go_with_their_last_version() {
         let kv = MemoryKv::default();
         put_document(&kv, 10, Postings::default());
         declare(&kv);

@@ -19,11 +19,10 @@
 //! blocks ([`discard`]).
 
 use crate::content;
-use crate::cursor::Caching;
 use crate::document::EncodedDocument;
 use crate::index_state;
 use crate::keyspace;
-use crate::kv::{Cf, KvError, Overlay, Snapshot};
+use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
 use crate::posting::{self, Attachment, Postings};

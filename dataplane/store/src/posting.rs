@@ -53,7 +53,7 @@ pub enum Mark {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Attachment {
-    /// See [`crate::cover`].
+    /// A copy of the indexed nodes, in the format of [`crate::cover`].
     Cover = 0xF0,
     /// The [`Postings`] that index builds have added.
     Backfill = 0xF1,

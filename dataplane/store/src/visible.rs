@@ -1,8 +1,8 @@
 //! The versions that a reader at a timestamp sees, for many documents through one cursor.
 
-use crate::cursor::{Caching, ForwardCursor};
+use crate::cursor::ForwardCursor;
 use crate::keyspace;
-use crate::kv::{Cf, KvError, Snapshot};
+use crate::kv::{Caching, Cf, KvError, Snapshot};
 use crate::version::{Record, VersionInfo};
 use phoenixmldb_types::{DocumentName, Timestamp};
 use std::ops::Range;

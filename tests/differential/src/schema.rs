@@ -254,8 +254,9 @@ fn order(random: &mut Random, number: usize) -> String {
     text += &some(random, " status='#'", Domain::Words, 1);
     text += &some(random, " date='#'", Domain::Dates, 1);
     if !random.one_in(6) {
-        let template = random.pick(&["# ", " #", "#  ", "#&#9;", "#,"]);
-        text += &format!(" refs='{}{}'", some(random, template, SKUS, 3), some(random, "#", SKUS, 1));
+        let template = random.pick(&["# ", " #", "#  ", "#\t", "#,"]);
+        let listed = some(random, template, SKUS, 3).replace('\t', "&#9;");
+        text += &format!(" refs='{listed}{}'", some(random, "#", SKUS, 1));
     }
     text += ">";
     text += &some(random, "<total>#</total>", Domain::Decimals, 1);

@@ -143,7 +143,7 @@ fn each_collection_of_a_union_gets_the_condition() {
 }
 
 #[test]
-fn an_aggregate_over_a_union_counts_each_node_as_often_as_the_union_has_it() {
+fn an_aggregate_counts_each_node_as_often_as_its_union_has_it() {
     let separate = [
         "count((collection('orders'), collection('products'))/*)",
         "count((O, O))",

@@ -2,7 +2,7 @@
 
 use crate::blocking::run_blocking;
 use crate::coordinator::Coordinator;
-use crate::documents::index_values::with_postings;
+use crate::documents::indexer::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;

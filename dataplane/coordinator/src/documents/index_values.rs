@@ -13,12 +13,11 @@
 //! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
 
 use crate::documents::index_marks::{Marks, OwnedNode, has_marks};
-use crate::documents::indexer::Indexer;
 use crate::documents::shard_key::has_name;
 use crate::error::CoordinatorError;
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
+use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::posting::{Posting, Postings};
-use phoenixmldb_store::{DecodeError, EncodedDocument};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer, Metadata};
 use phoenixmldb_xdm::json_escapes::{Unescaper, escaped_ranges};
@@ -29,20 +28,6 @@ use phoenixmldb_xquery::fulltext::words::{Form, words};
 use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-
-/// Adds the postings for the indexes of the container.
-pub(crate) fn with_postings(
-    container: &MapContainer,
-    document: EncodedDocument,
-) -> Result<EncodedDocument, CoordinatorError> {
-    let postings = postings(container, &document)?;
-    Ok(EncodedDocument { postings, ..document })
-}
-
-/// The entries of a document in the indexes of its container.
-fn postings(container: &MapContainer, document: &EncodedDocument) -> Result<Postings, CoordinatorError> {
-    Indexer::new(container).postings(document).map_err(unreadable)
-}
 
 /// The error of a block that cannot be decoded while its values are looked for.
 pub(crate) fn unreadable(error: DecodeError) -> CoordinatorError {
@@ -452,6 +437,8 @@ impl EventSink for ValueCollector {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::documents::indexer::Indexer;
+    use phoenixmldb_store::EncodedDocument;
     use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinition, IndexKey, Metadata};
     use phoenixmldb_xdm::ParseOptions;
     use phoenixmldb_xquery::distribute::FragmentPlan;
@@ -489,7 +476,7 @@ mod tests {
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
         let metadata = Some(Metadata::new([("n".to_owned(), "5".to_owned())]).unwrap());
         let document = EncodedDocument { metadata, ..document };
-        let postings = postings(&container, &document).unwrap();
+        let postings = Indexer::new(&container).postings(&document).unwrap();
         assert_eq!(postings.index_version, 3);
         postings.entries
     }

@@ -1,12 +1,22 @@
 //! Computes the postings and the cover of documents that are completely in memory, decoding only their indexed nodes.
 
 use crate::documents::index_marks::has_marks;
-use crate::documents::index_values::ValueCollector;
+use crate::documents::index_values::{ValueCollector, unreadable};
+use crate::error::CoordinatorError;
 use phoenixmldb_store::cover::{self, KeptName, kept_in};
 use phoenixmldb_store::posting::Postings;
 use phoenixmldb_store::projector::{Kept, Projector};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
 use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer};
+
+/// Adds the postings for the indexes of the container.
+pub(crate) fn with_postings(
+    container: &MapContainer,
+    document: EncodedDocument,
+) -> Result<EncodedDocument, CoordinatorError> {
+    let postings = Indexer::new(container).postings(&document).map_err(unreadable)?;
+    Ok(EncodedDocument { postings, ..document })
+}
 
 /// The nodes that indexes read, and their parents.
 pub fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Vec<KeptName> {

@@ -9,7 +9,7 @@ use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer};
 
 pub(crate) struct BatchScope {
     pub(crate) container: ContainerId,
-    /// In name order.
+    /// Sorted by name, as a scan would return them.
     pub(crate) names: Vec<DocumentName>,
 }
 

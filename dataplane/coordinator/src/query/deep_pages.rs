@@ -3,7 +3,7 @@
 //! The first N items could all be on one shard. Documents are placed by a hash, though, so each of S shards almost always
 //! has about N/S of them. The shards are asked for a little more than that, and for N only if one of them has run out.
 
-use crate::limits::{SHARED_PAGE_DEVIATIONS, SHARED_PAGE_ITEMS_MIN};
+use crate::limits::{SHARED_PAGE_DEVIATION_FACTOR, SHARED_PAGE_ITEMS_MIN};
 use phoenixmldb_xquery::shards::RankedTuple;
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use std::collections::HashMap;
 pub(super) fn share_of(limit: u64, shards: usize) -> Option<u64> {
     let mean = limit / (shards as u64).max(1);
     // The ranges of hashes are not quite equal.
-    let share = mean.checked_add(mean / 8 + SHARED_PAGE_DEVIATIONS * (mean.isqrt() + 1))?;
+    let share = mean.checked_add(mean / 8 + SHARED_PAGE_DEVIATION_FACTOR * (mean.isqrt() + 1))?;
     (limit >= SHARED_PAGE_ITEMS_MIN && share <= limit / 2).then_some(share)
 }
 

@@ -5,7 +5,7 @@
 //! ```
 
 use crate::change::{DocumentKey, Write};
-use crate::documents::index_values::with_postings;
+use crate::documents::indexer::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
 use crate::error::CoordinatorError;

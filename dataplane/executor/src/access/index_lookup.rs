@@ -9,7 +9,7 @@ use crate::limits::{
 };
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
-use phoenixmldb_store::cursor::Caching;
+use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
 use phoenixmldb_types::DocumentName;

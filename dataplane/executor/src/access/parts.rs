@@ -1,21 +1,15 @@
 //! Reads some parts of one document after the other: from its cover if that has them, and otherwise from its blocks.
 
 use crate::error::{Result, failed};
+use crate::fragment::kept_names;
 use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
 use phoenixmldb_coordinator::{kept_of, wanted_names};
 use phoenixmldb_store::cover::{Cover, KeptName, kept_in};
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::projector::{Kept, Projector};
-use phoenixmldb_xdm::{EventSink, QName};
+use phoenixmldb_xdm::EventSink;
 use phoenixmldb_xquery::distribute::projection::Parts;
-
-/// The local names in the parts.
-pub(crate) fn kept_names(parts: &Parts) -> Vec<KeptName> {
-    let lists = [(&parts.places, Kept::PLACE), (&parts.contents, Kept::CONTENT), (&parts.attributes, Kept::ATTRIBUTE)];
-    let named = |name: &QName, kept| KeptName { local: name.local.clone(), kept };
-    lists.into_iter().flat_map(|(names, kept)| names.iter().map(move |name| named(name, kept))).collect()
-}
 
 /// Decides which covers have the parts. Neighboring documents mostly list the same names.
 struct CoverCheck {

@@ -5,8 +5,8 @@
 
 use super::candidates::Candidates;
 use super::{index_lookup, projection};
-use crate::cache::container::HeapSize;
 use crate::cache::projection::Projection;
+use crate::cache::text_totals::TextTotals;
 use crate::error::{Result, failed};
 use crate::fragment::{IndexCondition, index_conditions};
 use crate::limits::POSTINGS_READ_MAX;
@@ -25,29 +25,14 @@ use phoenixmldb_xquery::fulltext::words::word_ranges;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The searched nodes of some documents, and their words.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct TextTotals {
-    texts: u64,
-    words: u64,
-}
-
-impl HeapSize for TextTotals {
-    fn heap_bytes(&self) -> usize {
-        0
+/// Adds what `fields` yields for a tree.
+fn count_words(totals: &mut TextTotals, fields: &mut Runner, tree: &Arc<Tree>) -> Result<()> {
+    for field in run_over(fields, tree)?.iter() {
+        let node = field.as_node().ok_or_else(|| failed("a searched field is not a node"))?;
+        totals.texts += 1;
+        totals.words += word_ranges(&searched_text(node)).count() as u64;
     }
-}
-
-impl TextTotals {
-    /// Adds what `fields` yields for a tree.
-    fn add(&mut self, fields: &mut Runner, tree: &Arc<Tree>) -> Result<()> {
-        for field in run_over(fields, tree)?.iter() {
-            let node = field.as_node().ok_or_else(|| failed("a searched field is not a node"))?;
-            self.texts += 1;
-            self.words += word_ranges(&searched_text(node)).count() as u64;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// A request for statistics that a text index can serve.
@@ -106,7 +91,11 @@ impl IndexedStatistics<'_> {
             None => {
                 let mut totals = TextTotals::default();
                 let mut add = |piece: &Projection| {
-                    piece.segments.iter().try_for_each(|segment| totals.add(&mut fields, &segment.tree)).map(|()| true)
+                    piece
+                        .segments
+                        .iter()
+                        .try_for_each(|segment| count_words(&mut totals, &mut fields, &segment.tree))
+                        .map(|()| true)
                 };
                 projection::of_uncached(run, self.parts, &mut add)?;
                 totals
@@ -132,7 +121,7 @@ impl IndexedStatistics<'_> {
             let Some(version) = view.version_at(name, at)? else { return Ok(()) };
             let document = view.document(&version);
             run.examine(&document)?;
-            totals.add(fields, &document.uncached_tree(&run.request().container_name, document.open()?)?)
+            count_words(totals, fields, &document.uncached_tree(&run.request().container_name, document.open()?)?)
         };
         for name in &changed {
             add(&mut removed, name, entry.at)?;

@@ -8,6 +8,7 @@
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `path_summary` | which paths occur, and how often | see `container` |
 //! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
+//! | `text_totals` | how many nodes and words a search covers | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
 //! Writes never touch a cache. A reader checks that an entry fits what it sees.
@@ -20,11 +21,11 @@ pub(crate) mod path_summary;
 pub(crate) mod projection;
 mod shared_names;
 pub(crate) mod sorted_column;
+pub(crate) mod text_totals;
 pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
 
-use crate::access::text_statistics::TextTotals;
 use crate::limits::{
     DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
     DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
@@ -41,6 +42,7 @@ use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
 use shared_names::SharedNames;
+use text_totals::TextTotals;
 use value_keys::ValueSource;
 use values::CachedValues;
 use word_positions::{PositionsEntry, PositionsKey};

@@ -15,8 +15,9 @@ use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
 use phoenixmldb_store::content::{self, DamagedBlock};
-use phoenixmldb_store::cursor::{Caching, ReadAhead};
+use phoenixmldb_store::cursor::ReadAhead;
 use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::visible::VisibleVersions;
@@ -330,7 +331,7 @@ mod tests {
         let wanted = ValueRange::Numbers(3.0, 3.0);
         let ranges = posting::ranges(&wanted, &keyspace::container(SHARD, container.id), IndexKey(1));
         let found: usize = ranges.into_iter().map(|range| kv.snapshot().scan(Cf::Index, range).count()).sum();
-        assert_eq!(found as u64, documents / 10);
+        assert_eq!(found, (0..documents).filter(|number| number % 10 == 3).count());
     }
 
     #[tokio::test]

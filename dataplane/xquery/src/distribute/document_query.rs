@@ -35,8 +35,7 @@ impl Compiled {
         let name = documents_variable();
         let is_documents: Vec<bool> = program.globals.iter().map(|global| global.name == name).collect();
         read_from_slot(&mut program.body, &is_documents, documents);
-        let compiled = Self { program, documents };
-        Ok(with_root_elements(&compiled).unwrap_or(compiled))
+        Ok(Self { program: with_root_elements(&program, documents).unwrap_or(program), documents })
     }
 
     /// The same prolog with another body, which uses the same frame.

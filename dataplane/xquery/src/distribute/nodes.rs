@@ -4,7 +4,6 @@
 //! place in the fragment's document, the converted value of such a node, or, with [`Items::has_default`], the value that
 //! stands in for a missing one. The description may fit more nodes than the expression selects.
 
-use super::root_elements::leads_to_root_element;
 use super::typed_values::ANY_ELEMENT;
 use crate::compile::plan::{Builtin, Clause, Op, Plan, Predicate, SetOp, Slot, Step, StepTest};
 use crate::context::{CODEPOINT_COLLATION, DATABASE_NAMESPACE, FN_NAMESPACE, SLEEPYCAT_NAMESPACE, StaticContext};
@@ -452,4 +451,10 @@ impl Scope {
             _ => None,
         }
     }
+}
+
+/// Whether a step is `ancestor-or-self::*[last()]`.
+pub(super) fn leads_to_root_element(step: &Step) -> bool {
+    matches!(step, Step::Axis { axis: Axis::AncestorOrSelf, test: StepTest::Name(NameTest::Any), predicates }
+        if matches!(predicates[..], [Predicate::Last]))
 }

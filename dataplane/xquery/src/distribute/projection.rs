@@ -249,7 +249,7 @@ mod tests {
             "count($D//a ! root())",
             "count($D//a[root()/node()])",
             "count($D//a[root()//b[1]])",
-            "count($D//a[root(<b/>)/b])",
+            "count($D//a[root(<b>{.}</b>)/b])",
             "count($D//a[root(parse-xml(@xml))/b])",
             "count($D//a[root($J[1])/b = root()/b])",
             "max($D//a/base-uri())",

@@ -11,11 +11,10 @@
 //! rewrite is kept only if the fragment can reach no other nodes than those of its documents, and `usage.rs` finds that
 //! no upward step starts outside of a root element.
 
-use super::document_query::Compiled;
 use super::nodes::{name_test, standard_call};
 use super::usage::{Reading, Usage};
 use super::variables::holds_documents;
-use crate::compile::plan::{Op, Plan, Predicate, Program, Step, StepTest};
+use crate::compile::plan::{Op, Plan, Predicate, Program, Slot, Step, StepTest};
 use crate::context::{ARRAY_NAMESPACE, FN_NAMESPACE, MAP_NAMESPACE};
 use crate::planner::expressions::{each_plan, each_plan_mut};
 use phoenixmldb_xdm::axes::Axis;
@@ -38,8 +37,7 @@ const PASSING_FUNCTIONS: [&str; 11] = [
 ];
 
 /// `None`: the fragment has to stay as it is.
-pub(super) fn with_root_elements(compiled: &Compiled) -> Option<Compiled> {
-    let program = &compiled.program;
+pub(super) fn with_root_elements(program: &Program, documents: Slot) -> Option<Program> {
     let mut has_root = false;
     let mut has_other_nodes = program.context_item.is_some();
     let initializers = program.globals.iter().filter_map(|global| global.value.as_ref()).map(|(value, _)| value);
@@ -53,10 +51,10 @@ pub(super) fn with_root_elements(compiled: &Compiled) -> Option<Compiled> {
     if !has_root || has_other_nodes {
         return None;
     }
-    let mut changed = compiled.clone();
-    let functions = changed.program.functions.iter_mut().filter_map(|function| Arc::make_mut(function).body.as_mut());
-    functions.chain([&mut changed.program.body]).for_each(|body| each_plan_mut(body, &mut rewrite));
-    Usage::new(&changed.program, Reading::Fragment(changed.documents)).walk(&changed.program.body)?;
+    let mut changed = program.clone();
+    let functions = changed.functions.iter_mut().filter_map(|function| Arc::make_mut(function).body.as_mut());
+    functions.chain([&mut changed.body]).for_each(|body| each_plan_mut(body, &mut rewrite));
+    Usage::new(&changed, Reading::Fragment(documents)).walk(&changed.body)?;
     Some(changed)
 }
 
@@ -79,11 +77,6 @@ fn may_give_other_nodes(op: &Op, program: &Program) -> bool {
 /// `ancestor-or-self::*[last()]`.
 fn to_root_element() -> Step {
     Step::Axis { axis: Axis::AncestorOrSelf, test: StepTest::Name(NameTest::Any), predicates: vec![Predicate::Last] }
-}
-
-pub(super) fn leads_to_root_element(step: &Step) -> bool {
-    matches!(step, Step::Axis { axis: Axis::AncestorOrSelf, test: StepTest::Name(NameTest::Any), predicates }
-        if matches!(predicates[..], [Predicate::Last]))
 }
 
 fn leads_to_document(step: &Step) -> bool {

@@ -18,7 +18,6 @@ pub(super) struct Candidate {
     pub(super) shard: ShardId,
 }
 
-/// Encoded candidates.
 enum Page {
     InMemory(Vec<u8>),
     Spilled { offset: u64, bytes: usize },

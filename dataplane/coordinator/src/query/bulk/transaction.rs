@@ -78,7 +78,7 @@ impl BatchDocuments {
         Ok(Self { in_place, moved })
     }
 
-    /// Blocks the thread.
+    /// Blocks the thread while it reads and decodes the documents.
     fn into_roots(self, reader: &ClusterReader, container: &MapContainer) -> Fetched<Sequence> {
         let mut roots = self.moved;
         for (shard, document) in self.in_place {
