@@ -132,7 +132,7 @@ pub const INITIALISE_AFTER_MS: u64 = 1_000;
 pub const INDEXED_PAGE_DOCUMENTS: usize = 1_024;
 
 /// Postings in one such entry, in postings: a text index has dozens for each document, and writes wait while they are applied.
-pub const INDEXED_PAGE_POSTINGS: usize = 16_384;
+pub const INDEXED_PAGE_ENTRIES: usize = 16_384;
 
 /// Documents that are read for one such entry, in bytes: beyond it the entry ends earlier.
 pub const INDEXED_PAGE_BYTES: usize = 4 << 20;

@@ -33,6 +33,11 @@ impl StoredVersion<'_> {
         mut damaged: DamagedBlock,
         read: impl Fn(&dyn Snapshot) -> Result<T, DamagedBlock>,
     ) -> Result<T, TransportError> {
+        // The reader's snapshot may be older than a repair of this block.
+        self.guard.check()?;
+        if let Ok(found) = read(&*self.kv.snapshot()) {
+            return Ok(found);
+        }
         loop {
             // A snapshot that is being installed, or the collection of an old version, leaves blocks missing that are not damaged.
             self.guard.check()?;

@@ -4,7 +4,7 @@
 //! The shard remembers the last document of each page. So a new leader, or a restarted one, goes on there.
 
 use crate::error::failed;
-use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_POSTINGS};
+use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES};
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use bytes::Bytes;
@@ -96,7 +96,7 @@ fn next_page(
     while let Some((name, info)) = versions.next_document().map_err(broken)? {
         if page.looked_at == INDEXED_PAGE_DOCUMENTS as u64
             || bytes >= INDEXED_PAGE_BYTES
-            || entries >= INDEXED_PAGE_POSTINGS
+            || entries >= INDEXED_PAGE_ENTRIES
         {
             return Ok(Some(page));
         }
