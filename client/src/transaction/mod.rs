@@ -20,7 +20,7 @@
 
 mod calls;
 
-use crate::limits::MESSAGE_BYTES_MAX;
+use crate::limits::{MESSAGE_BYTES_MAX, ROLLBACK_WAIT_MS};
 use crate::query::QueryResult;
 use crate::retry::Backoff;
 use crate::session::Session;
@@ -174,7 +174,10 @@ impl Client {
                     ended => ended.map(|_| value),
                 },
                 Err(error) => {
-                    drop(txn);
+                    // A program that exits on this error would not send a rollback that was left to the background.
+                    if let Some(txn) = Arc::into_inner(txn).filter(|_| !is_open_question(&error)) {
+                        drop(tokio::time::timeout(Duration::from_millis(ROLLBACK_WAIT_MS), txn.rollback()).await);
+                    }
                     Err(error)
                 }
             };

@@ -212,3 +212,10 @@ async fn a_commit_without_an_answer_says_what_to_do_next() {
     assert_eq!((code, next.as_str()), (Code::TxnAborted, "retry the transaction"));
     assert!(why.ends_with("rolled back: its node is unreachable or no longer knows the transaction"), "{why}");
 }
+
+#[tokio::test]
+async fn failed_work_is_rolled_back_before_the_call_returns() {
+    let (client, node) = Node::start([], "active").await;
+    let result: Result<(), ClientError> = client.transaction(|_| async { Err(refused(Code::QueryDynamic)) }).await;
+    assert_eq!((result.unwrap_err().code(), node.times("rollback")), (Some(Code::QueryDynamic), 1));
+}

@@ -15,12 +15,14 @@
 //! | `node_page` | what `doctor` reads from the metrics of a node |
 //! | [`facts`] | totals and skew, as the dashboard shows them |
 //! | [`operations`] | background operations as text |
+//! | [`bulk_update`] | the progress of a bulk update as JSON |
 //! | [`mod@format`] | numbers, sizes and durations as text |
 
 #![allow(missing_docs)] // only our own binaries and tests import this crate
 
 pub mod advice;
 mod attention;
+pub mod bulk_update;
 pub mod facts;
 mod findings;
 #[cfg(test)]

@@ -22,6 +22,7 @@ pub(crate) fn change(
 ) -> Result<Outcome, Refusal> {
     let extends = state.cluster_generation() >= Feature::AutomaticIndexes.generation();
     let covers = state.cluster_generation() >= Feature::CoveringIndexes.generation();
+    let segments = state.cluster_generation() >= Feature::TextSegments.generation();
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
@@ -30,6 +31,7 @@ pub(crate) fn change(
     for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
         index.is_extended |= extends;
         index.is_covering |= covers;
+        index.is_segmented |= segments && index.definition.has_word_positions();
     }
     let changed = container.clone();
     if text.is_some() || changed.index_changes != before {

@@ -60,8 +60,9 @@ pub use blocking::{catch_panic, catch_panic_async, run_at_process_priority, run_
 pub use coordinator::Coordinator;
 pub use documents::index_marks::has_marks;
 pub use documents::index_order::{exceptional_marks, ordering_index};
+pub use documents::index_texts::add_texts;
 pub use documents::index_values::{ValueCollector, indexed_conditions};
-pub use documents::indexer::{Indexer, indexed_names};
+pub use documents::indexer::{Indexer, compared_name, indexed_names};
 pub use documents::list::{ListRequest, Listed};
 pub use documents::{DeleteRequest, DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
 pub use error::CoordinatorError;

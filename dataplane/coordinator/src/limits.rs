@@ -180,6 +180,10 @@ pub const INDEXED_VALUES_MAX: usize = 1_000;
 /// Different words of a document in one index of texts, in words, as above: a novel has as many.
 pub const INDEXED_WORDS_MAX: usize = 10_000;
 
+/// Indexed text of a document up to which a text index stores the positions of its words, in bytes: more than the longest
+/// novels, and a single log entry has to hold them. Of a longer one, it stores only the words.
+pub const POSITIONED_TEXT_BYTES_MAX: usize = 4 << 20;
+
 /// Time from which a query is logged as slow, in milliseconds, unless an operator sets another: people notice a second.
 pub const SLOW_QUERY_MS_DEFAULT: u64 = 1_000;
 

@@ -83,6 +83,22 @@ fn database(what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
     move |error| KvError::Database { what, reason: error.to_string() }
 }
 
+fn family_options(_cf: Cf, cache: &Cache, write_buffer_bytes: u64) -> Options {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(cache);
+    table.set_bloom_filter(10.0, false);
+    table.set_cache_index_and_filter_blocks(true);
+    let mut family = Options::default();
+    family.set_block_based_table_factory(&table);
+    family.set_write_buffer_size(write_buffer_bytes as usize);
+    if write_buffer_bytes < WRITE_BUFFER_BYTES_DEFAULT {
+        family.set_target_file_size_base(write_buffer_bytes);
+        family.set_max_bytes_for_level_base(4 * write_buffer_bytes);
+    }
+    family.set_compression_type(rocksdb::DBCompressionType::Lz4);
+    family
+}
+
 impl RocksEngine {
     /// Opens or creates the database. Error: it is in use or damaged; the error names the path.
     pub fn open(path: &Path) -> Result<Self, KvError> {
@@ -103,19 +119,8 @@ impl RocksEngine {
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, BACKGROUND_REFILL_US, BACKGROUND_FAIRNESS);
         let cache = Cache::new_lru_cache(block_cache_bytes as usize);
-        let mut table = BlockBasedOptions::default();
-        table.set_block_cache(&cache);
-        table.set_bloom_filter(10.0, false);
-        table.set_cache_index_and_filter_blocks(true);
-        let mut family = Options::default();
-        family.set_block_based_table_factory(&table);
-        family.set_write_buffer_size(write_buffer_bytes as usize);
-        if write_buffer_bytes < WRITE_BUFFER_BYTES_DEFAULT {
-            family.set_target_file_size_base(write_buffer_bytes);
-            family.set_max_bytes_for_level_base(4 * write_buffer_bytes);
-        }
-        family.set_compression_type(rocksdb::DBCompressionType::Lz4);
-        let descriptors = Cf::ALL.map(|cf| ColumnFamilyDescriptor::new(cf.name(), family.clone()));
+        let descriptors =
+            Cf::ALL.map(|cf| ColumnFamilyDescriptor::new(cf.name(), family_options(cf, &cache, write_buffer_bytes)));
         let db = DB::open_cf_descriptors(&options, path, descriptors)
             .map_err(|error| KvError::Database { what: "opening", reason: format!("{}: {error}", path.display()) })?;
         Ok(Self { db, write_buffer_bytes, last_deletion: AtomicU64::new(0), corruption: OnceLock::new() })

@@ -5,24 +5,24 @@ use crate::access::candidates::Candidates;
 use crate::access::learner::Learner;
 use crate::access::projection::{self, ProjectionLookup};
 use crate::access::scan::{Scan, Scanned};
-use crate::access::text_statistics::{self, IndexedStatistics};
+use crate::access::text_matches::IndexedSearch;
 use crate::access::word_positions::{self, PositionsLookup};
 use crate::access::{cached_values, index_lookup, index_order, path_summary};
 use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
-use crate::fragment::{Access, AccessObserver};
+use crate::fragment::{Access, AccessObserver, IndexCondition};
 use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
 use crate::operators::join::JoinedContainers;
 use crate::operators::projected::{Outcome, Reducer};
-use crate::operators::searched::over_positions;
+use crate::operators::searched::{over_positions, over_text_index};
 use crate::operators::select::select;
 use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
 use crate::shard_run::ShardRun;
 use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
@@ -35,7 +35,7 @@ struct Survey<'a> {
     candidates: Candidates,
     projection: ProjectionLookup,
     positions: Option<PositionsLookup<'a>>,
-    statistics: Option<IndexedStatistics<'a>>,
+    indexed: Option<IndexedSearch<'a>>,
     unchecked: Unchecked<'a>,
 }
 
@@ -73,31 +73,34 @@ pub(crate) fn execute(
 
 fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>> {
     let mut survey = Survey::default();
-    let Survey { situation, candidates, projection, positions, statistics, unchecked } = &mut survey;
+    let Survey { situation, candidates, projection, positions, indexed, unchecked } = &mut survey;
     situation.ignores_content = run.ignores_content();
     if situation.ignores_content {
         return Ok(survey);
     }
     let view = run.reader.view()?;
-    if !declined.contains(&AccessPath::TextStatistics) {
-        *statistics = text_statistics::look_up(run)?;
+    let mut conditions: Vec<&IndexCondition> = run.fragment.index_conditions.iter().collect();
+    // An estimate wants the number of candidates.
+    if !declined.contains(&AccessPath::TextIndex) && !run.is_estimate() {
+        *indexed = IndexedSearch::look_up(run);
+    }
+    if let Some(IndexedSearch { index, .. }) = indexed {
+        // Other conditions may be more selective than the search.
+        conditions.retain(|condition| condition.index.key != index.key);
+        index_lookup::narrow(run, &view, &conditions, POSTINGS_READ_MAX, candidates)?;
+        situation.candidates =
+            candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index: true });
+        situation.has_text_index = true;
+        return Ok(survey);
     }
     if !declined.contains(&AccessPath::WordPositions) {
-        *positions = word_positions::look_up(run, &view, statistics.is_some())?;
+        *positions = word_positions::look_up(run, &view)?;
         situation.has_positions = positions.is_some();
-        // Other conditions may be more selective than the search, and an estimate wants the number of candidates.
         if situation.has_positions && !run.is_estimate() && run.fragment.conditions.iter().all(is_of_words) {
             // The positions stand in for the text indexes, which must not be dropped as unused.
-            candidates.indexes = run.fragment.index_conditions.iter().map(|condition| condition.index.key).collect();
+            candidates.indexes = conditions.iter().map(|condition| condition.index.key).collect();
             return Ok(survey);
         }
-    }
-    if let Some(indexed) = statistics
-        && let Some(found) = indexed.candidates(run, &view)?
-    {
-        *candidates = found;
-        situation.has_indexed_statistics = true;
-        return Ok(survey);
     }
     situation.is_covered = !run.fragment.covering_indexes.is_empty();
     if let Some(projected) = run.fragment.projected()
@@ -110,14 +113,14 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     let is_repeated =
         !matches!(projection.state, ProjectionState::Unusable | ProjectionState::Missing { documents_read: 0 });
     if run.is_estimate() || is_repeated && !run.fragment.conditions.is_empty() {
-        situation.documents = Some(view.count()?.0);
+        situation.documents = Some(if run.is_estimate() { view.count()?.0 } else { run.size()?.0 });
     }
     // More candidates than this would lose against the cached projection.
     let entries_max = match (projection.state, situation.documents) {
         (ProjectionState::Cached, Some(all)) if !run.is_estimate() => (all / PROJECTED_PART_MIN) as usize,
         _ => usize::MAX,
     };
-    index_lookup::narrow(run, &view, entries_max.min(POSTINGS_READ_MAX), candidates)?;
+    index_lookup::narrow(run, &view, &conditions, entries_max.min(POSTINGS_READ_MAX), candidates)?;
     *unchecked = cached_values::narrow(run, &view, entries_max, candidates)?;
     if candidates.count().is_some_and(|count| count > SELECTED_DOCUMENTS_MIN) {
         situation.documents = situation.documents.or(Some(run.size()?.0));
@@ -138,6 +141,7 @@ const fn is_of_words(condition: &Condition) -> bool {
 
 /// The access path as `--profile` shows it.
 fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String {
+    let named = |index: &DeclaredIndex| format!("the index {}", index.definition.name());
     match path {
         AccessPath::KeysOnly => "document names only".to_owned(),
         AccessPath::PathSummary => "path summary".to_owned(),
@@ -149,10 +153,9 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String
         }
         AccessPath::Projection if survey.projection.is_partial() => "partly cached projection".to_owned(),
         AccessPath::Projection if run.may_cache() => "cached projection".to_owned(),
-        AccessPath::IndexLookup | AccessPath::CachedValues | AccessPath::TextStatistics => survey.candidates.found_by(),
-        AccessPath::IndexOrder => {
-            run.fragment.ordering_index.iter().map(|index| format!("the index {}", index.definition.name())).collect()
-        }
+        AccessPath::IndexLookup | AccessPath::CachedValues => survey.candidates.found_by(),
+        AccessPath::TextIndex => survey.indexed.iter().map(|search| named(search.index)).collect(),
+        AccessPath::IndexOrder => run.fragment.ordering_index.iter().map(named).collect(),
         AccessPath::FullScan | AccessPath::Projection if run.reader.has_folder() => "folder scan".to_owned(),
         AccessPath::FullScan if survey.unchecked.prefix.is_some() => "partly cached values".to_owned(),
         AccessPath::FullScan | AccessPath::Projection => "full scan".to_owned(),
@@ -180,6 +183,7 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
         Some(ordering) => vec![ordering.key],
         None => survey.candidates.indexes.clone(),
     };
+    indexes.extend(survey.indexed.iter().map(|search| search.index.key));
     if survey.situation.is_large {
         indexes.extend(run.fragment.covering_indexes.iter().map(|index| index.key));
     }
@@ -200,7 +204,7 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
 }
 
 fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: &JoinedContainers) -> Result<Outcome> {
-    let Survey { situation, candidates, projection, positions, statistics, unchecked } = survey;
+    let Survey { situation, candidates, projection, positions, indexed, unchecked } = survey;
     Ok(match path {
         AccessPath::KeysOnly => match run.fragment.plan.needs {
             Needs::Number(counting) if run.request().aggregate => {
@@ -217,8 +221,8 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             run.summary.borrow_mut().expected_documents = None;
             // Learning takes the documents, which the cache or the covers spare.
             let learns = situation.projection != ProjectionState::Cached && !situation.is_covered;
-            let conditions = if unchecked.is_cache_full { &[][..] } else { &unchecked.conditions };
-            let learner = if learns { Learner::new(run, conditions)? } else { Learner::default() };
+            let learns = learns && !unchecked.is_cache_full;
+            let learner = if learns { Learner::new(run, &unchecked.conditions)? } else { Learner::default() };
             let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
             match projection::of_all(run, &projected.parts, projection, learner, &mut |piece| reducer.add(piece)) {
                 // The candidates may not include the large document for which memory is lacking.
@@ -240,19 +244,13 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             let entry = word_positions::current(run, &lookup)?;
             match &*entry {
                 PositionsEntry::Complete(positions) => over_positions(run, &lookup, positions, &candidates)?,
-                PositionsEntry::Wanted | PositionsEntry::TooLarge => Outcome::Declined,
+                PositionsEntry::TooLarge => Outcome::Declined,
             }
         }
-        AccessPath::TextStatistics => {
-            let Some(statistics) = statistics else { return Ok(Outcome::Declined) };
-            run.task.turn.recruit();
-            let found = match over_candidates(run, Vec::from_iter(candidates.names.into_iter().flatten()), joined)? {
-                Outcome::Answered(values) => values,
-                Outcome::Selected(names) => evaluate(run, Scanned::named(names), joined)?,
-                Outcome::Declined => return Ok(Outcome::Declined),
-            };
-            Outcome::Answered(statistics.complete(run, &found)?)
-        }
+        AccessPath::TextIndex => match indexed {
+            Some(search) => over_text_index(run, &search, &candidates)?,
+            None => Outcome::Declined,
+        },
         AccessPath::IndexOrder => match index_order::by_index_order(run)? {
             Some(names) => over_candidates(run, names, joined)?,
             None => Outcome::Declined,

@@ -1,12 +1,13 @@
 //! A replica in memory, and the little of a coordinator that tests need to compare results.
 
 use crate::error::Result;
-use crate::{Executor, Invocation, ReadyReplica, StateChanges};
+use crate::{Executor, Invocation, ReadyReplica, SegmentSource, StateChanges};
 use phoenixmldb_coordinator::Indexer;
 use phoenixmldb_coordinator::items::Style;
 use phoenixmldb_coordinator::transport::{
     FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, Output, Read, TransportError,
 };
+use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_shard::{Change, Precondition, ShardCommand, WriteOp, apply};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv};
@@ -35,9 +36,13 @@ pub(crate) fn write(kv: &MemoryKv, changes: &StateChanges, name: &str, change: C
     let ops = vec![WriteOp { name: DocumentName::parse(name).unwrap(), change, precondition: Precondition::Any }];
     let commit_ts = Timestamp(commit_ts);
     let command = ShardCommand::Write { epoch: Epoch(0), container: PLACE.1, commit_ts, session: None, ops };
+    carry_out(kv, changes, &command);
+}
+
+fn carry_out(kv: &MemoryKv, changes: &StateChanges, command: &ShardCommand) {
     let view = kv.snapshot();
     let mut overlay = Overlay::new(&*view);
-    apply(&mut overlay, PLACE.0, &command).unwrap();
+    apply(&mut overlay, PLACE.0, command).unwrap();
     let batch = overlay.into_batch();
     drop(view);
     changes.record(&batch);
@@ -127,13 +132,40 @@ impl Replica {
         Self { kv: Arc::default(), changes: Arc::default(), executor, container, now: 0, is_local: true, limit }
     }
 
-    /// Makes the indexes covering, as those of this release are. Call it before any write.
+    /// Makes the indexes covering or segmented, and stores tallies, as this release does. Call it before any write.
     pub(crate) fn covering(mut self) -> Self {
+        let mut list = IndexList { container: PLACE.1, version: 0, indexes: Vec::new(), dropped: Vec::new() };
         for index in &mut self.container.index_changes.added {
             index.is_extended = true;
             index.is_covering = true;
+            index.is_segmented = index.definition.has_word_positions();
+            let of_metadata = index.definition.is_of_metadata();
+            list.indexes.push(ListedIndex { key: index.key, since: 0, of_metadata, is_segmented: index.is_segmented });
         }
+        carry_out(&self.kv, &self.changes, &ShardCommand::DefineIndexes(list));
+        carry_out(&self.kv, &self.changes, &ShardCommand::StartTallies);
         self
+    }
+
+    /// The next update of each text index, as the leader would propose it.
+    pub(crate) fn segment_updates(&self) -> Vec<ShardCommand> {
+        let view = self.kv.snapshot();
+        let step =
+            |index| SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, index }.next_step(true).unwrap();
+        let steps = self.container.index_changes.added.iter().filter_map(step);
+        steps.map(|step| ShardCommand::UpdateSegments(step.update)).collect()
+    }
+
+    pub(crate) fn apply(&self, commands: &[ShardCommand]) {
+        commands.iter().for_each(|command| carry_out(&self.kv, &self.changes, command));
+    }
+
+    /// Brings the text indexes up to date, and returns the number of updates.
+    pub(crate) fn update_segments(&self) -> usize {
+        std::iter::repeat_with(|| self.segment_updates())
+            .take_while(|all| !all.is_empty())
+            .map(|all| self.apply(&all))
+            .count()
     }
 
     pub(crate) fn with_cache_bytes(mut self, decoded_bytes: u64) -> Self {
@@ -143,6 +175,7 @@ impl Replica {
 
     pub(crate) fn with_documents(mut self, count: usize, text: impl Fn(usize) -> String) -> Self {
         (0..count).for_each(|number| self.write(number, Some(&text(number))));
+        self.update_segments();
         self
     }
 

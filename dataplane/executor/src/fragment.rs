@@ -6,7 +6,9 @@ use crate::key_ranges::KeyRanges;
 use crate::limits::COVERED_VALUES_MAX;
 use crate::plan::AccessPath;
 use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
-use phoenixmldb_coordinator::{Coordinator, has_marks, indexed_conditions, indexed_names, ordering_index};
+use phoenixmldb_coordinator::{
+    Coordinator, compared_name, has_marks, indexed_conditions, indexed_names, ordering_index,
+};
 use phoenixmldb_store::cover::KeptName;
 use phoenixmldb_store::posting::{self, Mark, Posting};
 use phoenixmldb_store::projector::Kept;
@@ -59,6 +61,8 @@ pub(crate) struct IndexCondition {
     pub(crate) index: DeclaredIndex,
     /// Without the shard and the container, with which every key begins.
     pub(crate) postings: KeyRanges,
+    /// For a segmented index, which has no postings.
+    pub(crate) terms: Vec<ValueRange>,
     /// The conditions that this one stands for, if it is made of several.
     pub(crate) bounds: Vec<Self>,
 }
@@ -67,14 +71,15 @@ pub(crate) struct IndexCondition {
 ///
 /// `[total >= 1 and total < 2]` is two conditions, because different `total` elements may satisfy them. A document with a
 /// single value has to be within both, though, and an index that marks all others reads only that range and the marks.
-pub(crate) fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<IndexCondition> {
+fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<IndexCondition> {
     // Each with whether its values are all texts or all numbers. One value has a posting of either kind.
     let mut all: Vec<(IndexCondition, Option<bool>)> = Vec::new();
     for (index, values) in indexed_conditions(indexes, conditions) {
         let texts = values.iter().filter(|range| matches!(range, ValueRange::Texts(..))).count();
         let kind = Some(texts > 0).filter(|_| has_marks(&index) && (texts == 0 || texts == values.len()));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).collect();
-        let new = IndexCondition { index, postings, bounds: Vec::new() };
+        let terms = if index.is_segmented { values } else { Vec::new() };
+        let new = IndexCondition { index, postings, terms, bounds: Vec::new() };
         match all
             .iter_mut()
             .find(|(known, its_kind)| known.index.key == new.index.key && kind.is_some() && *its_kind == kind)
@@ -92,7 +97,7 @@ impl IndexCondition {
         let both = self.postings.intersection(&other.postings).all().iter().cloned().chain([several]).collect();
         let postings = std::mem::replace(&mut self.postings, both);
         if self.bounds.is_empty() {
-            self.bounds.push(Self { index: self.index.clone(), postings, bounds: Vec::new() });
+            self.bounds.push(Self { index: self.index.clone(), postings, terms: Vec::new(), bounds: Vec::new() });
         }
         self.bounds.push(other);
     }
@@ -188,8 +193,7 @@ impl BoundFragment {
     pub(crate) fn value_conditions(&self) -> &[ValueCondition] {
         let bind = |condition: &Condition| {
             let has_one_name = condition.compared_as != ComparedAs::Id && condition.name.local != ANY_ELEMENT;
-            let nodes = has_one_name
-                .then(|| KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) });
+            let nodes = has_one_name.then(|| compared_name(condition));
             Some(ValueCondition {
                 source: ValueSource::of(condition)?,
                 accepted: accepted_keys(&condition.values),
@@ -222,16 +226,7 @@ impl BoundFragment {
         };
         let elements = parts.contents.iter().map(|name| condition(name, false));
         let all: Vec<Condition> = elements.chain(parts.attributes.iter().map(|name| condition(name, true))).collect();
-        let is_searched = |value: &Condition| {
-            matches!(
-                value.compared_as,
-                ComparedAs::Word
-                    | ComparedAs::Stem(_)
-                    | ComparedAs::Token
-                    | ComparedAs::Id
-                    | ComparedAs::TextNodeWord(_)
-            )
-        };
+        let is_searched = |value: &Condition| value.compared_as.is_searched();
         if all.len() > COVERED_VALUES_MAX || all.iter().any(is_searched) { Vec::new() } else { all }
     }
 

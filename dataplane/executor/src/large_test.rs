@@ -90,19 +90,6 @@ fn a_range_reads_its_hits_and_the_documents_with_several_values() {
 }
 
 #[test]
-fn a_ranking_reads_only_changed_documents_and_those_with_its_words() {
-    let mut replica = orders(&["n as text"]);
-    let statistics = items("ft:statistics($D/o/n, '{0}', 'red pen')");
-    assert_eq!(cost(&replica, &statistics).1, ORDERS as u64 + 100, "the first one counts all words");
-    assert_eq!(cost(&replica, &statistics), ("the index n".to_owned(), 100));
-    replica.write(1, Some("<o><n>red pen</n><n>ink</n></o>"));
-    replica.write(2, None);
-    assert_eq!(cost(&replica, &statistics).1, 101 + 3);
-    let search = items("count($D/o[n contains text 'red'])");
-    assert_eq!([(); 3].map(|()| cost(&replica, &search).1), [101; 3], "no search builds the positions");
-}
-
-#[test]
 fn an_error_behind_groups_that_were_sent_is_still_reported() {
     let count = 2 * PROJECTED_ROWS_HELD_MAX;
     let values = |from: usize| (from..from + count / 8).map(|key| format!("<v k='{key}'>1</v>")).collect::<String>();
@@ -165,6 +152,9 @@ proptest! {
             for writes in steps.chunks(2) {
                 let before = replica.now;
                 writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref().map(padded).as_deref()));
+                if before > 100 {
+                    replica.update_segments();
+                }
                 for fragment in &fragments {
                     let output = if fragment.contains("first 80") { Output::Keys } else { Output::Items };
                     let request = request(fragment, output);

@@ -11,10 +11,11 @@
 //! | `execute` | runs a fragment on one shard |
 //! | `plan` | chooses the access path; a pure function |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
-//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection, word positions |
+//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection, word positions, text index |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
 //! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
 //! | `cache/` | what queries reuse: documents, counts, values, path summaries, projections, word positions, outlines |
+//! | `indexing/` | computes postings and the segments of text indexes from stored documents |
 //! | `schedule/` | threads, admission and backpressure |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
@@ -29,6 +30,7 @@ mod error;
 mod execute;
 mod executor;
 mod fragment;
+mod indexing;
 mod key_ranges;
 pub mod limits;
 mod metrics;
@@ -61,6 +63,7 @@ mod words_test;
 pub use cache::Caches;
 pub use executor::{Execution, Executor};
 pub use fragment::{Access, AccessObserver, Invocation};
+pub use indexing::{IndexingError, SegmentSource, SegmentStep, postings_of};
 pub use metrics::Counters;
 pub use plan::AccessPath;
 pub use replica::reader::{ReadyReplica, ShardReader, stored};

@@ -168,10 +168,6 @@ pub const DECODED_PER_POSITION_BYTES: u64 = 2;
 /// Part of their cache that the positions of one path in one shard may take, in bytes of the cache for each of theirs.
 pub const POSITIONS_PART_MAX: u64 = 4;
 
-/// Documents in a shard from which a repeated search builds the positions of their words, in documents: tokenizing the
-/// candidates among fewer takes about a millisecond.
-pub const POSITIONED_DOCUMENTS_MIN: u64 = 256;
-
 /// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
 pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
 
@@ -190,9 +186,6 @@ pub const TREE_PER_TEXT_BYTES: u64 = 2;
 /// Part of a cache that the entries of one query may fill on all shards together, in percent: the rest absorbs their growth,
 /// and keeps the entries of small containers.
 pub const CONTAINER_CACHE_PERCENT_MAX: usize = 70;
-
-/// Memory for the totals of searched texts, in bytes: hundreds of paths on sixteen shards.
-pub const TEXT_TOTALS_BYTES: u64 = 2 << 20;
 
 /// Memory for the document counts of containers, in bytes: some thousand containers on sixteen shards.
 pub const COUNT_CACHE_BYTES: u64 = 8 << 20;
@@ -247,3 +240,30 @@ pub const CACHED_TEXT_BYTES_MAX: usize = 48;
 
 /// Changed documents whose cached values are kept apart before all are merged, in documents: each write copies that many.
 pub const RECENT_VALUES_DOCUMENTS_MAX: usize = 256;
+
+/// Largest document that an index build decodes at once, in bytes. A larger one is read block by block.
+pub const INDEXED_WHOLE_BYTES_MAX: usize = 4 << 20;
+
+/// Size at which a segment of a text index ends, in bytes: about a million words. It travels in one log entry.
+pub const SEGMENT_BYTES_MAX: u64 = 3 << 20;
+
+/// Documents at which it ends, in documents: a search that hits a segment decodes the lengths of all its texts.
+pub const SEGMENT_DOCUMENTS_MAX: u64 = 32_768;
+
+/// Text of the documents at which it ends, in bytes: they are read in about a second.
+pub const SEGMENT_READ_BYTES_MAX: u64 = 64 << 20;
+
+/// Segments of similar size that are merged, in segments. With fewer, documents would be tokenized more often.
+pub const MERGED_SEGMENTS_MIN: usize = 4;
+
+/// Documents that a text index may lack for a search to use it, in documents: the search tokenizes them itself.
+pub const STALE_DOCUMENTS_MAX: usize = 50_000;
+
+/// Memory for the positions of their words, in bytes: that of the most stale documents with some dozen words each.
+pub const STALE_POSITIONS_BYTES_MAX: u64 = 32 << 20;
+
+/// Hits in a text index that a shard lists, in hits: some 20 MB. With more, the search streams all documents.
+pub const LISTED_HITS_MAX: usize = 200_000;
+
+/// Growth of the number of best hits that a ranking looks at when other conditions have rejected too many, as a factor.
+pub const RANKED_HITS_GROWTH_FACTOR: usize = 8;

@@ -22,8 +22,8 @@ pub enum AccessPath {
     FullScan,
     /// Answers a full-text search from the cached positions of words, and builds them first if necessary.
     WordPositions,
-    /// Computes the statistics for a ranking from cached totals and the documents that a text index names.
-    TextStatistics,
+    /// Answers a full-text search from the positions in a text index.
+    TextIndex,
 }
 
 /// What is known about a fragment and a shard before any document is read.
@@ -33,8 +33,8 @@ pub(crate) struct Situation {
     pub(crate) ignores_content: bool,
     /// The positions of words can answer the search, and are cached or worth building.
     pub(crate) has_positions: bool,
-    /// The fragment asks for the statistics of a large container, and the candidates are those with its phrases.
-    pub(crate) has_indexed_statistics: bool,
+    /// A text index has all fields and terms of the search.
+    pub(crate) has_text_index: bool,
     /// The fragment counts the nodes on a path and a summary can be used, or the summary rules out every document.
     pub(crate) summary_answers: bool,
     pub(crate) projection: ProjectionState,
@@ -80,7 +80,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         candidates,
         has_ordering_index,
         documents,
-        has_indexed_statistics,
+        has_text_index,
         is_large,
         may_build,
         is_covered,
@@ -91,8 +91,8 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     if has_positions {
         return AccessPath::WordPositions;
     }
-    if has_indexed_statistics {
-        return AccessPath::TextStatistics;
+    if has_text_index && candidates.is_none_or(|named| named.documents > SELECTED_DOCUMENTS_MIN as u64) {
+        return AccessPath::TextIndex;
     }
     if summary_answers {
         return AccessPath::PathSummary;
@@ -170,6 +170,11 @@ mod tests {
             assert_eq!(choose(&situation), expected, "{situation:?}");
             assert_eq!(choose(&Situation { summary_answers: true, ..situation }), PathSummary);
             assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
+            let is_few = candidates.is_some_and(|named| named.documents < 2);
+            assert_eq!(
+                choose(&Situation { has_text_index: true, ..situation }),
+                if is_few { expected } else { TextIndex }
+            );
             assert_eq!(choose(&Situation { ignores_content: true, ..situation }), KeysOnly);
         }
     }

@@ -48,11 +48,13 @@ impl ShardRun<'_> {
         bytes.saturating_mul(self.shards as u64) > self.reader.caches.small_container_bytes_max
     }
 
-    /// The size of the container or folder in this shard, for the choice of an access path. If it is large, an earlier count
+    /// The size of the container or folder in this shard, for the choice of an access path. If it is large, an approximate count
     /// will do.
     pub(crate) fn size(&self) -> Result<DocumentsAndBytes> {
-        let known = self.size.get().copied();
-        let size = match known.or_else(|| self.reader.earlier_count().filter(|(_, bytes)| self.is_large_with(*bytes))) {
+        if let Some(size) = self.size.get() {
+            return Ok(*size);
+        }
+        let size = match self.reader.approximate_count()?.filter(|(_, bytes)| self.is_large_with(*bytes)) {
             Some(size) => size,
             None => self.reader.count()?,
         };

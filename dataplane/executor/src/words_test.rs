@@ -86,12 +86,13 @@ proptest! {
         documents in prop::collection::vec(document(), 30),
         words in prop::collection::vec(select(WORDS), 2),
     ) {
-        for replica in [Replica::new(), Replica::with_indexes(&["t as text in fr"], false)] {
+        let indexed = || Replica::with_indexes(&["t as text in fr"], false);
+        for replica in [Replica::new(), indexed(), indexed().covering()] {
             let replica = replica.with_documents(documents.len(), |number| documents[number].clone());
             for search in SEARCHES {
-                for word in &words {
+                for (word, fragment) in words.iter().zip(["count($D//o[SEARCH]/..)", "count($D/*/o[SEARCH])"]) {
                     let condition = search.replace("WORD", &format!("'{word}'"));
-                    let request = request(&format!("count($D//o[{condition}]/..)"), Output::Items);
+                    let request = request(&fragment.replace("SEARCH", &condition), Output::Items);
                     let expected = replica.answer(&without_indexes(&request), replica.now).result;
                     prop_assert!(expected.is_ok(), "{}: {:?}", condition, expected);
                     // The first run fills the cache that the second one uses.

@@ -79,6 +79,8 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::RetainContainers { .. }
         | ShardCommand::DefineIndexes(_)
         | ShardCommand::IndexDocuments(_)
+        | ShardCommand::UpdateSegments(_)
+        | ShardCommand::StartTallies
         | ShardCommand::Upload(_)
         | ShardCommand::ForgetSessions { .. } => true,
         ShardCommand::Write { .. }

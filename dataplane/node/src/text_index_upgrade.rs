@@ -1,5 +1,5 @@
-//! Rebuilds the text indexes that an earlier tokenizer has filled. Queries ignore such an index, so they are only slower
-//! until then.
+//! Rebuilds the text indexes of earlier releases: those that another tokenizer has filled, and those without the positions of
+//! their words. Searches scan while an index is being built, so they are only slower meanwhile.
 //!
 //! Every data node checks. If two ask at once, the second request restarts a build that has hardly begun.
 
@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The next rebuild in a container. It waits for a running build, and does not resume one that an operator has canceled.
-fn next_rebuild(changes: &IndexChanges) -> Option<IndexChange> {
+fn next_rebuild(changes: &IndexChanges, has_segments: bool) -> Option<IndexChange> {
     if changes.is_building() || changes.is_cancelled {
         return None;
     }
     let is_outdated = |index: &&DeclaredIndex| {
         matches!(index.definition.value_type(), IndexType::Text { .. }) && index.words_version < WORDS_VERSION
+            || has_segments && index.definition.has_word_positions() && !index.is_segmented
     };
     let name = changes.added.iter().find(is_outdated)?.definition.name().to_owned();
     Some(IndexChange::Rebuild { name: Some(name), words_version: WORDS_VERSION })
@@ -33,7 +34,9 @@ pub(crate) async fn run(replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>)
             // release could not fill the index.
             let Some(map) = replicas.map().filter(|map| map.supports(Feature::WordsVersion2)) else { break };
             let Some(container) = map.containers.get(at).filter(|_| !replicas.is_disk_full()) else { break };
-            let Some(change) = next_rebuild(&container.index_changes) else { continue };
+            let Some(change) = next_rebuild(&container.index_changes, map.supports(Feature::TextSegments)) else {
+                continue;
+            };
             let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
             let requested = tokio::time::timeout(limit, control.change_indexes(&container.name, &change, None)).await;
             if !matches!(requested, Ok(Ok(_))) {
@@ -55,6 +58,12 @@ mod tests {
             let added = vec![DeclaredIndex { words_version, ..index }];
             IndexChanges { version: 1, built: 1, added, ..IndexChanges::default() }
         };
+        let with_segments = |changes: &IndexChanges| next_rebuild(changes, true).is_some();
+        let mut current = changes("n as text", WORDS_VERSION);
+        assert!(with_segments(&current) && !with_segments(&changes("metadata(n) as text", WORDS_VERSION)));
+        current.added[0].is_segmented = true;
+        assert!(!with_segments(&current));
+        let next_rebuild = |changes: &IndexChanges| next_rebuild(changes, false);
         let rebuild = IndexChange::Rebuild { name: Some("notes".to_owned()), words_version: WORDS_VERSION };
         assert_eq!(next_rebuild(&changes("notes: n as text", 1)), Some(rebuild));
         assert_eq!(next_rebuild(&changes("n as text", WORDS_VERSION)), None);

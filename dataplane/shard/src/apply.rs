@@ -64,6 +64,10 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             indexes::add(overlay, shard, page)?;
             Ok(Outcome::Done)
         }
+        ShardCommand::UpdateSegments(update) => {
+            indexes::update_segments(overlay, shard, update).map(|()| Outcome::Done)
+        }
+        ShardCommand::StartTallies => mvcc::start_tallies(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
         ShardCommand::Recall(stamp) => Ok(session::earlier_answer(overlay, shard, stamp)?.unwrap_or(Outcome::Done)),
         ShardCommand::GiveUp { container, name, at, session, outcome } => {
@@ -197,8 +201,8 @@ fn execute(
             }
             // Deleting a document that does not exist writes nothing.
             Change::Delete => {
-                if before.is_some() {
-                    mvcc::delete(overlay, &document, Timestamp::ZERO, write.commit_ts);
+                if let Some(before) = &before {
+                    mvcc::delete(overlay, &document, before, Timestamp::ZERO, write.commit_ts)?;
                 }
                 before.as_ref().map_or(Timestamp::ZERO, |before| before.created_ts)
             }

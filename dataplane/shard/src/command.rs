@@ -11,6 +11,7 @@ use crate::txn::command::TxnCommand;
 use crate::uploads::UploadCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
+use phoenixmldb_store::words::update::SegmentUpdate;
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, SessionId, Timestamp};
 use std::collections::BTreeSet;
 
@@ -64,6 +65,10 @@ pub enum ShardCommand {
     /// Returns the stored answer of a write, or [`Outcome::Done`] if there is none. It changes nothing, so a leader
     /// answers it as a read, without a log entry.
     Recall(SessionStamp),
+    /// Stores the words of some documents in a text index.
+    UpdateSegments(SegmentUpdate),
+    /// Counts the documents of each container. From then on, commits keep the counts up to date.
+    StartTallies,
 }
 
 impl ShardCommand {
@@ -101,6 +106,8 @@ impl ShardCommand {
             Self::IndexDocuments(page) => page.write(writer.u8(10)).finish(),
             Self::Upload(step) => step.write(writer.u8(11)).finish(),
             Self::Recall(stamp) => SessionStamp::write_last(Some(*stamp), writer.u8(12)).finish(),
+            Self::UpdateSegments(update) => update.write(writer.u8(13)).finish(),
+            Self::StartTallies => writer.u8(14).finish(),
         }
     }
 
@@ -151,6 +158,8 @@ impl ShardCommand {
             10 => Self::IndexDocuments(IndexPage::read(&mut reader)?),
             11 => Self::Upload(UploadCommand::read(&mut reader)?),
             12 => Self::Recall(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?),
+            13 => Self::UpdateSegments(SegmentUpdate::read(&mut reader)?),
+            14 => Self::StartTallies,
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

@@ -16,6 +16,7 @@
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT, MetaTag};
 use phoenixmldb_store::kv::Overlay;
+use phoenixmldb_store::tally::{self, Tally};
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeSet;
@@ -91,6 +92,9 @@ pub(crate) fn retain(
     present.extend(mvcc::containers(overlay, shard, Cf::Lock)?);
     for container in present {
         if is_dropped(overlay, shard, container)? {
+            if tally::are_kept(overlay, shard)? {
+                tally::put(overlay, shard, container, Tally::default());
+            }
             for family in keyspace::BY_CONTAINER {
                 overlay.delete_range(family, keyspace::container_range(shard, container));
             }

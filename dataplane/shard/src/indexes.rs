@@ -12,10 +12,15 @@ use crate::containers::is_dropped;
 use crate::encoding::{read_list, read_name};
 use crate::meta::timestamp;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_store::index_state::{self, IndexState, KnownIndex, add_postings, replace_postings};
+use phoenixmldb_store::index_state::{
+    self, IndexState, KnownIndex, OF_METADATA, SEGMENTED, add_postings, replace_postings,
+};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::posting::{self, Attachment, Postings};
+use phoenixmldb_store::words::IndexKeys;
+use phoenixmldb_store::words::journal::Journal;
+use phoenixmldb_store::words::update::SegmentUpdate;
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 
@@ -27,6 +32,8 @@ pub struct ListedIndex {
     pub since: u64,
     /// Whether it has values of the documents' metadata.
     pub of_metadata: bool,
+    /// Whether it is kept in [segments](phoenixmldb_store::words).
+    pub is_segmented: bool,
 }
 
 /// The indexes that a container has from an index version on.
@@ -67,7 +74,8 @@ impl IndexList {
     pub(crate) fn write(&self, writer: Writer) -> Writer {
         let writer = writer.u64(self.container.0).u64(self.version).varint(self.indexes.len() as u64);
         let write = |writer: Writer, index: &ListedIndex| {
-            writer.u32(index.key.0).u64(index.since).u8(u8::from(index.of_metadata))
+            let flags = u8::from(index.of_metadata) * OF_METADATA + u8::from(index.is_segmented) * SEGMENTED;
+            writer.u32(index.key.0).u64(index.since).u8(flags)
         };
         let writer = self.indexes.iter().fold(writer, write);
         self.dropped.iter().fold(writer.varint(self.dropped.len() as u64), |writer, key| writer.u32(key.0))
@@ -76,8 +84,8 @@ impl IndexList {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         let (container, version) = (ContainerId(reader.u64()?), reader.u64()?);
         let indexes = read_list(reader, |reader| {
-            let (key, since, of_metadata) = (IndexKey(reader.u32()?), reader.u64()?, reader.u8()? != 0);
-            Ok(ListedIndex { key, since, of_metadata })
+            let (key, since, flags) = (IndexKey(reader.u32()?), reader.u64()?, reader.u8()?);
+            Ok(ListedIndex { key, since, of_metadata: flags & OF_METADATA != 0, is_segmented: flags & SEGMENTED != 0 })
         })?;
         let dropped = read_list(reader, |reader| Ok(IndexKey(reader.u32()?)))?;
         Ok(Self { container, version, indexes, dropped })
@@ -129,13 +137,11 @@ pub(crate) fn define(overlay: &mut Overlay<'_>, shard: ShardId, list: &IndexList
         overlay.delete_range(Cf::Index, Attachment::range(&container));
     }
     let written_at = known.written_at;
-    let known = |ListedIndex { key, since, of_metadata }: &ListedIndex| {
-        let usable_from = match known.indexes.iter().find(|index| index.key == *key) {
-            Some(index) => index.usable_from,
-            // All documents were written with it.
-            None => (*since == 0).then_some(Timestamp::ZERO),
-        };
-        KnownIndex { key: *key, since: *since, of_metadata: *of_metadata, usable_from }
+    let known = |&ListedIndex { key, since, of_metadata, is_segmented }: &ListedIndex| {
+        // All documents were written with an index that the container was created with.
+        let usable_from = (since == 0).then_some(Timestamp::ZERO);
+        let new = KnownIndex { key, since, of_metadata, usable_from, journal: is_segmented.then(Journal::default) };
+        known.index(key).copied().unwrap_or(new)
     };
     let indexes = list.indexes.iter().map(known);
     let state = IndexState { version: list.version, written_at, indexes: indexes.collect(), after: None, documents: 0 };
@@ -147,7 +153,7 @@ pub(crate) fn define(overlay: &mut Overlay<'_>, shard: ShardId, list: &IndexList
 /// documents that are deleted, and versions that were replaced before, may lack entries.
 pub(crate) fn add(overlay: &mut Overlay<'_>, shard: ShardId, page: &IndexPage) -> Result<(), KvError> {
     let known = index_state::get(overlay, shard, page.container)?;
-    let Some(mut state) = known.filter(|known| known.version == page.version && !known.is_complete()) else {
+    let Some(mut state) = known.filter(|known| known.version == page.version && known.lacks_postings()) else {
         return Ok(());
     };
     for document in &page.documents {
@@ -162,10 +168,31 @@ pub(crate) fn add(overlay: &mut Overlay<'_>, shard: ShardId, page: &IndexPage) -
     state.after.clone_from(&page.last);
     if page.last.is_none() {
         let now = timestamp(overlay, shard, MetaTag::LastCommit)?;
-        for index in state.indexes.iter_mut().filter(|index| index.usable_from.is_none()) {
+        for index in state.indexes.iter_mut().filter(|index| index.usable_from.is_none() && index.journal.is_none()) {
             index.usable_from = Some(now);
         }
     }
     index_state::put(overlay, shard, page.container, &state);
+    Ok(())
+}
+
+/// An update changes nothing if its index is gone, or if another leader's has come first.
+pub(crate) fn update_segments(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    update: &SegmentUpdate,
+) -> Result<(), KvError> {
+    let Some(mut state) = index_state::get(overlay, shard, update.container)? else { return Ok(()) };
+    let index = state.indexes.iter_mut().find(|index| index.key == update.index);
+    let Some(KnownIndex { journal: Some(journal), usable_from, .. }) = index else { return Ok(()) };
+    if !update.apply(overlay, &IndexKeys::new(shard, update.container, update.index), journal)? {
+        return Ok(());
+    }
+    if usable_from.is_none() {
+        // Readers correct the segments to their own timestamp, however old it is.
+        *usable_from = update.completes_build.then_some(Timestamp::ZERO);
+        state.documents = state.documents.max(update.manifest.built_documents);
+    }
+    index_state::put(overlay, shard, update.container, &state);
     Ok(())
 }

@@ -94,13 +94,20 @@ fn commands_keep_their_bytes() {
         container: ContainerId(7),
         version: 2,
         indexes: vec![
-            ListedIndex { key: IndexKey(5), since: 0, of_metadata: false },
-            ListedIndex { key: IndexKey(2), since: 2, of_metadata: true },
+            ListedIndex { key: IndexKey(5), since: 0, of_metadata: false, is_segmented: false },
+            ListedIndex { key: IndexKey(2), since: 2, of_metadata: true, is_segmented: false },
         ],
         dropped: vec![IndexKey(6)],
     };
     let indexes = "02 00000005 0000000000000000 00 00000002 0000000000000002 01 01 00000006";
     check(&ShardCommand::DefineIndexes(list), &format!("01 09 0000000000000007 0000000000000002 {indexes}"));
+    let segmented = ListedIndex { key: IndexKey(2), since: 2, of_metadata: false, is_segmented: true };
+    let list = IndexList { container: ContainerId(7), version: 2, indexes: vec![segmented], dropped: Vec::new() };
+    check(
+        &ShardCommand::DefineIndexes(list),
+        "01 09 0000000000000007 0000000000000002 01 00000002 0000000000000002 02 00",
+    );
+    check(&ShardCommand::StartTallies, "01 0E");
     let page = |last| IndexPage {
         container: ContainerId(7),
         version: 2,

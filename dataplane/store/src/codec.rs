@@ -28,6 +28,11 @@ impl Writer {
     }
 
     #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    #[must_use]
     pub fn len(&self) -> usize {
         self.bytes.len()
     }

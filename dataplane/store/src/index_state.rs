@@ -15,6 +15,8 @@ use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{self, Attachment, Posting, Postings};
 use crate::version_gc::unneeded_postings;
+use crate::words::IndexKeys;
+use crate::words::journal::Journal;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::collections::BTreeSet;
@@ -29,7 +31,13 @@ pub struct KnownIndex {
     pub of_metadata: bool,
     /// Readers at or above this timestamp may use it; `None` while it is being built.
     pub usable_from: Option<Timestamp>,
+    /// Present if the index is kept in [segments](crate::words) instead of postings.
+    pub journal: Option<Journal>,
 }
+
+/// The flags of an index in its encodings. Earlier releases know only the first.
+pub const OF_METADATA: u8 = 1;
+pub const SEGMENTED: u8 = 2;
 
 /// The indexes of a container on a shard.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -50,11 +58,25 @@ impl IndexState {
         self.indexes.iter().all(|index| index.usable_from.is_some())
     }
 
+    /// Whether an index is waiting for the postings of older documents.
+    #[must_use]
+    pub fn lacks_postings(&self) -> bool {
+        self.indexes.iter().any(|index| index.usable_from.is_none() && index.journal.is_none())
+    }
+
+    #[must_use]
+    pub fn index(&self, key: IndexKey) -> Option<&KnownIndex> {
+        self.indexes.iter().find(|known| known.key == key)
+    }
+
     fn encode(&self) -> Vec<u8> {
         let writer = Writer::new().u8(FORMAT).u64(self.version).u64(self.written_at).varint(self.documents);
         let writer = writer.bytes(self.after.as_ref().map_or("", DocumentName::as_str).as_bytes());
         let write = |writer: Writer, index: &KnownIndex| {
-            let writer = writer.u32(index.key.0).u64(index.since).u8(u8::from(index.of_metadata));
+            let flags = u8::from(index.of_metadata) * OF_METADATA + u8::from(index.journal.is_some()) * SEGMENTED;
+            let writer = writer.u32(index.key.0).u64(index.since).u8(flags);
+            let writer =
+                index.journal.iter().fold(writer, |writer, journal| writer.varint(journal.start).varint(journal.end));
             match index.usable_from {
                 None => writer.u8(0),
                 Some(at) => writer.u8(1).u64(at.0),
@@ -71,9 +93,13 @@ impl IndexState {
         let after = after.map_err(|error| KvError::damaged("index state", error.to_string()))?;
         let count = reader.length()?;
         let read = |_| {
-            let (key, since, of_metadata) = (IndexKey(reader.u32()?), reader.u64()?, reader.u8()? != 0);
+            let (key, since, flags) = (IndexKey(reader.u32()?), reader.u64()?, reader.u8()?);
+            let journal = match flags & SEGMENTED {
+                0 => None,
+                _ => Some(Journal { start: reader.varint()?, end: reader.varint()? }),
+            };
             let usable_from = if reader.u8()? == 0 { None } else { Some(Timestamp(reader.u64()?)) };
-            Ok(KnownIndex { key, since, of_metadata, usable_from })
+            Ok(KnownIndex { key, since, of_metadata: flags & OF_METADATA != 0, usable_from, journal })
         };
         let indexes = (0..count).map(read).collect::<Result<_, KvError>>()?;
         Ok(Self { version, written_at, indexes, after, documents })
@@ -101,11 +127,23 @@ pub fn is_usable(state: Option<&IndexState>, key: IndexKey, since: u64, at: Time
     match state {
         None => since == 0,
         Some(state) if state.written_at > state.version => false,
-        Some(state) => {
-            let known = state.indexes.iter().find(|known| known.key == key);
-            known.and_then(|known| known.usable_from).is_some_and(|from| from <= at)
+        Some(state) => state.index(key).and_then(|known| known.usable_from).is_some_and(|from| from <= at),
+    }
+}
+
+/// Lists a document that is being written or deleted in the journal of each text index.
+pub(crate) fn append_to_journals(overlay: &mut Overlay<'_>, document: &[u8]) -> Result<(), KvError> {
+    let (shard, container) = keyspace::place_of(document)?;
+    let has_journals = |state: &IndexState| state.indexes.iter().any(|index| index.journal.is_some());
+    let Some(mut state) = get(overlay, shard, container)?.filter(has_journals) else { return Ok(()) };
+    let (_, name) = keyspace::parse_document(document)?;
+    for index in &mut state.indexes {
+        if let Some(journal) = &mut index.journal {
+            journal.append(overlay, &IndexKeys::new(shard, container, index.key), &name);
         }
     }
+    put(overlay, shard, container, &state);
+    Ok(())
 }
 
 /// Completes the entries of a new version by those that its writer could not have: in indexes that it did not know, and for metadata
@@ -141,7 +179,7 @@ pub(crate) fn complete(
         Some(_) | None => None,
     };
     let mut entries = Vec::new();
-    for index in &state.indexes {
+    for index in state.indexes.iter().filter(|index| index.journal.is_none()) {
         let (known, own) = match &before {
             Some(before) if index.of_metadata => (before, false),
             Some(_) | None => (&*postings, true),
@@ -254,14 +292,20 @@ mod tests {
     }
 
     fn declare(kv: &MemoryKv) {
-        let index = KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from: None };
+        let index = KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from: None, journal: None };
         let state = IndexState { version: 1, indexes: vec![index], ..IndexState::default() };
         change(kv, |overlay| put(overlay, SHARD, CONTAINER, &state));
     }
 
     #[test]
     fn a_state_is_read_back() {
-        let known = |key, usable_from| KnownIndex { key: IndexKey(key), since: 3, of_metadata: key == 1, usable_from };
+        let known = |key, usable_from| KnownIndex {
+            key: IndexKey(key),
+            since: 3,
+            of_metadata: key == 1,
+            usable_from,
+            journal: (key > 1).then_some(Journal { start: 4, end: 300 }),
+        };
         let indexes = vec![known(1, None), known(u32::MAX, Some(Timestamp(0)))];
         for after in [None, Some(DocumentName::parse("a/é.xml").unwrap())] {
             let state = IndexState { version: 9, written_at: 10, indexes: indexes.clone(), after, documents: 300 };
@@ -297,7 +341,8 @@ mod tests {
         );
         declare(&kv);
         put_document(&kv, 20, Postings { index_version: 3, ..Postings::default() });
-        let index = KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from: Some(Timestamp(20)) };
+        let index =
+            KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from: Some(Timestamp(20)), journal: None };
         let state = |version| IndexState { version, written_at: 3, indexes: vec![index], ..IndexState::default() };
         assert!(!super::is_usable(Some(&state(2)), INDEX, 1, Timestamp(90)), "the shard has not caught up yet");
         assert!(super::is_usable(Some(&state(3)), INDEX, 1, Timestamp(90)));
@@ -326,7 +371,7 @@ mod tests {
         assert_eq!(mvcc::load(&*snapshot, &key(), &info).unwrap().to_xml().unwrap(), "<a/>");
         drop(snapshot);
         // Everything goes with the version.
-        change(&kv, |overlay| mvcc::delete(overlay, &key(), Timestamp::ZERO, Timestamp(20)));
+        change(&kv, |overlay| mvcc::put_deletion(overlay, &key(), Timestamp(20)));
         change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(30), 9).unwrap());
         assert!(!is_found(&kv, 1.0));
         assert_eq!(kv.snapshot().scan(Cf::Block, keyspace::shard_range(SHARD)).count(), 0);
@@ -350,7 +395,7 @@ mod tests {
         assert_eq!(index_keys(), 4, "an entry, two covers and a list");
         change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(25), 9).unwrap());
         assert!(is_found(&kv, 1.0) && index_keys() == 2);
-        change(&kv, |overlay| mvcc::delete(overlay, &key(), Timestamp::ZERO, Timestamp(30)));
+        change(&kv, |overlay| mvcc::put_deletion(overlay, &key(), Timestamp(30)));
         change(&kv, |overlay| crate::version_gc::remove(overlay, &key(), Timestamp(40), 9).unwrap());
         assert_eq!(index_keys(), 0);
     }
@@ -358,7 +403,7 @@ mod tests {
     #[test]
     fn values_of_metadata_stay_as_long_as_the_metadata() {
         let kv = MemoryKv::default();
-        let index = KnownIndex { key: INDEX, since: 1, of_metadata: true, usable_from: None };
+        let index = KnownIndex { key: INDEX, since: 1, of_metadata: true, usable_from: None, journal: None };
         let state = IndexState { version: 1, indexes: vec![index], ..IndexState::default() };
         change(&kv, |overlay| put(overlay, SHARD, CONTAINER, &state));
         let put_with = |at, metadata: Option<&str>, postings| {
@@ -382,7 +427,7 @@ mod tests {
     #[test]
     fn an_index_is_usable_once_it_is_complete_and_for_readers_after_that() {
         let state = |usable_from| {
-            let index = KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from };
+            let index = KnownIndex { key: INDEX, since: 1, of_metadata: false, usable_from, journal: None };
             IndexState { version: 1, indexes: vec![index], ..IndexState::default() }
         };
         let usable = |state: Option<&IndexState>, at| is_usable(state, INDEX, 1, Timestamp(at));

@@ -8,6 +8,7 @@
 //! | `blk` | container, name, version (u64), label (u32) | one block |
 //! | `index` | container, index (u32), value, name | none: an index entry, see [`crate::posting`] |
 //! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
+//! | `index` | container, index (u32), part of a text index | see [`crate::words`] |
 //! | `txn` | part (u8), start timestamp (u64) | see [`TxnPart`] |
 //! | `session` | session (u128), number of a write (u64) | outcome of the write |
 //! | `meta` | tag (u8) | see [`MetaTag`] |
@@ -52,6 +53,8 @@ pub enum MetaTag {
     Upload = 9,
     /// No upload that began below this timestamp can add blocks any more.
     UploadWatermark = 10,
+    /// The shard keeps tallies; with the number of a container behind it, that container's. See [`crate::tally`].
+    Tallies = 11,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.

@@ -27,6 +27,8 @@
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
 //! | [`cover`] | copies of a version's indexed nodes, which spare queries the document |
+//! | [`words`] | text indexes: the positions of words, in segments |
+//! | [`tally`] | the number and size of a container's documents |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
 //! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
 //! | [`codec`] | bytes of keys and values |
@@ -62,6 +64,7 @@ pub mod posting;
 pub mod projector;
 pub mod references;
 pub mod statistics;
+pub mod tally;
 pub mod text;
 pub mod unchanged;
 pub mod upload;
@@ -69,6 +72,7 @@ pub mod verify;
 mod version;
 pub mod version_gc;
 pub mod visible;
+pub mod words;
 
 pub use block::DecodeError;
 pub use document::{EncodedDocument, Placement};

@@ -65,3 +65,13 @@ pub const DOCUMENT_PER_COVER_BYTES_MIN: usize = 2;
 
 /// Names of ancestors that a cover lists, in names: more than the depth of most documents.
 pub const COVER_NAMES_MAX: usize = 32;
+
+/// Documents on one page of a segment of a text index, in documents: a page is read to name one hit. Stored segments
+/// depend on it, so it cannot change.
+pub const PAGE_DOCUMENTS: usize = 128;
+
+/// Size at which a block of terms ends, in bytes: a block is read to find one term.
+pub const TERM_BLOCK_BYTES: usize = 4 << 10;
+
+/// Texts of a segment that a reader accepts, in texts: several times what the largest segment has.
+pub const SEGMENT_TEXTS_MAX: usize = 16 << 20;

@@ -27,6 +27,7 @@ use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
 use crate::posting::{self, Attachment, Postings};
 use crate::references::BlockSource;
+use crate::tally::{self, Tally};
 use crate::upload::{self, Upload};
 use crate::visible::VisibleVersions;
 use phoenixmldb_types::folders::Folders;
@@ -109,31 +110,6 @@ pub fn list_folders(
     }
 }
 
-/// Numbers of documents, each with the size of their content in bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Tally {
-    pub all: (u64, u64),
-    /// The XML and JSON documents among them, which make up a collection in queries.
-    pub parsed: (u64, u64),
-}
-
-impl Tally {
-    pub fn add(&mut self, bytes: u64, is_binary: bool) {
-        self.change(is_binary, |sum| (sum.0 + 1, sum.1.saturating_add(bytes)));
-    }
-
-    pub fn remove(&mut self, bytes: u64, is_binary: bool) {
-        self.change(is_binary, |sum| (sum.0.saturating_sub(1), sum.1.saturating_sub(bytes)));
-    }
-
-    fn change(&mut self, is_binary: bool, change: impl Fn((u64, u64)) -> (u64, u64)) {
-        self.all = change(self.all);
-        if !is_binary {
-            self.parsed = change(self.parsed);
-        }
-    }
-}
-
 /// The number of documents that a reader at `at` sees in a container on this shard, and the size of their texts in
 /// bytes.
 pub fn count(
@@ -167,6 +143,34 @@ pub fn tally_with_prefix(
         Ok(None::<()>)
     })?;
     Ok(tally)
+}
+
+/// Counts the documents of all containers, unless the shard keeps their tallies already. From then on it does.
+pub fn start_tallies(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {
+    if tally::are_kept(overlay, shard)? {
+        return Ok(());
+    }
+    for container in containers(overlay, shard, Cf::Write)? {
+        let counted = tally(overlay, shard, container, Timestamp::MAX)?;
+        tally::put(overlay, shard, container, counted);
+    }
+    tally::keep(overlay, shard);
+    Ok(())
+}
+
+/// Tells the container's tally and its text indexes that the newest version of a document has changed.
+fn record_change(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    old: Option<&VersionInfo>,
+    new: Option<&VersionInfo>,
+) -> Result<(), KvError> {
+    let (shard, container) = keyspace::place_of(document)?;
+    if let Some(mut counted) = tally::newest(overlay, shard, container)? {
+        counted.replace(old, new);
+        tally::put(overlay, shard, container, counted);
+    }
+    index_state::append_to_journals(overlay, document)
 }
 
 /// The documents of a container on this shard with a commit above `from` and not above `to`.
@@ -342,6 +346,7 @@ fn publish_after(
     if let Some(cover) = cover {
         overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover);
     }
+    record_change(overlay, document, before, Some(&info))?;
     Ok(info)
 }
 
@@ -411,9 +416,23 @@ pub fn discard(overlay: &mut Overlay<'_>, document: &[u8], staged: &VersionInfo)
 }
 
 /// Deletes the document from `commit_ts` on. `writer` is the start of the transaction that deletes it, and zero for a
-/// write outside of transactions.
-pub fn delete(overlay: &mut Overlay<'_>, document: &[u8], writer: Timestamp, commit_ts: Timestamp) {
+/// write outside of transactions. `before` is the newest version.
+pub fn delete(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    before: &VersionInfo,
+    writer: Timestamp,
+    commit_ts: Timestamp,
+) -> Result<(), KvError> {
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Delete { writer, commit_ts }.encode());
+    record_change(overlay, document, Some(before), None)
+}
+
+/// Writes a deletion, whether or not the document exists.
+#[cfg(test)]
+pub(crate) fn put_deletion(overlay: &mut Overlay<'_>, document: &[u8], commit_ts: Timestamp) {
+    let record = Record::Delete { writer: Timestamp::ZERO, commit_ts };
+    overlay.put(Cf::Write, keyspace::version(document, commit_ts), record.encode());
 }
 
 #[cfg(test)]
@@ -442,7 +461,7 @@ mod tests {
                 let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
                 put(&mut overlay, &key(name), &document, Timestamp(at)).unwrap();
             }
-            None => delete(&mut overlay, &key(name), Timestamp::ZERO, Timestamp(at)),
+            None => put_deletion(&mut overlay, &key(name), Timestamp(at)),
         }
         let batch = overlay.into_batch();
         drop(snapshot);

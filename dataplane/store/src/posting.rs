@@ -22,7 +22,7 @@ use crate::limits::POSTED_TEXT_BYTES_MAX;
 use phoenixmldb_types::{DocumentName, IndexKey, Timestamp};
 use phoenixmldb_xdm::ValueRange;
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// Label of this block. Blocks of content are numbered from 0.
 pub const LABEL: u32 = u32::MAX - 1;
@@ -87,13 +87,30 @@ fn begin(index: IndexKey, kind: u8) -> Writer {
     Writer::with_capacity(24).u32(index.0).u8(kind)
 }
 
-/// The part of a text that is stored.
-fn beginning(text: &str) -> &str {
+/// The part of a text that an index stores.
+pub(crate) fn stored_text(text: &str) -> &str {
     &text[..text.floor_char_boundary(POSTED_TEXT_BYTES_MAX)]
 }
 
 /// How much of a long text every posting has, in bytes. It may have more, up to a character that would go beyond the bound.
 const CERTAIN_TEXT_BYTES: usize = POSTED_TEXT_BYTES_MAX - 3;
+
+/// Whether an index stores no other text in the same way.
+#[must_use]
+pub const fn is_stored_whole(text: &str) -> bool {
+    text.len() < CERTAIN_TEXT_BYTES
+}
+
+/// The stored texts that stand for those in a range.
+#[must_use]
+pub fn stored_texts<'a>(from: &'a str, to: &'a str) -> RangeInclusive<&'a str> {
+    // Where a long text is cut depends on its next character, so the cut texts do not quite keep their order.
+    if from == to {
+        stored_text(from)..=stored_text(to)
+    } else {
+        &from[..from.floor_char_boundary(CERTAIN_TEXT_BYTES)]..=to
+    }
+}
 
 /// The place of a value in the order of an index. A larger value never has a lower rank, but long texts share theirs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -169,7 +186,13 @@ impl Posting {
 
     #[must_use]
     pub fn text(index: IndexKey, text: &str) -> Self {
-        Self(begin(index, 3).key_text(beginning(text)).finish())
+        Self(begin(index, 3).key_text(stored_text(text)).finish())
+    }
+
+    /// The text of an entry that has one.
+    #[must_use]
+    pub fn to_text(&self) -> Option<String> {
+        Reader::new("posting", self.0.get(size_of::<u32>()..)?.strip_prefix(&[3])?).key_text().ok()
     }
 
     /// The index that it belongs to.

@@ -113,7 +113,7 @@ mod tests {
         put(&kv, &key(CONTAINER, "a"), "<old><b/><c/><d/></old>", 1);
         let nodes = put(&kv, &key(CONTAINER, "a"), "<a x='1'/>", 2);
         put(&kv, &key(CONTAINER, "b"), "<b/>", 3);
-        change(&kv, |overlay| mvcc::delete(overlay, &key(CONTAINER, "b"), Timestamp::ZERO, Timestamp(4)));
+        change(&kv, |overlay| mvcc::put_deletion(overlay, &key(CONTAINER, "b"), Timestamp(4)));
         let storage_bytes = kv.dump().iter().map(|(_, key, value)| (key.len() + value.len()) as u64).sum();
         put(&kv, &key(ContainerId(8), "a"), "<other/>", 5);
         let entry = key(CONTAINER, "entry");

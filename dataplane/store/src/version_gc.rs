@@ -195,7 +195,7 @@ mod tests {
                 let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
                 mvcc::put(overlay, &key(index), &document, Timestamp(at)).unwrap();
             } else {
-                mvcc::delete(overlay, &key(index), Timestamp::ZERO, Timestamp(at));
+                mvcc::put_deletion(overlay, &key(index), Timestamp(at));
             }
         });
     }
@@ -281,7 +281,7 @@ mod tests {
         assert_eq!([1.0, 2.0, 3.0].map(found), [1, 1, 1]);
         assert_eq!(collect(&kv, 30, (10, 10), 10), 2);
         assert_eq!([1.0, 2.0, 3.0].map(found), [1, 0, 1], "one that stays has the first value too");
-        change(&kv, |overlay| mvcc::delete(overlay, &key(0), Timestamp::ZERO, Timestamp(50)));
+        change(&kv, |overlay| mvcc::put_deletion(overlay, &key(0), Timestamp(50)));
         assert_eq!(collect(&kv, 60, (10, 10), 10), 3);
         assert_eq!(pairs(&kv, Cf::Index) + pairs(&kv, Cf::Block), 0);
     }

@@ -90,7 +90,7 @@ mod tests {
             for (commit_ts, (name, is_put)) in (1..).map(Timestamp).zip(writes) {
                 change(&kv, |overlay| match is_put {
                     true => drop(mvcc::put(overlay, &key(NAMES[name]), &content, commit_ts).unwrap()),
-                    false => mvcc::delete(overlay, &key(NAMES[name]), Timestamp::ZERO, commit_ts),
+                    false => mvcc::put_deletion(overlay, &key(NAMES[name]), commit_ts),
                 });
             }
             let view = kv.snapshot();

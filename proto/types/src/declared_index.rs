@@ -194,6 +194,12 @@ impl IndexDefinition {
         matches!(self.paths[0], IndexPath::Metadata(_))
     }
 
+    /// Whether it has the words of nodes, which can be kept in [segments](DeclaredIndex::is_segmented).
+    #[must_use]
+    pub fn has_word_positions(&self) -> bool {
+        matches!(self.value_type, IndexType::Text { .. }) && !self.is_of_metadata()
+    }
+
     /// The generation of control commands since when nodes can read this definition.
     #[must_use]
     pub fn generation(&self) -> u32 {
@@ -299,6 +305,9 @@ pub struct DeclaredIndex {
     /// then run without reading the documents. It has no effect on a text index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_covering: bool,
+    /// Writes carry no entries for it. The leader of each shard stores the positions of its words in segments instead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_segmented: bool,
     /// Set for an automatic index: the hours of cluster operation since a query last needed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_hours: Option<u32>,
@@ -308,7 +317,16 @@ impl DeclaredIndex {
     /// A user's index that has no words and is not extended.
     #[must_use]
     pub const fn new(definition: IndexDefinition, key: IndexKey, since: u64) -> Self {
-        Self { definition, key, since, words_version: 0, is_extended: false, is_covering: false, idle_hours: None }
+        Self {
+            definition,
+            key,
+            since,
+            words_version: 0,
+            is_extended: false,
+            is_covering: false,
+            is_segmented: false,
+            idle_hours: None,
+        }
     }
 
     /// Whether the cluster created the index, and will drop it when it is unused.

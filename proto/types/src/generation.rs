@@ -52,6 +52,10 @@ pub enum Feature {
     CoveringIndexes,
     /// Bulk updates, whose progress the leaders of shards keep for longer than other sessions.
     BulkUpdates,
+    /// Text indexes that are kept in [segments](crate::DeclaredIndex::is_segmented).
+    TextSegments,
+    /// Document counts that replicas store and keep up to date.
+    StoredTallies,
 }
 
 impl Feature {
@@ -71,6 +75,7 @@ impl Feature {
             Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
             Self::BulkUpdates => 12,
+            Self::TextSegments | Self::StoredTallies => 12,
         }
     }
 
@@ -97,6 +102,8 @@ impl Feature {
             Self::StoredResults => "a result that is stored with its commit",
             Self::DatedConflicts => "retrying an idempotency key after a conflict",
             Self::BulkUpdates => "a bulk update",
+            Self::TextSegments => "a text index with word positions",
+            Self::StoredTallies => "stored document counts",
         }
     }
 }

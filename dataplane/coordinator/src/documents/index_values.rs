@@ -24,7 +24,7 @@ use phoenixmldb_xdm::json_escapes::{Unescaper, escaped_ranges};
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
-use phoenixmldb_xquery::fulltext::words::{Form, words};
+use phoenixmldb_xquery::fulltext::words::{Form, stems, words};
 use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -107,24 +107,44 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
 /// Stands before stems in an index of texts. No word begins like this.
 const STEM: char = '\u{1}';
 
+/// Finds the terms under which a text index stores a word.
+pub(crate) struct IndexTerms {
+    language: Option<Language>,
+    without_stop_words: bool,
+}
+
+impl IndexTerms {
+    pub(crate) fn of(index: &DeclaredIndex) -> Self {
+        match index.definition.value_type() {
+            IndexType::Text { stems_of, without_stop_words } => {
+                Self { language: stems_of.and_then(Language::find), without_stop_words }
+            }
+            _ => Self { language: None, without_stop_words: false },
+        }
+    }
+
+    pub(crate) fn each(&self, word: &str, mut add: impl FnMut(&str)) {
+        if self.without_stop_words && self.language.is_some_and(|language| language.is_stop_word(&word.to_lowercase()))
+        {
+            return;
+        }
+        add(&Form::default().of(word));
+        for stem in self.language.map(|language| stems(language, word)).unwrap_or_default() {
+            add(&format!("{STEM}{stem}"));
+        }
+    }
+}
+
 /// Adds the words of one value of an index of texts.
 fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str) {
-    let IndexType::Text { stems_of, without_stop_words } = index.definition.value_type() else { return };
     if index.words_version != WORDS_VERSION {
         // It has words as another release finds them.
         *postings = BTreeSet::from([Posting::any(index.key)]);
         return;
     }
-    let language = stems_of.and_then(Language::find);
-    let stems = Form { stems_of: language, ..Form::default() };
+    let terms = IndexTerms::of(index);
     for word in words(value) {
-        if without_stop_words && language.is_some_and(|language| language.is_stop_word(&word.to_lowercase())) {
-            continue;
-        }
-        postings.insert(Posting::text(index.key, &Form::default().of(word)));
-        if language.is_some() {
-            postings.extend(stems.terms(word).map(|stem| Posting::text(index.key, &format!("{STEM}{stem}"))));
-        }
+        terms.each(word, |term| postings.extend([Posting::text(index.key, term)]));
         if postings.len() > INDEXED_WORDS_MAX {
             *postings = BTreeSet::from([Posting::any(index.key)]);
             return;
@@ -147,6 +167,22 @@ fn has_all(path: &IndexPath, condition: &Condition, is_extended: bool) -> bool {
     }
 }
 
+/// Whether an element or attribute is at a path. `around` has the names of its ancestors, the nearest first.
+pub(crate) fn is_at<'a>(
+    path: &IndexPath,
+    name: &QName,
+    is_attribute: bool,
+    mut around: impl Iterator<Item = &'a QName>,
+    any_namespace: bool,
+) -> bool {
+    let IndexPath::Nodes { is_rooted, parents, node } = path else { return false };
+    node.is_attribute == is_attribute
+        && *name.local == *node.name.local
+        && (any_namespace || has_name(name, &node.name))
+        && is_inside(parents, &mut around, any_namespace)
+        && (!is_rooted || around.next().is_none())
+}
+
 /// Whether the elements around a node, the nearest first, begin with these, of which the nearest is the last.
 fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>, is_extended: bool) -> bool {
     parents.iter().rev().all(|parent| around.next().is_some_and(|name| fits(name, parent, is_extended)))
@@ -155,6 +191,11 @@ fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName
 /// In the path of an extended index, a name without a namespace stands for that name in any namespace.
 fn fits(name: &QName, step: &KeyName, is_extended: bool) -> bool {
     has_name(name, step) || is_extended && step.uri.is_empty() && *name.local == *step.local
+}
+
+/// The indexes for which a write carries entries.
+pub(crate) fn posted_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
+    container.all_indexes().into_iter().filter(|index| !index.is_segmented).collect()
 }
 
 /// An index that gets the value of a node.
@@ -196,7 +237,7 @@ pub struct ValueCollector {
 impl ValueCollector {
     #[must_use]
     pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
-        let mut collector = Self::of_indexes(container.all_indexes(), container.index_changes.version);
+        let mut collector = Self::of_indexes(posted_indexes(container), container.index_changes.version);
         collector.add_metadata(metadata);
         collector
     }
@@ -275,16 +316,7 @@ impl ValueCollector {
 
     /// The indexes of an element or attribute inside the open elements.
     fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
-        self.indexes_with(|path, any_namespace| match path {
-            IndexPath::Metadata(_) => false,
-            IndexPath::Nodes { is_rooted, parents, node } => {
-                node.is_attribute == is_attribute
-                    && *name.local == *node.name.local
-                    && (any_namespace || has_name(name, &node.name))
-                    && is_inside(parents, self.names.iter().rev(), any_namespace)
-                    && (!is_rooted || self.names.len() == parents.len())
-            }
-        })
+        self.indexes_with(|path, any_namespace| is_at(path, name, is_attribute, self.names.iter().rev(), any_namespace))
     }
 
     fn add(&mut self, targets: &[Target], value: &str) {

@@ -1,13 +1,14 @@
 //! Computes the postings and the cover of documents that are completely in memory, decoding only their indexed nodes.
 
 use crate::documents::index_marks::has_marks;
-use crate::documents::index_values::{ValueCollector, unreadable};
+use crate::documents::index_values::{ValueCollector, posted_indexes, unreadable};
 use crate::error::CoordinatorError;
 use phoenixmldb_store::cover::{self, KeptName, kept_in};
 use phoenixmldb_store::posting::Postings;
 use phoenixmldb_store::projector::{Kept, Projector};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
 use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
 
 /// Adds the postings for the indexes of the container.
 pub(crate) fn with_postings(
@@ -33,6 +34,12 @@ pub fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -
     names
 }
 
+/// The nodes that a condition compares.
+#[must_use]
+pub fn compared_name(condition: &Condition) -> KeptName {
+    KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) }
+}
+
 /// Takes any number of documents of one container.
 pub struct Indexer {
     values: ValueCollector,
@@ -48,12 +55,22 @@ impl Indexer {
 
     /// Computes the entries of only some indexes. A cover is always that of all.
     pub fn of_some(container: &MapContainer, is_wanted: impl Fn(&DeclaredIndex) -> bool) -> Self {
-        let mut indexes = container.all_indexes();
+        let mut indexes = posted_indexes(container);
         let has_new_names = indexes.iter().any(|index| has_marks(index) && is_wanted(index));
         let covered = indexed_names(indexes.iter().filter(|index| has_new_names && has_marks(index)));
         indexes.retain(is_wanted);
+        Self::of_indexes(indexes, container.index_changes.version, covered)
+    }
+
+    /// Computes the terms of a segmented index as postings, for a document that is too large for their positions.
+    #[must_use]
+    pub fn of_terms(index: &DeclaredIndex) -> Self {
+        Self::of_indexes(vec![index.clone()], 0, Vec::new())
+    }
+
+    fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64, covered: Vec<KeptName>) -> Self {
         let read = indexed_names(&indexes);
-        let values = ValueCollector::of_indexes(indexes, container.index_changes.version);
+        let values = ValueCollector::of_indexes(indexes, index_version);
         Self { values, projector: Projector::new(move |name| kept_in(&read, name)), covered }
     }
 

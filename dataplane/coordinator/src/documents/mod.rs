@@ -29,6 +29,7 @@ pub(crate) mod encode;
 mod idempotency_keys;
 pub(crate) mod index_marks;
 pub(crate) mod index_order;
+pub(crate) mod index_texts;
 pub(crate) mod index_values;
 pub(crate) mod indexer;
 pub(crate) mod keyed;

@@ -32,17 +32,6 @@ impl Candidates {
         self.count().map_or(usize::MAX, |count| count * ENTRIES_PER_CANDIDATE_MAX)
     }
 
-    /// Adds the candidates of an alternative.
-    pub(crate) fn unite(&mut self, other: Self) {
-        self.names.get_or_insert_default().extend(other.names.into_iter().flatten());
-        for source in other.sources {
-            if !self.sources.contains(&source) {
-                self.sources.push(source);
-            }
-        }
-        self.indexes.extend(other.indexes);
-    }
-
     pub(crate) fn intersect(&mut self, mut names: BTreeSet<DocumentName>, source: String, index: Option<IndexKey>) {
         if let Some(known) = &self.names {
             let named = names.len();

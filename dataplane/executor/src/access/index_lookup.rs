@@ -1,6 +1,7 @@
 //! Finds candidate documents in the indexes of a container.
 
 use super::candidates::Candidates;
+use super::text_index::TextIndex;
 use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
@@ -22,10 +23,10 @@ use std::collections::BTreeSet;
 pub(crate) fn narrow(
     run: &ShardRun<'_>,
     view: &View<'_>,
+    conditions: &[&IndexCondition],
     postings_max: usize,
     candidates: &mut Candidates,
 ) -> Result<()> {
-    let conditions = &run.fragment.index_conditions[..];
     if !run.reader.has_folder() || conditions.is_empty() {
         return narrow_by(run, view, conditions, postings_max, candidates);
     }
@@ -41,14 +42,14 @@ pub(crate) fn narrow(
 }
 
 /// Narrows the candidates by those of the conditions that have at most `postings_max` postings.
-pub(crate) fn narrow_by(
+fn narrow_by(
     run: &ShardRun<'_>,
     view: &View<'_>,
-    conditions: &[IndexCondition],
+    conditions: &[&IndexCondition],
     postings_max: usize,
     candidates: &mut Candidates,
 ) -> Result<()> {
-    let mut open: Vec<&IndexCondition> = conditions.iter().collect();
+    let mut open: Vec<&IndexCondition> = conditions.to_vec();
     if open.is_empty() {
         return Ok(());
     }
@@ -72,8 +73,12 @@ pub(crate) fn narrow_by(
                 return Ok(());
             }
             let most = round_max.min(candidates.entries_max());
-            let IndexCondition { index, postings, .. } = condition;
-            match documents(&*view.snapshot, &prefix, postings, most).map_err(failed)? {
+            let IndexCondition { index, postings, terms, .. } = condition;
+            let found = match index.is_segmented {
+                true => TextIndex::open(run, view, index)?.map_or(Ok(None), |text| text.documents(terms, most)),
+                false => documents(&*view.snapshot, &prefix, postings, most),
+            };
+            match found.map_err(failed)? {
                 Some(mut names) => {
                     names.retain(|name| run.reader.sees(name));
                     candidates.intersect(names, format!("the index {}", index.definition.name()), Some(index.key))

@@ -10,7 +10,7 @@
 //! | `json_order` | where the order of an index differs from that of JSON values |
 //! | `path_summary` | counts nodes, or rules out every document |
 //! | `projection` | streams the parts of documents in segments, and caches those that fit |
-//! | `text_statistics` | the statistics for a ranking, from a text index and cached totals |
+//! | `text_index`, `text_matches` | the documents that a text index names, and the searches that it answers alone |
 //! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
@@ -23,5 +23,6 @@ pub(crate) mod parts;
 pub(crate) mod path_summary;
 pub(crate) mod projection;
 pub(crate) mod scan;
-pub(crate) mod text_statistics;
+pub(crate) mod text_index;
+pub(crate) mod text_matches;
 pub(crate) mod word_positions;

@@ -115,11 +115,6 @@ pub(crate) fn of_named(run: &ShardRun<'_>, parts: &Parts, names: &[DocumentName]
     build(run, parts, Selection::Named(names), &mut Learner::default(), visit).map(drop)
 }
 
-/// Visits the projection of all documents, and leaves the cache alone.
-pub(crate) fn of_uncached(run: &ShardRun<'_>, parts: &Parts, visit: Visit<'_>) -> Result<()> {
-    build(run, parts, Selection::After(None), &mut Learner::default(), visit).map(drop)
-}
-
 fn updated(
     run: &ShardRun<'_>,
     parts: &Parts,

@@ -1,13 +1,13 @@
-//! Provides the positions of words for a full-text search: builds them from all documents, or updates the cached ones
-//! from those that have changed.
+//! Provides the positions of words in memory: for a ranking without a text index, and for the documents that a text index
+//! lacks. Cached ones are updated from the documents that have changed.
 
 use crate::cache::word_positions::{PositionsEntry, PositionsKey, Segment, SegmentBuilder, WordPositions};
 use crate::error::Result;
-use crate::limits::{POSITIONED_DOCUMENTS_MIN, POSITIONS_PART_MAX, POSITIONS_RETRIED_MS, POSITIONS_TIME_PART_MAX};
+use crate::limits::{POSITIONS_PART_MAX, POSITIONS_RETRIED_MS, POSITIONS_TIME_PART_MAX, STALE_POSITIONS_BYTES_MAX};
 use crate::replica::reader::{Selection, View};
 use crate::shard_run::ShardRun;
 use crate::tuples::run_over;
-use phoenixmldb_types::{DocumentName, IndexType};
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, TextSearch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,12 +26,12 @@ fn bytes_max(run: &ShardRun<'_>) -> u64 {
     run.reader.caches.positions.bytes_max() / POSITIONS_PART_MAX
 }
 
-/// With `has_alternative`, a text index can give the statistics.
-pub(crate) fn look_up<'a>(
-    run: &ShardRun<'a>,
-    view: &View<'_>,
-    has_alternative: bool,
-) -> Result<Option<PositionsLookup<'a>>> {
+fn time_limit(run: &ShardRun<'_>) -> Instant {
+    let now = Instant::now();
+    now + run.invocation.deadline.saturating_duration_since(now) / POSITIONS_TIME_PART_MAX
+}
+
+pub(crate) fn look_up<'a>(run: &ShardRun<'a>, view: &View<'_>) -> Result<Option<PositionsLookup<'a>>> {
     let fragment = run.fragment;
     let is_usable = run.may_cache() && run.request().joined.is_empty();
     let Some(search) = fragment.plan.text_search.as_ref().filter(|_| is_usable) else { return Ok(None) };
@@ -54,34 +54,21 @@ pub(crate) fn look_up<'a>(
             PositionsEntry::TooLarge if run.reader.replica.read_ts.ms() < entry.at.ms() + POSITIONS_RETRIED_MS => {
                 return Ok(None);
             }
-            PositionsEntry::TooLarge | PositionsEntry::Wanted => {}
+            PositionsEntry::TooLarge => {}
         }
     }
-    // Statistics need every document anyway. A search has the index, and pays for the positions only if it recurs.
-    if matches!(search.goal, Goal::Statistics) {
-        // The positions take about as much memory as the text, and those of all shards have to fit together.
-        let fits = |bytes: u64| bytes <= bytes_max(run).min(cache.bytes_max() / run.shards as u64);
-        if has_alternative || run.is_large()? && !fits(run.size()?.1) {
-            return Ok(None);
-        }
-    } else {
-        let mut types = run.invocation.indexes.iter().map(|index| index.definition.value_type());
-        let has_text_index = types.any(|value_type| matches!(value_type, IndexType::Text { .. }));
-        if !has_text_index || run.is_estimate() || run.size()?.0 < POSITIONED_DOCUMENTS_MIN || !run.may_build()? {
-            return Ok(None);
-        }
-        if entry.is_none() {
-            run.reader.store(cache, &key, PositionsEntry::Wanted);
-            return Ok(None);
-        }
+    // The positions take about as much memory as the text, and those of all shards have to fit together.
+    let fits = |bytes: u64| bytes <= bytes_max(run).min(cache.bytes_max() / run.shards as u64);
+    // Only statistics need every document anyway.
+    if !matches!(search.goal, Goal::Statistics) || run.is_large()? && !fits(run.size()?.1) {
+        return Ok(None);
     }
     Ok(Some(PositionsLookup { search, bound, key, cached: None }))
 }
 
 /// The positions as the reader sees them, unless they take too much memory or time.
 pub(crate) fn current(run: &ShardRun<'_>, lookup: &PositionsLookup<'_>) -> Result<Arc<PositionsEntry>> {
-    let now = Instant::now();
-    let until = now + run.invocation.deadline.saturating_duration_since(now) / POSITIONS_TIME_PART_MAX;
+    let until = time_limit(run);
     let mut positions = WordPositions::default();
     let mut names = None;
     if let Some((entry, changed)) = &lookup.cached
@@ -95,30 +82,48 @@ pub(crate) fn current(run: &ShardRun<'_>, lookup: &PositionsLookup<'_>) -> Resul
         names = Some(Vec::from_iter(unread));
     }
     let cache = &run.reader.caches.positions;
-    let bytes_max = usize::try_from(bytes_max(run)).unwrap_or(usize::MAX);
-    let entry = match segment(run, lookup, names.as_deref(), bytes_max.saturating_sub(positions.bytes()), until)? {
+    let room_bytes = bytes_max(run).saturating_sub(positions.bytes() as u64);
+    let entry = match segment(run, lookup.search, lookup.bound, names.as_deref(), room_bytes, until)? {
         Some(segment) => {
             positions.push(segment);
             PositionsEntry::Complete(positions)
         }
         // The deadline of one query says nothing about the next.
-        None if Instant::now() >= until => return Ok(Arc::new(PositionsEntry::Wanted)),
+        None if Instant::now() >= until => return Ok(Arc::new(PositionsEntry::TooLarge)),
         None => PositionsEntry::TooLarge,
     };
     Ok(run.reader.store(cache, &lookup.key, entry))
 }
 
+/// The positions in some documents, which are not cached. `None` if they take too much memory or time.
+pub(crate) fn of_named(
+    run: &ShardRun<'_>,
+    search: &TextSearch,
+    bound: &BoundSearch,
+    names: &[DocumentName],
+) -> Result<Option<WordPositions>> {
+    let mut positions = WordPositions::default();
+    if !names.is_empty() {
+        let found = segment(run, search, bound, Some(names), STALE_POSITIONS_BYTES_MAX, time_limit(run))?;
+        let Some(segment) = found else { return Ok(None) };
+        positions.push(segment);
+    }
+    Ok(Some(positions))
+}
+
 /// Reads the named documents, or all. `None`: the fragment is better off without the positions.
 fn segment(
     run: &ShardRun<'_>,
-    lookup: &PositionsLookup<'_>,
+    search: &TextSearch,
+    bound: &BoundSearch,
     names: Option<&[DocumentName]>,
-    bytes_max: usize,
+    bytes_max: u64,
     until: Instant,
 ) -> Result<Option<Segment>> {
     run.task.turn.recruit();
-    let mut runner = lookup.search.fields.runner(&run.context(&[]));
-    let mut builder = SegmentBuilder::new(lookup.key.form);
+    let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
+    let mut runner = search.fields.runner(&run.context(&[]));
+    let mut builder = SegmentBuilder::new(bound.words.form());
     let is_complete = run.reader.sweep(Selection::of(names), |document| {
         run.examine(document)?;
         // A document that is too large to read must not fail a search that the index would keep away from it.

@@ -1,8 +1,8 @@
-//! Keeps how many documents containers have, so that a count looks only at what was committed since.
+//! Counts the documents of a container at a timestamp, from the tally that the shard stores or from an earlier count.
 //!
-//! A count at a timestamp never changes: a reader waits until nothing can commit at or below its timestamp any more. So
-//! a kept count also holds for every later timestamp, as long as nothing was committed in between. A few commits are added to
-//! it or taken away.
+//! Either is corrected by the few commits between its timestamp and the reader's. Earlier counts serve readers far in the past,
+//! and shards that store no tallies because an upgrade is not complete. A count at a timestamp never changes: a reader waits
+//! until nothing can commit at or below its timestamp any more.
 
 use super::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::limits::{COUNT_CACHE_BYTES, COUNT_CORRECTED_MAX};
@@ -10,7 +10,7 @@ use crate::replica::recent_commits::RecentCommits;
 use crate::replica::state::InstallGuard;
 use phoenixmldb_shard::{meta, read, safe_point};
 use phoenixmldb_store::keyspace::MetaTag;
-use phoenixmldb_store::mvcc::Tally;
+use phoenixmldb_store::tally::{self, Tally};
 use phoenixmldb_store::{KvError, Snapshot, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::sync::Arc;
@@ -55,7 +55,8 @@ impl Counts {
         place: (ShardId, ContainerId),
         resolved: Timestamp,
     ) -> Result<DocumentsAndBytes, KvError> {
-        if self.0.get(place, &(), guard.state()).is_none_or(|entry| entry.at < resolved) {
+        let is_outdated = self.0.get(place, &(), guard.state()).is_none_or(|entry| entry.at < resolved);
+        if is_outdated && !tally::are_kept(view, place.0)? {
             self.tally(view, guard, place, resolved)?;
         }
         self.count(view, guard, place, Timestamp::MAX)
@@ -75,11 +76,16 @@ impl Counts {
         at: Timestamp,
     ) -> Result<Tally, KvError> {
         let last_commit = meta::timestamp(view, place.0, MetaTag::LastCommit)?;
+        if let Some(newest) = tally::newest(view, place.0, place.1)?
+            && let Some(counted) = corrected(view, guard.commits(), last_commit, place, (newest, Timestamp::MAX), at)?
+        {
+            return Ok(counted);
+        }
         // Other writes can still commit below the end of time.
         let is_settled = at != Timestamp::MAX;
         let corrected = match self.0.get(place, &(), guard.state()).filter(|entry| entry.at <= at) {
             Some(entry) if last_commit <= entry.at => return Ok(*entry.value),
-            Some(entry) => corrected(view, guard.commits(), last_commit, place, &entry, at)?,
+            Some(entry) => corrected(view, guard.commits(), last_commit, place, (*entry.value, entry.at), at)?,
             None => None,
         };
         let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
@@ -90,28 +96,23 @@ impl Counts {
     }
 }
 
-/// Corrects an earlier count by what was committed since. `None`: that was too much, or the versions of then are gone.
+/// Corrects the count of another timestamp by the commits in between. `None`: they are too many, or the versions of then are gone.
 fn corrected(
     view: &dyn Snapshot,
     commits: &RecentCommits,
     last_commit: Timestamp,
     (shard, container): (ShardId, ContainerId),
-    kept: &CacheEntry<Tally>,
+    (mut tally, counted_at): (Tally, Timestamp),
     at: Timestamp,
 ) -> Result<Option<Tally>, KvError> {
-    let changed = commits.listed(last_commit, (shard, container), (kept.at, at))?;
+    let changed = commits.listed(last_commit, (shard, container), (counted_at.min(at), counted_at.max(at)))?;
     let Some(changed) = changed.filter(|changed| changed.len() <= COUNT_CORRECTED_MAX) else { return Ok(None) };
-    if safe_point::get(view, shard)? > kept.at {
+    if safe_point::get(view, shard)? > counted_at {
         return Ok(None);
     }
-    let mut tally = *kept.value;
     for name in changed {
-        if let Some(before) = read::info(view, shard, container, &name, kept.at)? {
-            tally.remove(before.text_bytes, before.media_type.is_some());
-        }
-        if let Some(now) = read::info(view, shard, container, &name, at)? {
-            tally.add(now.text_bytes, now.media_type.is_some());
-        }
+        let version = |at| read::info(view, shard, container, &name, at);
+        tally.replace(version(counted_at)?.as_ref(), version(at)?.as_ref());
     }
     Ok(Some(tally))
 }

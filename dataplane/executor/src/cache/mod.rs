@@ -8,7 +8,6 @@
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `path_summary` | which paths occur, and how often | see `container` |
 //! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
-//! | `text_totals` | how many nodes and words a search covers | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
 //! Writes never touch a cache. A reader checks that an entry fits what it sees.
@@ -21,7 +20,6 @@ pub(crate) mod path_summary;
 pub(crate) mod projection;
 mod shared_names;
 pub(crate) mod sorted_column;
-pub(crate) mod text_totals;
 pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
@@ -29,7 +27,7 @@ pub(crate) mod word_positions;
 use crate::limits::{
     DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
     DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
-    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX, TEXT_TOTALS_BYTES,
+    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
 };
 use crate::metrics::Counters;
 use container::ContainerCache;
@@ -42,7 +40,6 @@ use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
 use shared_names::SharedNames;
-use text_totals::TextTotals;
 use value_keys::ValueSource;
 use values::CachedValues;
 use word_positions::{PositionsEntry, PositionsKey};
@@ -59,8 +56,6 @@ pub struct Caches {
     pub(crate) summaries: ContainerCache<(), PathSummary>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
-    /// By the path to the searched nodes.
-    pub(crate) text_totals: ContainerCache<String, TextTotals>,
     /// Text of a container on this node up to which its trees are expected to fit into the document cache.
     pub(crate) small_container_bytes_max: u64,
     /// The size at which a segment of a projection ends.
@@ -72,7 +67,6 @@ impl Caches {
     pub(crate) fn new(decoded_bytes: u64, auto_index: bool) -> Self {
         let projection_bytes = decoded_bytes / DECODED_PER_PROJECTION_BYTES;
         Self {
-            text_totals: ContainerCache::new(TEXT_TOTALS_BYTES),
             small_container_bytes_max: SMALL_CONTAINER_BYTES_MAX.min(decoded_bytes / DECODED_PER_SMALL_CONTAINER_BYTES),
             segment_bytes: PROJECTION_SEGMENT_BYTES_MAX.min(projection_bytes / PROJECTION_SEGMENTS_MIN) as usize,
             auto_index,
@@ -92,7 +86,6 @@ impl Caches {
     pub fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
         self.documents.evict_containers(is_deleted);
         self.outlines.evict_containers(is_deleted);
-        self.text_totals.evict_containers(is_deleted);
         self.values.evict_containers(is_deleted);
         self.summaries.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);

@@ -11,6 +11,7 @@ use phoenixmldb_xquery::distribute::text_search::Subject;
 use phoenixmldb_xquery::fulltext::inverted::{Positions, PositionsBuilder, WordQuery};
 use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use phoenixmldb_xquery::fulltext::words::Form;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,8 +30,6 @@ impl HeapSize for PositionsKey {
 
 pub(crate) enum PositionsEntry {
     Complete(WordPositions),
-    /// A search could have used the positions. The next one builds them.
-    Wanted,
     TooLarge,
 }
 
@@ -38,7 +37,7 @@ impl HeapSize for PositionsEntry {
     fn heap_bytes(&self) -> usize {
         match self {
             Self::Complete(positions) => positions.bytes(),
-            Self::Wanted | Self::TooLarge => 0,
+            Self::TooLarge => 0,
         }
     }
 }
@@ -71,11 +70,15 @@ impl Fields {
 
     fn subject_of(&self, field: usize, subject: Subject) -> Option<u32> {
         let start = field.checked_sub(1).map_or(0, |before| self.all[before].ancestry_end);
-        let ancestry = &self.ancestries[start..self.all[field].ancestry_end];
-        match subject {
-            Subject::Above(levels) => ancestry.iter().rev().nth(levels).copied(),
-            Subject::AtDepth(depth) => ancestry.get(depth).copied(),
-        }
+        subject_among(&self.ancestries[start..self.all[field].ancestry_end], subject)
+    }
+}
+
+/// The row of a field's subject, given the rows from the document node down to the field.
+pub(crate) fn subject_among(ancestry: &[u32], subject: Subject) -> Option<u32> {
+    match subject {
+        Subject::Above(levels) => ancestry.iter().rev().nth(levels).copied(),
+        Subject::AtDepth(depth) => ancestry.get(depth).copied(),
     }
 }
 
@@ -154,7 +157,7 @@ impl Part {
 
 /// A subject with a field that matches.
 pub(crate) struct Hit<'a> {
-    pub(crate) document: &'a DocumentName,
+    pub(crate) document: Cow<'a, DocumentName>,
     /// The subject's row in the tree of its document.
     pub(crate) row: u32,
     /// The best score among its matching fields.
@@ -208,7 +211,7 @@ impl WordPositions {
         statistics
     }
 
-    /// The hits in document order. `score` gets the counts of the phrases in a field, and its length.
+    /// A hit for each field that matches, unsorted. `score` gets the counts of the phrases in a field, and its length.
     pub(crate) fn hits(
         &self,
         query: &WordQuery,
@@ -225,18 +228,10 @@ impl WordPositions {
                     && let Some(row) = fields.subject_of(found.text, subject)
                 {
                     let score = score(found.counts, positions.length(found.text));
-                    hits.push(Hit { document: &fields.documents[document], row, score });
+                    hits.push(Hit { document: Cow::Borrowed(&fields.documents[document]), row, score });
                 }
             });
         }
-        hits.sort_by_key(|hit| (hit.document, hit.row));
-        hits.dedup_by(|later, kept| {
-            let is_same = later.row == kept.row && std::ptr::eq(later.document, kept.document);
-            if is_same {
-                kept.score = kept.score.max(later.score);
-            }
-            is_same
-        });
         hits
     }
 }

@@ -26,7 +26,7 @@ use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::posting::Attachment;
 use phoenixmldb_store::visible::VisibleVersions;
-use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc};
+use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc, tally};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::{EventSink, Tree};
@@ -209,10 +209,13 @@ impl ShardReader {
             .map_err(failed)
     }
 
-    /// The last count of the whole container, which may be outdated.
-    pub(crate) fn earlier_count(&self) -> Option<DocumentsAndBytes> {
-        let tally = self.caches.counts.latest(&self.replica.guard, self.place()).filter(|_| !self.has_folder());
-        tally.map(|tally| tally.parsed)
+    /// A count of the whole container that costs nothing, and may be of another timestamp.
+    pub(crate) fn approximate_count(&self) -> Result<Option<DocumentsAndBytes>> {
+        if self.has_folder() {
+            return Ok(None);
+        }
+        let stored = tally::newest(&*self.replica.kv.snapshot(), self.replica.shard, self.container).map_err(failed)?;
+        Ok(stored.or_else(|| self.caches.counts.latest(&self.replica.guard, self.place())).map(|tally| tally.parsed))
     }
 
     /// The memory that is reserved for the largest document so far.
@@ -322,6 +325,17 @@ impl<'a> View<'a> {
             self.reader.store(cache, key, entry.value.clone());
         }
         Ok(changed)
+    }
+
+    /// The documents that have changed after the reader's timestamp, up to a later one. `None` if they are unknown.
+    pub(crate) fn changes_until(&self, until: Timestamp) -> Result<Option<BTreeSet<DocumentName>>> {
+        let ReadyReplica { read_ts, guard, .. } = &self.reader.replica;
+        if until <= *read_ts {
+            return Ok(Some(BTreeSet::new()));
+        }
+        let last_commit =
+            meta::timestamp(&*self.snapshot, self.reader.replica.shard, MetaTag::LastCommit).map_err(failed)?;
+        guard.commits().between(&*self.snapshot, last_commit, self.reader.place(), (*read_ts, until)).map_err(failed)
     }
 
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {

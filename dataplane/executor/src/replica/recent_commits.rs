@@ -98,12 +98,13 @@ impl RecentCommits {
         (shard, container): (ShardId, ContainerId),
         (from, to): (Timestamp, Timestamp),
     ) -> Result<Option<BTreeSet<DocumentName>>, KvError> {
+        let mut commits = self.commits.lock();
+        // What is not in the list was applied before the view was taken.
+        let complete_above = *commits.complete_above.get_or_insert(last_commit);
         if last_commit <= from {
             return Ok(Some(BTreeSet::new()));
         }
-        let mut commits = self.commits.lock();
-        // What is not in the list was applied before the view was taken.
-        if *commits.complete_above.get_or_insert(last_commit) > from {
+        if complete_above > from {
             return Ok(None);
         }
         let prefix = keyspace::container(shard, container);

@@ -19,6 +19,7 @@ use phoenixmldb_proto::v1::{
     BulkUpdate, BulkUpdateProgress, BulkUpdateState, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,
     RunBulkUpdateRequest,
 };
+use phoenixmldb_status::bulk_update::progress_json;
 use phoenixmldb_types::Code;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -82,32 +83,15 @@ impl Request {
     }
 }
 
-fn view(token: &str, progress: &BulkUpdateProgress) -> Value {
-    let state = match progress.state() {
-        BulkUpdateState::Selecting => "selecting",
-        BulkUpdateState::Changing | BulkUpdateState::Unspecified => "changing",
-        BulkUpdateState::Complete => "complete",
-    };
-    json!({
-        "token": token,
-        "state": state,
-        "batches": progress.batches,
-        "documentsProcessed": progress.documents_processed,
-        "documentsChanged": progress.documents_changed,
-        "documentsRemaining": progress.documents_remaining,
-        "lastDocument": progress.last_document,
-    })
-}
-
 /// The next line of the response, and whether more follow.
 async fn next_line(messages: &mut Streaming<BulkUpdateProgress>, token: &str) -> (Value, bool) {
     let problem = match messages.message().await {
         Ok(Some(progress)) if progress.state() == BulkUpdateState::Complete => {
             // The audit log records a call as cancelled unless its stream is read to the end.
             drop(messages.message().await);
-            return (json!({ "summary": view(token, &progress) }), false);
+            return (json!({ "summary": progress_json(token, &progress) }), false);
         }
-        Ok(Some(progress)) => return (json!({ "progress": view(token, &progress) }), true),
+        Ok(Some(progress)) => return (json!({ "progress": progress_json(token, &progress) }), true),
         Ok(None) => Problem::new(Code::Internal, "the bulk update ended before it was complete")
             .help("repeat the request with its token"),
         Err(status) => Problem::from(status),

@@ -67,7 +67,7 @@ fn answering(container: &MapContainer, candidate: &Candidate) -> Vec<IndexKey> {
     // Unlike an order or a filter, the mere reading of values depends on neither the type nor the parents in a path.
     let is_only_read =
         |values: &&Condition| candidate.purpose == Purpose::Cover && values.values == [ValueRange::Texts(None, None)];
-    match candidate.examples.first().filter(is_only_read).map(sample::covered_name) {
+    match candidate.examples.first().filter(is_only_read).map(phoenixmldb_coordinator::compared_name) {
         Some(name) => {
             indexes.iter().filter(|index| indexed_names([*index]).contains(&name)).map(|index| index.key).collect()
         }

@@ -2,12 +2,11 @@
 
 use super::advisor::{Estimate, Purpose};
 use crate::limits::{SAMPLED_BYTES_MAX, SAMPLED_DOCUMENTS_MAX};
-use crate::maintenance::index_build::postings_of;
-use phoenixmldb_coordinator::{Indexer, indexed_conditions};
-use phoenixmldb_store::cover::{Cover, KeptName};
+use phoenixmldb_coordinator::{Indexer, compared_name, indexed_conditions};
+use phoenixmldb_executor::postings_of;
+use phoenixmldb_store::cover::Cover;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{self, Posting};
-use phoenixmldb_store::projector::Kept;
 use phoenixmldb_store::{KvError, Snapshot, keyspace};
 use phoenixmldb_types::{
     DeclaredIndex, DocumentName, IndexChanges, IndexDefinition, IndexKey, MapContainer, ShardId, Timestamp,
@@ -17,11 +16,6 @@ use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::slice::from_ref;
-
-/// What a cover needs for the nodes of a condition.
-pub(super) fn covered_name(condition: &Condition) -> KeptName {
-    KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) }
-}
 
 /// Some documents of a container on one shard.
 pub(super) struct Sample {
@@ -103,7 +97,7 @@ impl Sample {
             let document = keyspace::document(self.shard, container.id, name);
             let (postings, _) = postings_of(view, &document, info, &mut indexer).map_err(|damaged| damaged.error)?;
             let cover = postings.cover.as_deref().map(Cover::decode).transpose()?;
-            let is_covered = |example| cover.is_some_and(|cover| cover.has(&covered_name(example)) == Ok(true));
+            let is_covered = |example| cover.is_some_and(|cover| cover.has(&compared_name(example)) == Ok(true));
             uncovered += u64::from(!examples.iter().all(is_covered));
             let keys: Vec<Vec<u8>> = postings.entries.iter().map(|entry| Posting::key(entry, &document)).collect();
             index_bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();

@@ -2,6 +2,8 @@
 //! carries the entries that it finds, so that every replica has them.
 //!
 //! The shard remembers the last document of each page. So a new leader, or a restarted one, goes on there.
+//!
+//! The leader also keeps the segments of text indexes up to date with the documents that are written.
 
 use crate::error::failed;
 use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES};
@@ -10,55 +12,17 @@ use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use bytes::Bytes;
 use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_coordinator::{Indexer, catch_panic_async, run_at_process_priority};
+use phoenixmldb_executor::{IndexingError, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
-use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;
-use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::kv::Caching;
-use phoenixmldb_store::mvcc::{self, VersionInfo};
-use phoenixmldb_store::posting::{Posting, Postings};
+use phoenixmldb_store::posting::Posting;
 use phoenixmldb_store::visible::VisibleVersions;
-use phoenixmldb_store::{Cf, DecodeError, KvError, Snapshot, index_state, keyspace};
-use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, Feature, MapContainer, ShardId, Timestamp};
-
-/// Why a page could not be read.
-#[derive(Debug)]
-enum PageError {
-    /// It can be read once this block is repaired.
-    Damaged(Box<(DocumentName, VersionInfo, DamagedBlock)>),
-    Failed(TransportError),
-}
-
-/// The index entries of a version, and the bytes of its blocks. Reads block by block if the document is large, because it may be
-/// larger than the memory.
-pub(crate) fn postings_of(
-    view: &dyn Snapshot,
-    document: &[u8],
-    info: &VersionInfo,
-    indexer: &mut Indexer,
-) -> Result<(Postings, usize), DamagedBlock> {
-    let damaged =
-        |place, error: DecodeError| DamagedBlock { place, error: KvError::damaged("block", error.to_string()) };
-    let head = content::load(view, document, info, INDEXED_PAGE_BYTES)?;
-    if head.is_whole() || info.media_type.is_some() {
-        // The blocks have passed their checksums, so an error here is not one of a particular block.
-        return Ok((indexer.postings(&head).map_err(|error| damaged(0, error))?, head.encoded_bytes()));
-    }
-    let values = indexer.collector();
-    values.add_metadata(head.metadata.as_ref());
-    let mut bytes = 0;
-    for (place, mut block) in head.blocks.into_iter().enumerate() {
-        if block.is_empty() {
-            block = content::block(view, document, info, place)?;
-        }
-        bytes += block.len();
-        decode_block(&block, values).map_err(|error| damaged(place, error))?;
-    }
-    Ok((values.take(), bytes))
-}
+use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace, mvcc};
+use phoenixmldb_types::{ContainerId, DeclaredIndex, Feature, IndexKey, MapContainer, ShardId, Timestamp};
 
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
 /// indexes of the map yet. With `may_add`, all replicas can add the entries of new indexes to those that a version has.
@@ -67,11 +31,10 @@ fn next_page(
     shard: ShardId,
     container: &MapContainer,
     may_add: bool,
-) -> Result<Option<IndexPage>, PageError> {
-    let broken = |error: KvError| PageError::Failed(failed(&error));
+) -> Result<Option<IndexPage>, IndexingError> {
     let version = container.index_changes.version;
-    let known = index_state::get(view, shard, container.id).map_err(broken)?;
-    let Some(known) = known.filter(|known| known.version == version && !known.is_complete()) else { return Ok(None) };
+    let known = index_state::get(view, shard, container.id)?;
+    let Some(known) = known.filter(|known| known.version == version && known.lacks_postings()) else { return Ok(None) };
     let is_new = |index: &DeclaredIndex| !index_state::is_built(&known, index.key);
     let mut of_new = Indexer::of_some(container, is_new);
     let mut of_all = Indexer::new(container);
@@ -93,7 +56,7 @@ fn next_page(
     };
     let mut bytes = 0;
     let mut entries = 0;
-    while let Some((name, info)) = versions.next_document().map_err(broken)? {
+    while let Some((name, info)) = versions.next_document()? {
         if page.looked_at == INDEXED_PAGE_DOCUMENTS as u64
             || bytes >= INDEXED_PAGE_BYTES
             || entries >= INDEXED_PAGE_ENTRIES
@@ -103,7 +66,7 @@ fn next_page(
         page.looked_at += 1;
         page.last = Some(name.clone());
         let document = keyspace::document(shard, container.id, &name);
-        let present = mvcc::postings(&listed, &document, &info).map_err(broken)?;
+        let present = mvcc::postings(&listed, &document, &info)?;
         if present.index_version >= version {
             continue;
         }
@@ -112,7 +75,7 @@ fn next_page(
         let (postings, read_bytes) =
             match postings_of(&view, &document, &info, if adds { &mut of_new } else { &mut of_all }) {
                 Ok(found) => found,
-                Err(damaged) => return Err(PageError::Damaged(Box::new((name, info, damaged)))),
+                Err(damaged) => return Err(IndexingError::Damaged(Box::new((name, info, damaged)))),
             };
         bytes += read_bytes;
         entries += postings.entries.len();
@@ -120,6 +83,31 @@ fn next_page(
         list.push(IndexedDocument { name, commit_ts: info.commit_ts, postings });
     }
     Ok(Some(IndexPage { last: None, ..page }))
+}
+
+/// The next log entry for the indexes of a container. `resting` has the text indexes that can wait for the next round.
+fn next_command(
+    view: &dyn Snapshot,
+    shard: ShardId,
+    container: &MapContainer,
+    may_add: bool,
+    resting: &mut Vec<IndexKey>,
+) -> Result<Option<ShardCommand>, IndexingError> {
+    let may_build = !container.index_changes.is_cancelled;
+    for index in container.index_changes.added.iter().filter(|index| index.is_segmented) {
+        if resting.contains(&index.key) {
+            continue;
+        }
+        let step = SegmentSource { view, shard, container: container.id, index }.next_step(may_build)?;
+        if step.as_ref().is_none_or(|step| !step.has_sequel) {
+            resting.push(index.key);
+        }
+        if let Some(SegmentStep { update, .. }) = step {
+            return Ok(Some(ShardCommand::UpdateSegments(update)));
+        }
+    }
+    let page = if may_build { next_page(view, shard, container, may_add)? } else { None };
+    Ok(page.map(ShardCommand::IndexDocuments))
 }
 
 /// Why the build of a container stopped before it was complete.
@@ -173,17 +161,19 @@ async fn build_each<Fut>(
 }
 
 impl Replicas {
-    /// Builds what the map wants and the shard lacks, until nothing is left, the map changes, or another replica leads.
-    pub(crate) async fn build_indexes(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) {
+    /// Builds what the map wants and the shard lacks, until nothing is left, the map changes, or another replica leads. Returns
+    /// whether there was nothing to do.
+    pub(crate) async fn build_indexes(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
         let wanted = self.containers_to_index(shard);
         self.index_builds().retain_failures(shard, |id| wanted.iter().any(|container| container.id == id));
         if wanted.is_empty() {
-            return;
+            return true;
         }
-        let Some(_building) = self.index_builds().begin(shard) else { return };
-        let Ok(_turn) = self.index_builds().turn.acquire().await else { return };
+        let Some(_building) = self.index_builds().begin(shard) else { return false };
+        let Ok(_turn) = self.index_builds().turn.acquire().await else { return false };
         let build = |container: ContainerId| self.build_indexes_of(shard, container, group, token);
         build_each(self.index_builds(), shard, wanted, build).await;
+        false
     }
 
     async fn build_indexes_of(
@@ -193,6 +183,7 @@ impl Replicas {
         group: &RaftGroup,
         token: LeaderToken,
     ) -> Result<(), BuildError> {
+        let mut resting = Vec::new();
         // The present definitions: an operator may have changed them, or cancelled.
         while let Some(container) = self.container_to_index(container) {
             if group.is_disk_full() {
@@ -200,14 +191,14 @@ impl Replicas {
             }
             let guard = self.state_changes(shard).guard();
             let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
-            let read = || next_page(&*self.kv().snapshot(), shard, &container, may_add);
-            let page = blocking(|| run_at_process_priority(read));
+            let read = || next_command(&*self.kv().snapshot(), shard, &container, may_add, &mut resting);
+            let command = blocking(|| run_at_process_priority(read));
             guard.check().map_err(BuildError::Interrupted)?;
-            let page = match page {
-                Ok(Some(page)) => page,
+            let command = match command {
+                Ok(Some(command)) => command,
                 Ok(None) => return Ok(()),
-                Err(PageError::Failed(error)) => return Err(BuildError::Failed(error)),
-                Err(PageError::Damaged(found)) => {
+                Err(IndexingError::Failed(error)) => return Err(BuildError::Failed(failed(&error))),
+                Err(IndexingError::Damaged(found)) => {
                     let (name, info, damaged) = *found;
                     let document = keyspace::document(shard, container.id, &name);
                     let read = |view: &dyn Snapshot| {
@@ -218,7 +209,6 @@ impl Replicas {
                     continue;
                 }
             };
-            let command = ShardCommand::IndexDocuments(page);
             let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
             proposed.map_err(|error| BuildError::Interrupted(self.group_error(group, &error)))?;
             self.index_builds().retain_failures(shard, |other| other != container.id);
@@ -230,16 +220,17 @@ impl Replicas {
     fn containers_to_index(&self, shard: ShardId) -> Vec<MapContainer> {
         let Some(map) = self.map() else { return Vec::new() };
         let view = self.kv().snapshot();
-        let is_incomplete = |container: &&MapContainer| {
-            let known = index_state::get(&*view, shard, container.id).ok().flatten();
-            known.is_some_and(|known| !known.is_complete())
+        let has_work = |container: &&MapContainer| {
+            let known = index_state::get(&*view, shard, container.id).ok().flatten().unwrap_or_default();
+            let has_journal =
+                known.indexes.iter().any(|index| index.journal.is_some_and(|journal| journal.entries() > 0));
+            has_journal || !known.is_complete() && !container.index_changes.is_cancelled
         };
-        let wanted = map.containers.iter().filter(|container| is_wanted(container));
-        wanted.filter(is_incomplete).cloned().collect()
+        map.containers.iter().filter(|container| !container.index_changes.is_none()).filter(has_work).cloned().collect()
     }
 
     fn container_to_index(&self, id: ContainerId) -> Option<MapContainer> {
-        self.map()?.containers.iter().find(|container| container.id == id && is_wanted(container)).cloned()
+        self.map()?.containers.iter().find(|container| container.id == id).cloned()
     }
 
     /// How far a shard is with the indexes that the cluster waits for.
@@ -255,10 +246,6 @@ impl Replicas {
         };
         building.filter_map(report).collect()
     }
-}
-
-fn is_wanted(container: &MapContainer) -> bool {
-    !container.index_changes.is_cancelled && !container.index_changes.is_none()
 }
 
 #[cfg(test)]

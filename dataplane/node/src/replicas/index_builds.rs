@@ -66,7 +66,8 @@ impl Drop for Building<'_> {
 }
 
 pub(crate) fn listed(index: &DeclaredIndex) -> ListedIndex {
-    ListedIndex { key: index.key, since: index.since, of_metadata: index.definition.is_of_metadata() }
+    let of_metadata = index.definition.is_of_metadata();
+    ListedIndex { key: index.key, since: index.since, of_metadata, is_segmented: index.is_segmented }
 }
 
 /// Tells a shard of the indexes that have changed since it heard of them.

@@ -22,7 +22,8 @@ use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_store::{Cf, EncodedDocument, Snapshot, content, posting};
+use phoenixmldb_store::words::{self, IndexKeys};
+use phoenixmldb_store::{Cf, EncodedDocument, KvError, Snapshot, content, posting};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
@@ -341,10 +342,12 @@ impl Replicas {
         indexes: &[IndexKey],
     ) -> Result<Vec<(u64, u64)>, TransportError> {
         self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
-        let (view, container) = (self.kv.snapshot(), keyspace::container(shard, container));
-        let counts =
-            || indexes.iter().map(|index| posting::unfit(&*view, &container, *index)).collect::<Result<_, _>>();
-        blocking(counts).map_err(|error| failed(&error))
+        let view = self.kv.snapshot();
+        let count = |index: &IndexKey| {
+            let (unfit, unspecific) = posting::unfit(&*view, &keyspace::container(shard, container), *index)?;
+            Ok((unfit, unspecific + words::reader::unspecific(&*view, &IndexKeys::new(shard, container, *index))?))
+        };
+        blocking(|| indexes.iter().map(count).collect::<Result<_, KvError>>()).map_err(|error| failed(&error))
     }
 
     /// Waits until the replica here has applied `index`. Returns its hash, its number of pairs, and the log index they

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, Peer, RaftGroup, StateFault};
 use phoenixmldb_shard::{ShardCommand, containers, meta};
+use phoenixmldb_store::tally;
 use phoenixmldb_types::shard_map::{Replica, Shard};
 use phoenixmldb_types::{ClusterMap, Epoch, Feature, GroupId, ShardId};
 use std::collections::{BTreeMap, HashMap};
@@ -225,6 +226,9 @@ impl Replicas {
             if containers::serves_dropped(&*view, shard, below, &live).unwrap_or_default() {
                 commands.push(ShardCommand::RetainContainers { below, live });
             }
+            if map.supports(Feature::StoredTallies) && tally::are_kept(&*view, shard) == Ok(false) {
+                commands.push(ShardCommand::StartTallies);
+            }
             commands.extend(index_builds::news(&*view, shard, map).unwrap_or_default());
             commands
         };
@@ -237,10 +241,10 @@ impl Replicas {
         self.fail_back(group, placed, token.term).await;
         let is_maintained = self.maintain(shard, group, token, timestamps).await;
         let was_unresolved = self.log_resolved(shard, group, token, map, timestamps).await;
-        self.build_indexes(shard, group, token).await;
+        let was_indexed = self.build_indexes(shard, group, token).await;
         let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
         let is_building = map.containers.iter().any(|container| container.index_changes.is_building());
-        is_maintained && !was_unresolved && is_preferred && !is_building
+        is_maintained && !was_unresolved && is_preferred && was_indexed && !is_building
     }
 
     /// Gives leadership to the preferred copy, once that copy has applied the log and `failback.rs` says that it is time.

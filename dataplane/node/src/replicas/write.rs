@@ -118,6 +118,8 @@ impl Replicas {
             | ShardCommand::CollectGarbage { .. }
             | ShardCommand::DefineIndexes(_)
             | ShardCommand::IndexDocuments(_)
+            | ShardCommand::UpdateSegments(_)
+            | ShardCommand::StartTallies
             | ShardCommand::ForgetSessions { .. } => {
                 // The leader proposes these commands itself.
                 Err(failed(&"only writes are accepted from other nodes"))

@@ -198,7 +198,7 @@ fn publish(
         // Deleting a document that does not exist writes nothing.
         (Record::Delete { .. }, None) => Written { existed: false, created_ts: Timestamp::ZERO },
         (Record::Delete { writer, .. }, Some(before)) => {
-            mvcc::delete(overlay, document, writer, commit_ts);
+            mvcc::delete(overlay, document, &before, writer, commit_ts)?;
             Written { existed: true, created_ts: before.created_ts }
         }
     };

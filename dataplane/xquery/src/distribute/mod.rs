@@ -19,6 +19,7 @@
 mod combine;
 mod compared_values;
 mod document_query;
+pub mod field_path;
 mod fragment_plan;
 mod independent;
 pub mod index_predicates;

@@ -14,6 +14,7 @@
 
 use super::combine::Combine;
 use super::document_query::{Compiled, DocumentQuery};
+use super::field_path::FieldPath;
 use super::index_predicates::Condition;
 use super::nodes::{Place, Scope, constant};
 use super::reduction::Reduction;
@@ -39,6 +40,8 @@ pub struct TextSearch {
     pub path: String,
     /// Yields the fields of a document.
     pub fields: DocumentQuery,
+    /// The same, for names alone.
+    pub field_path: Option<FieldPath>,
     /// Where the subject of a field is.
     pub subject: Subject,
     /// What the fragment does with the hits.
@@ -86,14 +89,22 @@ pub struct BoundSearch {
 }
 
 impl TextSearch {
-    /// For each phrase that counts for a score, what a document needs to contain it in a field. `None`: an index cannot tell.
+    /// What a document needs to contain a term of the search in a field. `None`: an index cannot tell.
     #[must_use]
-    pub fn phrase_conditions(&self, bound: &BoundSearch) -> Option<Vec<Vec<Condition>>> {
+    pub fn term_condition(&self, bound: &BoundSearch, term: &str) -> Option<Condition> {
         let form = Some(bound.words.form()).filter(|form| !form.case_sensitive && !form.diacritics_sensitive)?;
         let compared_as = form.stems_of.map_or(ComparedAs::Word, ComparedAs::Stem);
-        let only = |term: &String| ValueRange::Texts(Some(term.clone()), Some(term.clone()));
-        let condition = |terms: &[String]| Condition::new(&self.place, compared_as, terms.iter().map(only).collect());
-        bound.words.scored_words().map(|words| words.map(condition).collect()).collect()
+        Condition::new(&self.place, compared_as, vec![ValueRange::Texts(Some(term.to_owned()), Some(term.to_owned()))])
+    }
+
+    /// The score of a field of `length` words, which contains each scored phrase `counts` times. Zero without a ranking.
+    #[must_use]
+    pub fn score(&self, bound: &BoundSearch, counts: &[usize], length: usize) -> f64 {
+        match (&self.goal, &bound.bm25) {
+            (Goal::Ranked { is_normalized: true, .. }, Some(bm25)) => bm25.relevance(counts, length),
+            (_, Some(bm25)) => bm25.score(counts, length),
+            (_, None) => 0.0,
+        }
     }
 
     /// `None`: the search needs the texts themselves, or raises an error that the fragment has to report.
@@ -375,12 +386,13 @@ pub(super) fn text_search(compiled: &Compiled, reduction: &Reduction) -> Option<
     let query = |body: Plan| compiled.with_body(body).optimized();
     let finish = |steps: Vec<Step>, subject: Subject, goal: Goal, arguments: Vec<Vec<Plan>>| {
         let path = key_of(&steps);
+        let field_path = FieldPath::new(&steps);
         let roots = Plan::from(Op::Local(documents));
         let fields = if steps.is_empty() { roots } else { Plan::from(Op::Path(Some(Box::new(roots)), steps)) };
         let arrays = arguments.into_iter().map(|members| Plan::from(Op::SquareArray(members))).collect();
         let place = Scope::new(documents).items(&fields).map(|items| items.place).unwrap_or_default();
         let arguments = query(Plan::from(Op::Sequence(arrays)));
-        TextSearch { path, fields: query(fields), subject, goal, arguments, place }
+        TextSearch { path, fields: query(fields), field_path, subject, goal, arguments, place }
     };
     if let Some([searched, arguments @ ..]) = arguments_of(body, STATISTICS)
         && let Some(search) = FieldSearch::new(searched, arguments, Start::Variable(documents))

@@ -28,6 +28,14 @@ pub enum ComparedAs {
     TextNodeWord(Option<Language>),
 }
 
+impl ComparedAs {
+    /// Whether parts of the value are compared, rather than all of it.
+    #[must_use]
+    pub const fn is_searched(self) -> bool {
+        matches!(self, Self::Word | Self::Stem(_) | Self::Token | Self::Id | Self::TextNodeWord(_))
+    }
+}
+
 /// The local name that stands for all elements in a condition with [`ComparedAs::TextNodeWord`].
 pub const ANY_ELEMENT: &str = "*";
 
@@ -50,9 +58,7 @@ pub fn number_of(text: &str, compared_as: ComparedAs) -> Option<f64> {
         ComparedAs::Date => AtomicType::Date,
         ComparedAs::DateTime => AtomicType::DateTime,
         ComparedAs::Boolean => AtomicType::Boolean,
-        ComparedAs::Word | ComparedAs::Stem(_) | ComparedAs::Token | ComparedAs::Id | ComparedAs::TextNodeWord(_) => {
-            return None;
-        }
+        _ => return None,
     };
     typed_number(&Atomic::Untyped(text.into()).cast_as(target, &|_| None).ok()?).map(|(_, number)| number)
 }

@@ -8,6 +8,7 @@ use super::words::{Form, words};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::Node;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// Words in a row. Each has the terms of which the text needs one, or is `None` if any word will do.
 pub(super) type TermPhrase = Vec<Option<Vec<String>>>;
@@ -65,9 +66,10 @@ impl WordQuery {
         self.form
     }
 
-    /// For each phrase that counts for a score, the words that it needs, each with the terms of which one will do.
-    pub(crate) fn scored_words(&self) -> impl Iterator<Item = impl Iterator<Item = &[String]>> {
-        self.scored.iter().map(|phrase| self.phrases[*phrase].iter().filter_map(Option::as_deref))
+    /// The terms of all phrases, sorted.
+    #[must_use]
+    pub fn terms(&self) -> BTreeSet<&str> {
+        self.phrases.iter().flatten().flatten().flatten().map(String::as_str).collect()
     }
 
     #[must_use]
@@ -131,19 +133,7 @@ impl PositionsBuilder {
     pub fn finish(self) -> Positions {
         let mut sorted: Vec<(String, Vec<u32>)> = self.terms.into_iter().collect();
         sorted.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        let mut found = Positions {
-            spellings: String::with_capacity(sorted.iter().map(|(term, _)| term.len()).sum()),
-            terms: Vec::with_capacity(sorted.len()),
-            positions: Vec::with_capacity(sorted.iter().map(|(_, positions)| positions.len()).sum()),
-            starts: self.starts,
-        };
-        for (term, positions) in sorted {
-            let spelling = Extent::of(found.spellings.len(), term.len());
-            found.terms.push(Term { spelling, positions: Extent::of(found.positions.len(), positions.len()) });
-            found.spellings.push_str(&term);
-            found.positions.extend(positions);
-        }
-        found
+        Positions::new(sorted, self.starts)
     }
 }
 
@@ -186,6 +176,25 @@ pub struct Positions {
 }
 
 impl Positions {
+    /// `sorted` has each term with the ascending numbers of its words, which are below the last of `starts`. It needs only
+    /// the terms that will be searched.
+    #[must_use]
+    pub fn new(sorted: Vec<(String, Vec<u32>)>, starts: Vec<u32>) -> Self {
+        let mut found = Self {
+            spellings: String::with_capacity(sorted.iter().map(|(term, _)| term.len()).sum()),
+            terms: Vec::with_capacity(sorted.len()),
+            positions: Vec::with_capacity(sorted.iter().map(|(_, positions)| positions.len()).sum()),
+            starts,
+        };
+        for (term, positions) in sorted {
+            let spelling = Extent::of(found.spellings.len(), term.len());
+            found.terms.push(Term { spelling, positions: Extent::of(found.positions.len(), positions.len()) });
+            found.spellings.push_str(&term);
+            found.positions.extend(positions);
+        }
+        found
+    }
+
     #[must_use]
     pub fn bytes(&self) -> usize {
         let numbers = self.positions.capacity() + self.starts.capacity();

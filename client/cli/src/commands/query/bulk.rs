@@ -10,7 +10,8 @@ use crate::output::{Out, report};
 use crate::progress_line::ProgressLine;
 use phoenixmldb_client::v1::{BulkUpdate, BulkUpdateProgress, BulkUpdateState, Variable};
 use phoenixmldb_client::{Client, ClientError};
-use serde_json::{Value, json};
+use phoenixmldb_status::bulk_update::progress_json;
+use serde_json::json;
 
 /// Reports an error in the query itself, and returns the exit status. Error: the call failed for another reason.
 pub(super) type Diagnose = fn(ClientError, &Source) -> Result<Exit, CliError>;
@@ -22,23 +23,6 @@ fn progress_text(progress: &BulkUpdateProgress) -> String {
     }
     let all = documents_processed + documents_remaining;
     format!("{documents_processed} of {all} documents processed, {documents_changed} changed")
-}
-
-fn progress_json(token: &str, progress: &BulkUpdateProgress) -> Value {
-    let state = match progress.state() {
-        BulkUpdateState::Selecting => "selecting",
-        BulkUpdateState::Changing | BulkUpdateState::Unspecified => "changing",
-        BulkUpdateState::Complete => "complete",
-    };
-    json!({
-        "token": token,
-        "state": state,
-        "batches": progress.batches,
-        "documentsProcessed": progress.documents_processed,
-        "documentsChanged": progress.documents_changed,
-        "documentsRemaining": progress.documents_remaining,
-        "lastDocument": progress.last_document,
-    })
 }
 
 /// What a user needs to know about an update that has stopped. A batch may have committed after the last report.

@@ -1,0 +1,63 @@
+//! The keys of one text index on one shard.
+
+use crate::codec::Writer;
+use crate::keyspace;
+use phoenixmldb_types::{ContainerId, IndexKey, ShardId};
+use std::ops::Range;
+
+/// These follow the kinds of [postings](crate::posting).
+const JOURNAL: u8 = 7;
+const MANIFEST: u8 = 8;
+const SEGMENT: u8 = 9;
+
+/// The parts of a segment.
+#[derive(Clone, Copy)]
+#[repr(u8)]
+pub(super) enum Part {
+    /// The documents that have changed since. No other part is ever rewritten.
+    Removed = 0,
+    Texts = 1,
+    /// The last name of each page of documents.
+    Directory = 2,
+    /// The number of the page follows.
+    Documents = 3,
+    /// The last term of the block follows.
+    Terms = 4,
+}
+
+impl Part {
+    /// The key within the segment.
+    pub(super) fn key(self, rest: &[u8]) -> Vec<u8> {
+        Writer::with_capacity(rest.len() + 1).u8(self as u8).raw(rest).finish()
+    }
+}
+
+#[derive(Clone)]
+pub struct IndexKeys(Writer);
+
+impl IndexKeys {
+    #[must_use]
+    pub fn new(shard: ShardId, container: ContainerId, index: IndexKey) -> Self {
+        Self(Writer::new().raw(&keyspace::container(shard, container)).u32(index.0))
+    }
+
+    pub(super) fn journal(&self, sequence: u64) -> Vec<u8> {
+        self.0.clone().u8(JOURNAL).u64(sequence).finish()
+    }
+
+    pub(super) fn manifest(&self) -> Vec<u8> {
+        self.0.clone().u8(MANIFEST).finish()
+    }
+
+    pub(super) fn part(&self, segment: u64, key: &[u8]) -> Vec<u8> {
+        self.0.clone().u8(SEGMENT).u64(segment).raw(key).finish()
+    }
+
+    pub(super) fn segment(&self, segment: u64) -> Range<Vec<u8>> {
+        self.part(segment, &[])..self.part(segment, &[u8::MAX])
+    }
+
+    pub(super) fn all_segments(&self) -> Range<Vec<u8>> {
+        self.segment(0).start..self.segment(u64::MAX).end
+    }
+}
