@@ -25,4 +25,8 @@ impl Cursor for RocksCursor<'_> {
             None => self.iterator.status().map(|()| None).map_err(self.engine.failed("scanning")),
         }
     }
+
+    fn key(&self) -> Result<Option<&[u8]>, KvError> {
+        self.iterator.key().map_or_else(|| self.entry().map(|_| None), |key| Ok(Some(key)))
+    }
 }

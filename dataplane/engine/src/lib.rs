@@ -11,14 +11,17 @@
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
 mod cursor;
+mod family;
 mod reclaim;
 
 use bytes::Bytes;
 use cursor::RocksCursor;
+use family::{WRITE_BUFFER_BYTES_DEFAULT, family_options};
+use phoenixmldb_store::keyspace;
 use phoenixmldb_store::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
-    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, FlushOptions,
-    IteratorMode, MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
+    BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, FlushOptions, IteratorMode,
+    MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
 };
 use std::ops::Range;
 use std::path::Path;
@@ -26,10 +29,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 type Db = DBWithThreadMode<MultiThreaded>;
-
-/// Write buffer from which RocksDB's default sizes of files and levels apply, in bytes. With a smaller buffer they
-/// shrink too, so that compactions need less free space.
-const WRITE_BUFFER_BYTES_DEFAULT: u64 = 32 << 20;
 
 /// Space that is preallocated for the manifest, in bytes: the default of 4 MiB may not be free on a full disk.
 const MANIFEST_PREALLOCATED_BYTES: usize = 256 << 10;
@@ -81,22 +80,6 @@ pub struct RocksEngine {
 /// `what` is the operation that failed, such as `writing`.
 fn database(what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
     move |error| KvError::Database { what, reason: error.to_string() }
-}
-
-fn family_options(_cf: Cf, cache: &Cache, write_buffer_bytes: u64) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_bloom_filter(10.0, false);
-    table.set_cache_index_and_filter_blocks(true);
-    let mut family = Options::default();
-    family.set_block_based_table_factory(&table);
-    family.set_write_buffer_size(write_buffer_bytes as usize);
-    if write_buffer_bytes < WRITE_BUFFER_BYTES_DEFAULT {
-        family.set_target_file_size_base(write_buffer_bytes);
-        family.set_max_bytes_for_level_base(4 * write_buffer_bytes);
-    }
-    family.set_compression_type(rocksdb::DBCompressionType::Lz4);
-    family
 }
 
 impl RocksEngine {
@@ -298,6 +281,7 @@ impl Snapshot for RocksSnapshot<'_> {
     fn cursor(&self, cf: Cf, range: Range<Vec<u8>>, caching: Caching) -> Box<dyn Cursor + '_> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(range.start.clone().min(range.end.clone())..range.end);
+        options.set_total_order_seek(true);
         options.fill_cache(caching == Caching::Keep);
         if caching == Caching::Bypass {
             options.set_readahead_size(SCAN_READAHEAD_BYTES);
@@ -318,7 +302,16 @@ impl RocksSnapshot<'_> {
             return Box::new(std::iter::empty());
         }
         let mut options = ReadOptions::default();
-        options.set_iterate_range(range);
+        // The filters of the files know which documents they have versions of.
+        let is_filtered =
+            cf == Cf::Write && matches!(from, IteratorMode::Start) && keyspace::is_of_one_document(&range);
+        options.set_total_order_seek(!is_filtered);
+        options.set_prefix_same_as_start(is_filtered);
+        let from = match is_filtered {
+            true => IteratorMode::From(&range.start, Direction::Forward),
+            false => from,
+        };
+        options.set_iterate_range(range.clone());
         let pairs = self.snapshot.iterator_cf_opt(&self.engine.family(cf), options, from);
         Box::new(pairs.map(move |pair| {
             let (key, value) = pair.map_err(self.engine.failed("scanning"))?;
@@ -369,6 +362,29 @@ mod tests {
         assert_eq!(backwards, [6, 4, 2]);
         assert_eq!(before.get(Cf::Write, &[4]).unwrap().as_deref(), Some(&[4][..]));
         assert_eq!(before.scan(Cf::Write, vec![]..vec![255]).count(), 10);
+    }
+
+    #[test]
+    fn versions_are_found_across_files_by_document_and_by_range() {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(folder.path()).unwrap();
+        let document = |name: &str| [&[0; 12], name.as_bytes(), &[0, 0]].concat();
+        let version = |name: &str, at: u8| [document(name), vec![!at; 8]].concat();
+        for (name, at) in [("b", 1), ("d", 2), ("b", 3), ("bb", 4)] {
+            engine.flush().unwrap();
+            let mut batch = Batch::default();
+            batch.put(Cf::Write, version(name, at), vec![at]);
+            engine.write(batch).unwrap();
+        }
+        let view = engine.snapshot();
+        let found = |range| view.scan(Cf::Write, range).map(|pair| pair.unwrap().1[0]).collect::<Vec<u8>>();
+        let of = |name: &str, at: u8| version(name, at)..[document(name), vec![u8::MAX; 9]].concat();
+        assert!(keyspace::is_of_one_document(&of("b", 9)));
+        assert_eq!([of("b", 9), of("b", 2), of("bb", 9), of("c", 9)].map(found), [&[3, 1][..], &[1], &[4], &[]]);
+        assert_eq!(found(version("a", 9)..document("z")), [3, 1, 4, 2]);
+        let mut cursor = view.cursor(Cf::Write, document("a")..document("z"), Caching::Keep);
+        cursor.seek(&version("c", 9));
+        assert_eq!(cursor.key().unwrap(), Some(&*version("d", 2)));
     }
 
     #[test]

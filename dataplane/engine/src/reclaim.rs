@@ -4,13 +4,14 @@
 //! that receives no more writes.
 
 use crate::RocksEngine;
+use crate::family::level_0_files;
 use phoenixmldb_store::kv::{Cf, Kv, KvError};
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-/// What one step of a compaction is expected to write at most, in write buffers: level 0 and part of the level below.
-const COMPACTION_WRITE_BUFFERS_MAX: u64 = 6;
+/// What one step of a compaction is expected to write besides level 0, in write buffers: part of the level below.
+const COMPACTION_WRITE_BUFFERS_MAX: u64 = 2;
 
 impl RocksEngine {
     /// A number that grows whenever a range of documents is deleted.
@@ -38,7 +39,8 @@ impl RocksEngine {
     pub fn compaction_bytes(&self, cf: Cf, deleted_bytes: u64) -> u64 {
         let live_bytes = self.property(&[cf], "rocksdb.live-sst-files-size").saturating_sub(deleted_bytes);
         let flushed_bytes = self.property(&Cf::ALL, "rocksdb.cur-size-all-mem-tables");
-        flushed_bytes + live_bytes.min(COMPACTION_WRITE_BUFFERS_MAX * self.write_buffer_bytes)
+        let buffers = u64::from(level_0_files(cf, self.write_buffer_bytes)) + COMPACTION_WRITE_BUFFERS_MAX;
+        flushed_bytes + live_bytes.min(buffers * self.write_buffer_bytes)
     }
 
     /// Rewrites the files of a range without its deleted data, and blocks until that is done. Readers see no change.

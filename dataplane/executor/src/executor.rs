@@ -10,6 +10,7 @@ use crate::fragment::{AccessObserver, BoundFragment, Invocation};
 use crate::limits::FRAGMENT_BYTES_BUFFERED;
 use crate::metrics::increment;
 use crate::operators::join::{Fetches, JoinedContainers};
+use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{ReadyReplica, Selection, ShardReader};
 use crate::schedule::byte_channel::{self, Sender};
 use crate::schedule::slots::Slots;
@@ -246,7 +247,10 @@ impl SharedRequest {
         let fragment = fragment.as_ref().map_err(Clone::clone)?;
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
         let shards = self.shards.load(Ordering::Relaxed).max(1);
-        let run = ShardRun { invocation, fragment, reader, task, sender, summary, shards, size: OnceCell::new() };
+        let is_covered = !fragment.covering_indexes.is_empty() && fragment.projected().is_some();
+        let covers = RefCell::new(InlineCovers::new(is_covered.then_some(reader.replica.read_ts)));
+        let run =
+            ShardRun { invocation, fragment, reader, task, sender, summary, shards, covers, size: OnceCell::new() };
         let values = execute(&run, &self.joined, self.executor.observer.get().map(Arc::as_ref))?;
         let mut summary = run.summary.into_inner();
         summary.items += values.len() as u64;

@@ -79,6 +79,21 @@ fn covering_indexes_answer_without_documents() {
 }
 
 #[test]
+fn covers_in_postings_follow_writes_and_timestamps() {
+    let mut replica = orders(&["o/v as number", "s as string"]);
+    let sum = items("sum($D/o[s = 's1']/v, ())");
+    let before = replica.now;
+    replica.write(1, Some(&order(2)));
+    replica.write(6, Some(&order(11)));
+    replica.write(16, None);
+    replica.write(ORDERS, Some(&order(21)));
+    for at in before..=replica.now {
+        let answer = replica.answer(&sum, at);
+        assert_eq!((answer.result, answer.summary.documents), (replica.answer(&without_indexes(&sum), at).result, 0));
+    }
+}
+
+#[test]
 fn a_range_reads_its_hits_and_the_documents_with_several_values() {
     let mut replica = orders(&["v as number"]);
     let range = items("$D/o[v >= 1000 and v < 1010]/@id/string()");

@@ -267,3 +267,6 @@ pub const LISTED_HITS_MAX: usize = 200_000;
 
 /// Growth of the number of best hits that a ranking looks at when other conditions have rejected too many, as a factor.
 pub const RANKED_HITS_GROWTH_FACTOR: usize = 8;
+
+/// Covers that a run keeps from the postings it reads, in bytes: those of [`POSTINGS_READ_MAX`] typical postings.
+pub const INLINE_COVERS_KEPT_BYTES_MAX: usize = 12 << 20;

@@ -4,6 +4,7 @@ use crate::cache::counts::DocumentsAndBytes;
 use crate::error::Result;
 use crate::fragment::{BoundFragment, Invocation};
 use crate::limits::OPTIONAL_BUILD_MS_MIN;
+use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
@@ -28,6 +29,7 @@ pub(crate) struct ShardRun<'a> {
     /// The shards of the request on this node, which share its caches. At least one.
     pub(crate) shards: usize,
     pub(crate) size: OnceCell<DocumentsAndBytes>,
+    pub(crate) covers: RefCell<InlineCovers>,
 }
 
 impl ShardRun<'_> {

@@ -13,7 +13,7 @@ use crate::encoding::{read_list, read_name};
 use crate::meta::timestamp;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::index_state::{
-    self, IndexState, KnownIndex, OF_METADATA, SEGMENTED, add_postings, replace_postings,
+    self, Addition, IndexState, KnownIndex, OF_METADATA, SEGMENTED, add_postings, replace_postings,
 };
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
@@ -160,10 +160,12 @@ pub(crate) fn add(overlay: &mut Overlay<'_>, shard: ShardId, page: &IndexPage) -
         let key = keyspace::document(shard, page.container, &document.name);
         replace_postings(overlay, &key, document.commit_ts, &document.postings)?;
     }
-    for document in &page.additions {
-        let key = keyspace::document(shard, page.container, &document.name);
-        add_postings(overlay, &key, document.commit_ts, &document.postings)?;
-    }
+    let additions = page.additions.iter().map(|IndexedDocument { name, commit_ts, postings }| Addition {
+        document: keyspace::document(shard, page.container, name),
+        commit_ts: *commit_ts,
+        postings,
+    });
+    add_postings(overlay, &Vec::from_iter(additions))?;
     state.documents = state.documents.saturating_add(page.looked_at);
     state.after.clone_from(&page.last);
     if page.last.is_none() {

@@ -75,9 +75,9 @@ impl Writer {
     /// Text inside a key: it sorts as text does, and the reader finds its end.
     #[must_use]
     pub fn key_text(mut self, text: &str) -> Self {
-        for piece in text.as_bytes().split_inclusive(|byte| *byte == 0) {
-            self.bytes.extend_from_slice(piece);
-            if piece.ends_with(&[0]) {
+        for piece in text.split_inclusive('\0') {
+            self.bytes.extend_from_slice(piece.as_bytes());
+            if piece.ends_with('\0') {
                 self.bytes.push(0xFF);
             }
         }
@@ -174,7 +174,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn key_text(&mut self) -> Result<String, KvError> {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(self.rest.len());
         loop {
             let length = self.rest.iter().position(|byte| *byte == 0).unwrap_or(self.rest.len());
             bytes.extend_from_slice(self.take(length)?);

@@ -34,9 +34,9 @@ impl<'a> ForwardCursor<'a> {
     /// False if the key is too far away, or the cursor has failed. A seek recovers from a corrupt page.
     fn step_to(&mut self, key: &[u8]) -> bool {
         for step in 0..=self.steps_max {
-            match self.cursor.entry() {
-                Ok(Some((current, _))) if current < key && step < self.steps_max => self.cursor.advance(),
-                Ok(found) => return found.is_none_or(|(current, _)| current >= key),
+            match self.cursor.key().map(|current| current.is_some_and(|current| current < key)) {
+                Ok(true) if step < self.steps_max => self.cursor.advance(),
+                Ok(is_before) => return !is_before,
                 Err(_) => break,
             }
         }

@@ -10,6 +10,7 @@
 //! Containers whose indexes have not changed since they were created have no such state, and their indexes are complete.
 
 use crate::codec::{Reader, Writer};
+use crate::inline_cover::{self, put_entries};
 use crate::keyspace::{self, FORMAT};
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
@@ -19,7 +20,7 @@ use crate::words::IndexKeys;
 use crate::words::journal::Journal;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An index, as a shard knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -219,43 +220,77 @@ pub fn replace_postings(
     overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&written));
     mvcc::detach(overlay, document, commit_ts, Attachment::Backfill)?;
     let old: BTreeSet<Posting> = known.entries.difference(&postings.entries).cloned().collect();
+    inline_cover::clear(overlay, document, old.iter())?;
     // The version now has its new entries, so that only other versions keep an old one.
     for posting in unneeded_postings(overlay, document, old, &[])? {
         overlay.delete(Cf::Index, posting.key(document));
     }
-    put_entries(overlay, document, commit_ts, postings);
+    let is_newest =
+        mvcc::record_at(overlay, document, Timestamp::MAX)?.is_some_and(|newest| newest.commit_ts() == commit_ts);
+    put_entries(overlay, document, commit_ts, postings, is_newest);
     Ok(())
 }
 
-/// Adds the entries of new indexes to a version, and leaves its record and its blocks alone. Does nothing if the version is
-/// gone.
-pub fn add_postings(
-    overlay: &mut Overlay<'_>,
-    document: &[u8],
-    commit_ts: Timestamp,
-    postings: &Postings,
-) -> Result<(), KvError> {
-    if overlay.get(Cf::Write, &keyspace::version(document, commit_ts))?.is_none() {
-        return Ok(());
-    }
-    let mut added = mvcc::backfilled_postings(overlay, document, commit_ts)?.unwrap_or_default();
-    if added.index_version >= postings.index_version {
-        return Ok(());
-    }
-    added.index_version = postings.index_version;
-    added.entries.extend(postings.entries.iter().cloned());
-    overlay.put(Cf::Index, Attachment::Backfill.key(document, commit_ts), posting::encode(&added));
-    put_entries(overlay, document, commit_ts, postings);
-    Ok(())
+/// The entries of one version in new indexes.
+pub struct Addition<'a> {
+    /// The result of [`keyspace::document`].
+    pub document: Vec<u8>,
+    pub commit_ts: Timestamp,
+    pub postings: &'a Postings,
 }
 
-fn put_entries(overlay: &mut Overlay<'_>, document: &[u8], commit_ts: Timestamp, postings: &Postings) {
-    for posting in &postings.entries {
-        overlay.put(Cf::Index, posting.key(document), Vec::new());
+/// What a shard has of the version of an [`Addition`].
+#[derive(Default)]
+struct Present {
+    exists: bool,
+    is_newest: bool,
+    added: Postings,
+}
+
+/// Neighboring documents are found faster by one scan of each family than by two lookups each.
+fn present(snapshot: &dyn Snapshot, additions: &[Addition<'_>]) -> Result<Vec<Present>, KvError> {
+    let places: BTreeMap<(&[u8], Timestamp), usize> = additions
+        .iter()
+        .enumerate()
+        .map(|(place, addition)| ((&*addition.document, addition.commit_ts), place))
+        .collect();
+    let mut all: Vec<Present> = additions.iter().map(|_| Present::default()).collect();
+    let Some(((first, _), (last, _))) = places.keys().next().zip(places.keys().next_back()) else { return Ok(all) };
+    let mut previous = Vec::new();
+    for pair in snapshot.scan(Cf::Write, first.to_vec()..keyspace::versions(last, Timestamp::MAX).end) {
+        let (key, _) = pair?;
+        let version = keyspace::split_version(&key)?;
+        if let Some(place) = places.get(&version) {
+            all[*place].exists = true;
+            all[*place].is_newest = previous != version.0;
+        }
+        version.0.clone_into(&mut previous);
     }
-    if let Some(cover) = &postings.cover {
-        overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover.clone());
+    let backfill = |document, commit_ts| Attachment::Backfill.key(document, commit_ts);
+    let lists: BTreeMap<Vec<u8>, usize> =
+        places.iter().map(|((document, at), place)| (backfill(document, *at), *place)).collect();
+    for pair in snapshot.scan(Cf::Index, backfill(first, Timestamp::ZERO)..backfill(last, Timestamp::MAX)) {
+        let (key, list) = pair?;
+        if let Some(place) = lists.get(&*key) {
+            all[*place].added = posting::decode(&list)?;
+        }
     }
+    Ok(all)
+}
+
+/// Adds the entries of new indexes to versions, and leaves their records and blocks alone. Skips a version that is gone.
+pub fn add_postings(overlay: &mut Overlay<'_>, additions: &[Addition<'_>]) -> Result<(), KvError> {
+    for (addition, Present { exists, is_newest, mut added }) in additions.iter().zip(present(overlay, additions)?) {
+        let Addition { document, commit_ts, postings } = addition;
+        if !exists || added.index_version >= postings.index_version {
+            continue;
+        }
+        added.index_version = postings.index_version;
+        added.entries.extend(postings.entries.iter().cloned());
+        overlay.put(Cf::Index, Attachment::Backfill.key(document, *commit_ts), posting::encode(&added));
+        put_entries(overlay, document, *commit_ts, postings, is_newest);
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -386,7 +421,13 @@ mod tests {
         let before = documents(&kv);
         let covered = |number| Postings { cover: Some(vec![1]), ..of(number) };
         for (at, number) in [(9, 3.0), (10, 1.0), (10, 2.0)] {
-            change(&kv, |overlay| add_postings(overlay, &key(), Timestamp(at), &covered(number)).unwrap());
+            change(&kv, |overlay| {
+                add_postings(
+                    overlay,
+                    &[Addition { document: key(), commit_ts: Timestamp(at), postings: &covered(number) }],
+                )
+                .unwrap()
+            });
         }
         assert_eq!([1.0, 2.0, 3.0].map(|number| is_found(&kv, number)), [true, false, false]);
         assert_eq!(documents(&kv), before);

@@ -6,7 +6,7 @@
 //! | `lock` | container (u64), name | transaction, deadline, version to publish |
 //! | `write` | container, name, commit timestamp in descending order | record of a version, see [`crate::mvcc`] |
 //! | `blk` | container, name, version (u64), label (u32) | one block |
-//! | `index` | container, index (u32), value, name | none: an index entry, see [`crate::posting`] |
+//! | `index` | container, index (u32), value, name | none, or a [copy of a cover](crate::inline_cover) |
 //! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
 //! | `index` | container, index (u32), part of a text index | see [`crate::words`] |
 //! | `txn` | part (u8), start timestamp (u64) | see [`TxnPart`] |
@@ -122,6 +122,20 @@ pub fn name_range(id: ShardId, container: ContainerId, prefix: &str, after: Opti
 #[must_use]
 pub fn versions(document: &[u8], at: Timestamp) -> Range<Vec<u8>> {
     Writer::new().raw(document).descending(at.0).finish()..Writer::new().raw(document).u8(0xFF).u64(u64::MAX).finish()
+}
+
+/// What all keys in [`Cf::Write`] of one document begin with.
+#[must_use]
+pub fn without_timestamp(key: &[u8]) -> &[u8] {
+    &key[..key.len().saturating_sub(size_of::<u64>())]
+}
+
+/// Whether a range of [`Cf::Write`] starts at a version, and has no versions of another document.
+#[must_use]
+pub fn is_of_one_document(range: &Range<Vec<u8>>) -> bool {
+    let document = without_timestamp(&range.start);
+    let name = document.get(size_of::<u32>() + size_of::<u64>()..).and_then(|name| name.strip_suffix(&[0, 0]));
+    name.is_some_and(|name| !name.contains(&0)) && range.end.starts_with(document)
 }
 
 /// The record of one version.
@@ -272,6 +286,8 @@ mod tests {
         assert!(!range.contains(&version(&a, Timestamp(6))));
         assert!(version(&a, Timestamp(6)) < version(&a, Timestamp(5)));
         assert!(!range.contains(&version(&key("aa"), Timestamp(3))));
+        assert!(is_of_one_document(&range) && !is_of_one_document(&(range.start.clone()..key("b"))));
+        assert!(!is_of_one_document(&name_range(ShardId(3), ContainerId(0), "abcdefgh", None)));
         assert!(!range.contains(&version(&key("a/b"), Timestamp(3))));
     }
 

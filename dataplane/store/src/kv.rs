@@ -82,6 +82,11 @@ pub trait Cursor: Send {
     fn advance(&mut self);
     /// `None` at the end of the range.
     fn entry(&self) -> Result<Option<Entry<'_>>, KvError>;
+
+    /// As [`Cursor::entry`], without the value.
+    fn key(&self) -> Result<Option<&[u8]>, KvError> {
+        Ok(self.entry()?.map(|(key, _)| key))
+    }
 }
 
 /// The cursor of a database that has none of its own. Every move starts a scan.

@@ -27,6 +27,7 @@
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
 //! | [`cover`] | copies of a version's indexed nodes, which spare queries the document |
+//! | [`inline_cover`] | copies of small covers in postings |
 //! | [`words`] | text indexes: the positions of words, in segments |
 //! | [`tally`] | the number and size of a container's documents |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
@@ -52,6 +53,9 @@ mod doctype;
 pub mod document;
 pub mod encode;
 pub mod index_state;
+pub mod inline_cover;
+#[cfg(test)]
+mod inline_cover_test;
 pub mod keyspace;
 pub mod kv;
 pub mod limits;

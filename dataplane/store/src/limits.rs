@@ -75,3 +75,10 @@ pub const TERM_BLOCK_BYTES: usize = 4 << 10;
 
 /// Texts of a segment that a reader accepts, in texts: several times what the largest segment has.
 pub const SEGMENT_TEXTS_MAX: usize = 16 << 20;
+
+/// Largest cover that postings carry, in bytes: a handful of short values. Replicas have to agree on it, so it cannot change
+/// without a feature gate. The same holds for the next limit.
+pub const INLINE_COVER_BYTES_MAX: usize = 256;
+
+/// All such copies of one version together, in bytes: every write stores them.
+pub const INLINE_COVERS_BYTES_MAX: usize = 2 << 10;

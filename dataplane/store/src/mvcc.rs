@@ -21,11 +21,12 @@
 use crate::content;
 use crate::document::EncodedDocument;
 use crate::index_state;
+use crate::inline_cover;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
 use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
-use crate::posting::{self, Attachment, Postings};
+use crate::posting::{self, Attachment, Posting, Postings};
 use crate::references::BlockSource;
 use crate::tally::{self, Tally};
 use crate::upload::{self, Upload};
@@ -340,14 +341,30 @@ fn publish_after(
         overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&postings));
     }
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Put(info.clone()).encode());
-    for posting in postings.entries {
-        overlay.put(Cf::Index, posting.key(document), Vec::new());
+    if let Some(before) = before {
+        clear_inline_covers(overlay, document, before, &postings.entries)?;
     }
-    if let Some(cover) = cover {
-        overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover);
-    }
+    inline_cover::put_entries(overlay, document, commit_ts, &Postings { cover, ..postings }, true);
     record_change(overlay, document, before, Some(&info))?;
     Ok(info)
+}
+
+/// Empties the postings of a version that is being replaced, except those that are `rewritten` anyway.
+fn clear_inline_covers(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    old: &VersionInfo,
+    rewritten: &BTreeSet<Posting>,
+) -> Result<(), KvError> {
+    let (shard, container) = keyspace::place_of(document)?;
+    // These checks spare the writes to a container without indexes any lookup.
+    let may_have_postings = old.blocks.iter().any(|(label, _)| *label == posting::LABEL)
+        || index_state::get(overlay, shard, container)?.is_some();
+    if !may_have_postings || overlay.get(Cf::Index, &Attachment::Cover.key(document, old.commit_ts))?.is_none() {
+        return Ok(());
+    }
+    let entries = postings(overlay, document, old)?.entries;
+    inline_cover::clear(overlay, document, entries.difference(rewritten))
 }
 
 /// The version under which the block with a version's index entries is stored, or would be: that of its content.
@@ -425,6 +442,7 @@ pub fn delete(
     commit_ts: Timestamp,
 ) -> Result<(), KvError> {
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Delete { writer, commit_ts }.encode());
+    clear_inline_covers(overlay, document, before, &BTreeSet::new())?;
     record_change(overlay, document, Some(before), None)
 }
 

@@ -7,6 +7,7 @@
 //! All other events are skipped by their length, without validating or copying their text.
 
 use crate::block::{self, DecodeError};
+use crate::codec::Reader;
 use crate::encode::Tag;
 use crate::kv::KvError;
 use crate::name_table::{Names, read_names};
@@ -96,7 +97,8 @@ impl<'a> Projector<'a> {
         self.inside
     }
 
-    fn depth(&self) -> usize {
+    #[inline]
+    const fn depth(&self) -> usize {
         self.carried.len() + self.around.len()
     }
 
@@ -117,6 +119,7 @@ impl<'a> Projector<'a> {
         Ok(())
     }
 
+    #[inline]
     fn start_element<S: EventSink + ?Sized>(&mut self, name: usize, sink: &mut S) -> Result<(), SinkError> {
         let kept = self.kept[name];
         if self.inside > 0 || kept.content {
@@ -128,6 +131,7 @@ impl<'a> Projector<'a> {
         if kept.place { self.send_ancestors(sink) } else { Ok(()) }
     }
 
+    #[inline]
     fn end_element<S: EventSink + ?Sized>(&mut self, sink: &mut S) -> Result<(), SinkError> {
         if self.inside > 0 {
             self.inside -= 1;
@@ -168,7 +172,15 @@ impl<'a> Projector<'a> {
 
     /// Sends the kept events of the next block, and the start and the end of the document.
     pub fn block<S: EventSink + ?Sized>(&mut self, encoded: &[u8], sink: &mut S) -> Result<(), DecodeError> {
-        let mut reader = block::decode(encoded)?;
+        self.events(block::decode(encoded)?, sink)
+    }
+
+    /// As [`Self::block`], for a block whose checksum has just been verified.
+    pub fn verified_block<S: EventSink + ?Sized>(&mut self, encoded: &[u8], sink: &mut S) -> Result<(), DecodeError> {
+        self.events(Reader::new("block", block::payload(encoded).unwrap_or_default()), sink)
+    }
+
+    fn events<S: EventSink + ?Sized>(&mut self, mut reader: Reader<'_>, sink: &mut S) -> Result<(), DecodeError> {
         let names = read_names(&mut reader)?;
         self.carried.extend(self.around.drain(..).map(|name| self.names[name].0.clone()));
         if !Arc::ptr_eq(&names, &self.names) {

@@ -208,7 +208,7 @@ impl DocumentName {
         if name.is_empty() || name.len() > DOCUMENT_NAME_BYTES_MAX {
             return refuse("it must be 1 to 1024 bytes long");
         }
-        if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        if name.as_bytes().split(|byte| *byte == b'/').any(|part| matches!(part, b"" | b"." | b"..")) {
             return refuse(
                 "empty, '.' and '..' segments are not allowed, which rules out a leading, trailing or double '/'",
             );

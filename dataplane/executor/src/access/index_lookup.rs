@@ -8,6 +8,7 @@ use crate::key_ranges::KeyRanges;
 use crate::limits::{
     FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, SELECTED_DOCUMENTS_MIN,
 };
+use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
 use phoenixmldb_store::kv::Caching;
@@ -76,7 +77,7 @@ fn narrow_by(
             let IndexCondition { index, postings, terms, .. } = condition;
             let found = match index.is_segmented {
                 true => TextIndex::open(run, view, index)?.map_or(Ok(None), |text| text.documents(terms, most)),
-                false => documents(&*view.snapshot, &prefix, postings, most),
+                false => documents(&*view.snapshot, &prefix, postings, most, &mut run.covers.borrow_mut()),
             };
             match found.map_err(failed)? {
                 Some(mut names) => {
@@ -99,6 +100,7 @@ fn documents(
     prefix: &[u8],
     ranges: &KeyRanges,
     most: usize,
+    covers: &mut InlineCovers,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
     let mut names = Vec::new();
     let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(BTreeSet::new())) };
@@ -107,14 +109,16 @@ fn documents(
     postings.seek(&start);
     let skipped_max = if ranges.all().len() > POSTINGS_SKIPPED_MAX { POSTINGS_SKIPPED_MAX } else { 0 };
     let mut skipped = 0;
-    while let Some((key, _)) = postings.entry()? {
+    while let Some((key, value)) = postings.entry()? {
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
         if *range.start <= *posting {
             if names.len() == most {
                 return Ok(None);
             }
-            names.push(posting::document_of(key)?);
+            let name = posting::document_of(key)?;
+            covers.keep(&name, value);
+            names.push(name);
             skipped = 0;
             postings.advance();
         } else if skipped < skipped_max {

@@ -264,7 +264,10 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
             snapshot.scan(Cf::Index, values)
         };
         let mut last = None;
-        let postings = postings.map(|pair| ranked(&pair.map_err(failed)?.0));
+        let postings = postings.map(|pair| {
+            let (key, value) = pair.map_err(failed)?;
+            ranked(&key).inspect(|(_, name)| run.covers.borrow_mut().keep(name, &value))
+        });
         let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
         if !chosen.add_first(order, postings, look)? {
             return Ok(None);

@@ -56,21 +56,31 @@ impl<'a> PartsReader<'a> {
         Self { projector: Projector::new(|_| Kept::CONTENT), outlined: None, covers: None }
     }
 
+    /// The block of a cover, if it has the parts.
+    pub(crate) fn block_of<'c>(&mut self, cover: &'c [u8]) -> Option<&'c [u8]> {
+        let check = self.covers.as_mut()?;
+        Cover::decode(cover).ok().filter(|cover| check.accepts(*cover)).map(|cover| cover.block)
+    }
+
+    /// Reads what [`Self::block_of`] has returned.
+    pub(crate) fn send_cover(&mut self, run: &ShardRun<'_>, block: &[u8], sink: &mut impl EventSink) -> Result<()> {
+        run.task.checkpoint()?;
+        self.projector.block(block, sink).map_err(failed)
+    }
+
     pub(crate) fn send(
         &mut self,
         run: &ShardRun<'_>,
         document: &Document<'_>,
         sink: &mut impl EventSink,
     ) -> Result<()> {
-        if let Some(check) = &mut self.covers
+        if self.covers.is_some()
             && let Some(stored) = document.cover()
-            && let Ok(cover) = Cover::decode(&stored)
-            && check.accepts(cover)
+            && let Some(block) = self.block_of(&stored)
         {
-            run.task.checkpoint()?;
-            return self.projector.block(cover.block, sink).map_err(failed);
+            return self.send_cover(run, block, sink);
         }
         run.examine(document)?;
-        document.each_block(self.outlined.as_ref(), |block| self.projector.block(block, sink).map_err(failed))
+        document.each_block(self.outlined.as_ref(), |block| self.projector.verified_block(block, sink).map_err(failed))
     }
 }

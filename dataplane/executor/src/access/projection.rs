@@ -12,8 +12,9 @@ use crate::cache::projection::{Projection, ProjectionBuilder, ProjectionEntry};
 use crate::error::{Result, failed};
 use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::plan::ProjectionState;
-use crate::replica::reader::{Selection, View};
+use crate::replica::reader::{Document, Selection, View};
 use crate::shard_run::ShardRun;
+use phoenixmldb_coordinator::Grafting;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::BTreeSet;
@@ -89,7 +90,7 @@ pub(crate) fn of_all(
     let mut kept_bytes = kept.bytes();
     let mut has_room = run.may_cache();
     let mut is_extended = false;
-    let read = build(run, parts, Selection::After(after.as_ref()), &mut learner, &mut |piece| {
+    let read = build(run, parts, after.as_ref(), &mut learner, &mut |piece| {
         kept_bytes += piece.bytes();
         // The parts of a very large document are covered by the memory that the query has reserved for it.
         has_room = has_room && allowance.covers(kept_bytes.saturating_sub(run.reader.reserved_bytes()));
@@ -112,7 +113,32 @@ pub(crate) fn of_all(
 
 /// Visits the projection of the documents with these sorted names. It is not cached.
 pub(crate) fn of_named(run: &ShardRun<'_>, parts: &Parts, names: &[DocumentName], visit: Visit<'_>) -> Result<()> {
-    build(run, parts, Selection::Named(names), &mut Learner::default(), visit).map(drop)
+    let mut pieces = Pieces::new(run, parts, visit);
+    let inline = run.covers.borrow();
+    let mut covered = Vec::new();
+    let mut others = Vec::new();
+    for name in names {
+        match inline.get(name).and_then(|cover| pieces.reader.block_of(cover)) {
+            Some(block) => covered.push((name, block)),
+            None => others.push(name.clone()),
+        }
+    }
+    let mut covered = covered.into_iter().peekable();
+    let mut add_covered = |pieces: &mut Pieces<'_, '_>, before: Option<&DocumentName>| -> Result<bool> {
+        while let Some((name, block)) = covered.next_if(|(name, _)| before.is_none_or(|before| *name < before)) {
+            if !pieces.add(name, |reader, sink| reader.send_cover(run, block, sink))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    };
+    let add = |document: &Document<'_>| {
+        Ok(add_covered(&mut pieces, Some(document.name))? && pieces.add_document(run, document)?)
+    };
+    if run.reader.sweep(Selection::Named(&others), add)? && add_covered(&mut pieces, None)? {
+        pieces.finish()?;
+    }
+    Ok(())
 }
 
 fn updated(
@@ -131,27 +157,61 @@ fn updated(
     })
 }
 
-/// Reads documents, and visits each segment as soon as it is full. Returns whether all documents were read.
+/// Builds a projection from documents in name order, and visits each segment as soon as it is full.
+struct Pieces<'p, 'v> {
+    reader: PartsReader<'p>,
+    builder: ProjectionBuilder,
+    visit: Visit<'v>,
+}
+
+impl<'p, 'v> Pieces<'p, 'v> {
+    fn new(run: &ShardRun<'_>, parts: &'p Parts, visit: Visit<'v>) -> Self {
+        Self {
+            reader: PartsReader::new(run, parts),
+            builder: ProjectionBuilder::new(run.reader.caches.segment_bytes),
+            visit,
+        }
+    }
+
+    /// Returns whether more documents are wanted.
+    fn add(
+        &mut self,
+        name: &DocumentName,
+        send: impl FnOnce(&mut PartsReader<'p>, &mut Grafting<'_>) -> Result<()>,
+    ) -> Result<bool> {
+        self.builder.add(name, |sink| send(&mut self.reader, sink))?;
+        let Some(segment) = self.builder.take_full() else { return Ok(true) };
+        (self.visit)(&Projection { segments: vec![segment], last: Some(name.clone()) })
+    }
+
+    fn add_document(&mut self, run: &ShardRun<'_>, document: &Document<'_>) -> Result<bool> {
+        document.reserve_memory()?;
+        self.add(document.name, |reader, sink| reader.send(run, document, sink))
+    }
+
+    fn finish(self) -> Result<()> {
+        (self.visit)(&self.builder.finish()).map(drop)
+    }
+}
+
+/// Reads the documents behind `after`. Returns whether all were read.
 fn build(
     run: &ShardRun<'_>,
     parts: &Parts,
-    selection: Selection<'_>,
+    after: Option<&DocumentName>,
     learner: &mut Learner<'_>,
     visit: Visit<'_>,
 ) -> Result<bool> {
-    let mut reader = PartsReader::new(run, parts);
-    let mut builder = ProjectionBuilder::new(run.reader.caches.segment_bytes);
-    let is_complete = run.reader.sweep(selection, |document| {
-        document.reserve_memory()?;
+    let mut pieces = Pieces::new(run, parts, visit);
+    let is_complete = run.reader.sweep(Selection::After(after), |document| {
         if learner.is_learning() {
+            document.reserve_memory()?;
             learner.observe(run, document)?;
         }
-        builder.add(document.name, |sink| reader.send(run, document, sink))?;
-        let Some(segment) = builder.take_full() else { return Ok(true) };
-        visit(&Projection { segments: vec![segment], last: Some(document.name.clone()) })
+        pieces.add_document(run, document)
     })?;
     if is_complete {
-        visit(&builder.finish())?;
+        pieces.finish()?;
     }
     Ok(is_complete)
 }

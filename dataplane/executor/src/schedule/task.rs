@@ -38,9 +38,6 @@ impl<'a> Task<'a> {
 
     /// Lets other work proceed; call it before each document. Error: the task has been canceled.
     pub(crate) fn checkpoint(&self) -> Result<()> {
-        if self.slots.is_saturated() {
-            self.without_processor(|| ());
-        }
         let now = Instant::now();
         if self.hand_over_at.is_some_and(|at| now >= at) {
             self.turn.hand_over();
@@ -48,6 +45,9 @@ impl<'a> Task<'a> {
         if now >= self.recruit_at.get() {
             self.recruit_at.set(now + Duration::from_millis(RECRUIT_INTERVAL_MS));
             self.turn.recruit();
+            if self.slots.is_saturated() {
+                self.without_processor(|| ());
+            }
         }
         if (self.is_canceled)(now) { Err(canceled()) } else { Ok(()) }
     }

@@ -256,7 +256,7 @@ mod tests {
     use phoenixmldb_shard::{Change, Precondition, WriteOp, apply};
     use phoenixmldb_store::kv::Overlay;
     use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv, posting};
-    use phoenixmldb_types::{ContainerName, Epoch, IndexChanges, IndexDefinition, IndexKey};
+    use phoenixmldb_types::{ContainerName, DocumentName, Epoch, IndexChanges, IndexDefinition};
     use phoenixmldb_xdm::{ParseOptions, ValueRange};
 
     const SHARD: ShardId = ShardId(2);

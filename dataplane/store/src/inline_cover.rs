@@ -1,0 +1,57 @@
+//! Copies of a small [cover](crate::cover) in the values of postings. A query that reads a range of an index then needs no
+//! lookup for each hit, neither of its version nor of its cover.
+//!
+//! ```text
+//!  value of a posting = nothing, or commit timestamp (u64) | cover
+//! ```
+//!
+//! A posting has a value only while the newest version of its document has that posting, and the value is that version's.
+//! Whatever replaces the version therefore rewrites or empties its postings. An empty value is always correct.
+
+use crate::kv::{Cf, KvError, Overlay, Snapshot};
+use crate::limits::{INLINE_COVER_BYTES_MAX, INLINE_COVERS_BYTES_MAX};
+use crate::posting::{Attachment, Posting, Postings};
+use phoenixmldb_types::Timestamp;
+
+/// The cover in the value of a posting, if a reader at `at` sees its version.
+#[must_use]
+pub fn visible(value: &[u8], at: Timestamp) -> Option<&[u8]> {
+    let (commit_ts, cover) = value.split_first_chunk()?;
+    (u64::from_be_bytes(*commit_ts) <= at.0).then_some(cover)
+}
+
+/// Stores the entries and the cover of a version.
+pub(crate) fn put_entries(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    commit_ts: Timestamp,
+    postings: &Postings,
+    is_newest: bool,
+) {
+    let is_small = |cover: &&Vec<u8>| {
+        cover.len() <= INLINE_COVER_BYTES_MAX && cover.len() * postings.entries.len() <= INLINE_COVERS_BYTES_MAX
+    };
+    let inline = postings.cover.as_ref().filter(is_small).filter(|_| is_newest);
+    let value = inline.map(|cover| [&commit_ts.0.to_be_bytes(), cover.as_slice()].concat()).unwrap_or_default();
+    for posting in &postings.entries {
+        overlay.put(Cf::Index, posting.key(document), value.clone());
+    }
+    if let Some(cover) = &postings.cover {
+        overlay.put(Cf::Index, Attachment::Cover.key(document, commit_ts), cover.clone());
+    }
+}
+
+/// Empties the values of postings that the newest version of a document no longer has.
+pub(crate) fn clear<'a>(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    postings: impl Iterator<Item = &'a Posting>,
+) -> Result<(), KvError> {
+    for key in postings.map(|posting| posting.key(document)) {
+        // The posting of a dropped index must not come back.
+        if overlay.get(Cf::Index, &key)?.is_some_and(|value| !value.is_empty()) {
+            overlay.put(Cf::Index, key, Vec::new());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! Whatever writes and index builds do, a posting has no cover but that of the newest version.
+
+use crate::index_state::{self, Addition, IndexState};
+use crate::memory::{MemoryKv, change};
+use crate::mvcc::{self, Record};
+use crate::posting::{self, Posting, Postings};
+use crate::{Cf, EncodedDocument, Kv, inline_cover, keyspace};
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
+use phoenixmldb_xdm::ParseOptions;
+use proptest::prelude::*;
+use std::collections::BTreeSet;
+
+const SHARD: ShardId = ShardId(1);
+const CONTAINER: ContainerId = ContainerId(2);
+
+#[derive(Clone, Debug)]
+enum Step {
+    Put,
+    Delete,
+    /// A build adds or replaces the postings of the version that was committed so many steps ago.
+    Add(u64),
+    Replace(u64),
+}
+
+fn step() -> impl Strategy<Value = (Step, BTreeSet<u8>, bool)> {
+    let kind = prop_oneof![
+        3 => Just(Step::Put),
+        1 => Just(Step::Delete),
+        2 => (1u64..4).prop_map(Step::Add),
+        2 => (1u64..4).prop_map(Step::Replace),
+    ];
+    (kind, prop::collection::btree_set(0u8..4, 0..3), prop::bool::weighted(0.8))
+}
+
+proptest! {
+    #[test]
+    fn only_postings_of_the_newest_version_have_a_cover(steps in prop::collection::vec(step(), 1..14)) {
+        let kv = MemoryKv::default();
+        let document = keyspace::document(SHARD, CONTAINER, &DocumentName::parse("a").unwrap());
+        let newest = || mvcc::record_at(&*kv.snapshot(), &document, Timestamp::MAX).unwrap().and_then(Record::into_put);
+        let state = IndexState { version: 99, ..IndexState::default() };
+        change(&kv, |overlay| index_state::put(overlay, SHARD, CONTAINER, &state));
+        for (now, (step, values, has_cover)) in (10u64..).zip(steps) {
+            let entries = values.iter().map(|value| Posting::number(IndexKey(1), f64::from(*value))).collect();
+            let postings = Postings { entries, index_version: now, cover: has_cover.then(|| vec![7]) };
+            let before = newest();
+            change(&kv, |overlay| match (&step, &before) {
+                (Step::Put, _) => {
+                    let content = EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap();
+                    mvcc::put(overlay, &document, &EncodedDocument { postings, ..content }, Timestamp(now)).map(drop)
+                }
+                (Step::Delete, Some(before)) => mvcc::delete(overlay, &document, before, Timestamp::ZERO, Timestamp(now)),
+                (Step::Delete, None) => Ok(()),
+                (Step::Add(age), _) => {
+                    let addition = Addition { document: document.clone(), commit_ts: Timestamp(now - age), postings: &postings };
+                    index_state::add_postings(overlay, &[addition])
+                }
+                (Step::Replace(age), _) => index_state::replace_postings(overlay, &document, Timestamp(now - age), &postings),
+            })
+            .unwrap();
+
+            let view = kv.snapshot();
+            let stored = view.scan(Cf::Index, posting::all(&keyspace::container(SHARD, CONTAINER), IndexKey(1)));
+            let covered: Vec<_> = stored.map(Result::unwrap).filter(|(_, value)| !value.is_empty()).collect();
+            if matches!(step, Step::Put) {
+                prop_assert_eq!(covered.len(), if has_cover { values.len() } else { 0 });
+            }
+            for (key, value) in covered {
+                let info = newest().unwrap();
+                let entries = mvcc::postings(&*view, &document, &info).unwrap().entries;
+                prop_assert!(entries.iter().any(|posting| posting.key(&document) == key));
+                prop_assert_eq!(inline_cover::visible(&value, info.commit_ts), Some(&[7][..]));
+                prop_assert_eq!(inline_cover::visible(&value, Timestamp(info.commit_ts.0 - 1)), None);
+            }
+        }
+    }
+}
