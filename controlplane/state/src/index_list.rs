@@ -28,3 +28,26 @@ pub(crate) fn add(container: &mut MapContainer, definition: IndexDefinition, wor
     changes.added.push(DeclaredIndex { words_version, ..DeclaredIndex::new(definition, key, changes.version) });
     changes.added.last_mut().expect("an index was just added")
 }
+
+/// After a rebuild has removed some of the `complete` indexes, keeps those in service that it only converts to a newer form.
+pub(crate) fn keep_replaced(container: &mut MapContainer, mut complete: Vec<DeclaredIndex>, words_version: u32) {
+    let stored = container.stored_indexes();
+    complete.retain(|old| {
+        let has_usable_words = !old.definition.has_word_positions() || old.words_version == words_version;
+        old.is_outdated() && has_usable_words && stored.iter().all(|index| index.key != old.key)
+    });
+    container.index_changes.replaced.extend(complete);
+}
+
+/// Drops the replaced indexes whose successors are complete or gone.
+pub(crate) fn release_replaced(container: &mut MapContainer) {
+    let changes = &mut container.index_changes;
+    let count = changes.replaced.len();
+    let unfinished = || changes.added.iter().filter(|index| index.since > changes.built);
+    changes.replaced.retain(|old| unfinished().any(|index| index.definition.has_same_entries(&old.definition)));
+    if changes.replaced.len() < count {
+        // The shards remove the entries when they hear of the new version, for which they have nothing to build.
+        changes.built += u64::from(!changes.is_building());
+        changes.version += 1;
+    }
+}

@@ -6,7 +6,7 @@
 use crate::automatic_indexes;
 use crate::cluster::ClusterState;
 use crate::command::CompleteIndexes;
-use crate::index_list::{add, remove};
+use crate::index_list::{add, keep_replaced, release_replaced, remove};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
@@ -27,7 +27,14 @@ pub(crate) fn change(
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
     let before = container.index_changes.clone();
+    let complete = container.complete_indexes();
     let text = change_container(container, change, now_ms)?;
+    if let IndexChange::Rebuild { words_version, .. } = change
+        && covers
+    {
+        keep_replaced(container, complete, *words_version);
+    }
+    release_replaced(container);
     for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
         index.is_extended |= extends;
         index.is_covering |= covers;
@@ -165,6 +172,7 @@ pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_
         let new = container.all_indexes().into_iter().filter(|index| index.since > built);
         let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
         (container.index_changes.built, container.index_changes.is_cancelled) = (*version, false);
+        release_replaced(container);
         let text = format!("indexes of {} complete: {}", container.name, names.join(", "));
         state.version += 1;
         state.record(now_ms, Level::Info, "control", &text, "control");
@@ -218,6 +226,33 @@ mod tests {
         assert_eq!(used(&container), ["total", "prices"]);
         let other = change_container(&mut container, &create("prices: price"), 7).unwrap_err();
         assert!(matches!(other, Refusal::IndexExists { .. }), "{other}");
+    }
+
+    #[test]
+    fn an_outdated_index_serves_until_its_successor_is_complete() {
+        let keys =
+            |indexes: Vec<phoenixmldb_types::DeclaredIndex>| Vec::from_iter(indexes.iter().map(|index| index.key));
+        let mut container = orders();
+        let old = container.complete_indexes();
+        assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0 }));
+        keep_replaced(&mut container, old.clone(), 0);
+        release_replaced(&mut container);
+        let new = keys(container.all_indexes());
+        assert_eq!(
+            (container.complete_indexes(), keys(container.stored_indexes())),
+            (old.clone(), vec![new[0], old[0].key])
+        );
+
+        let mut dropped = container.clone();
+        assert!(done(&mut dropped, &IndexChange::Drop { name: "total".to_owned(), if_exists: false }));
+        release_replaced(&mut dropped);
+        assert!(dropped.stored_indexes().is_empty() && !dropped.index_changes.is_building());
+
+        let version = container.index_changes.version;
+        container.index_changes.built = version;
+        release_replaced(&mut container);
+        assert_eq!([container.complete_indexes(), container.stored_indexes()].map(keys), [new.clone(), new]);
+        assert!(container.index_changes.version > version && !container.index_changes.is_building());
     }
 
     #[test]

@@ -127,6 +127,10 @@ pub const SORTED_COLUMNS_MAX: usize = 4;
 /// would be as large as the documents.
 pub const SUMMARY_PATHS_MAX: usize = 16_384;
 
+/// Largest container whose path summary is built during another scan, in bytes of text on one node: that takes some tens of
+/// milliseconds.
+pub const SUMMARIZED_BYTES_MAX: u64 = 16 << 20;
+
 /// Longest value of which a path summary notes whether it is a number, in bytes: longer ones are taken for none.
 pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
 

@@ -154,7 +154,7 @@ impl DataNode {
             }
         });
         let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
-        background_tasks.push(tokio::spawn(crate::text_index_upgrade::run(replicas.clone(), control.clone())));
+        background_tasks.push(tokio::spawn(crate::index_upgrade::run(replicas.clone(), control.clone())));
         if config.auto_index {
             let automatic = AutomaticIndexes::new();
             replicas.executor().set_observer(automatic.clone());

@@ -36,6 +36,7 @@
 mod automatic_indexes;
 pub mod data_node;
 mod error;
+mod index_upgrade;
 pub mod limits;
 pub mod machine;
 mod maintenance;
@@ -48,7 +49,6 @@ pub mod rpc;
 mod seed;
 mod snapshot;
 mod statistics;
-mod text_index_upgrade;
 pub mod timestamps;
 mod transactions;
 pub mod transport;

@@ -165,10 +165,18 @@ impl MapContainer {
         first.chain(self.index_changes.added.iter().cloned()).collect()
     }
 
+    /// The indexes that the shards store: all, and those that are being replaced.
+    #[must_use]
+    pub fn stored_indexes(&self) -> Vec<DeclaredIndex> {
+        let mut all = self.all_indexes();
+        all.extend_from_slice(&self.index_changes.replaced);
+        all
+    }
+
     /// The indexes that are complete on all shards.
     #[must_use]
     pub fn complete_indexes(&self) -> Vec<DeclaredIndex> {
-        let mut all = self.all_indexes();
+        let mut all = self.stored_indexes();
         all.retain(|index| index.since <= self.index_changes.built);
         all
     }

@@ -329,6 +329,15 @@ impl DeclaredIndex {
         }
     }
 
+    /// Whether a rebuild would store it in a newer form, which answers more queries without the documents.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        match self.definition.has_word_positions() {
+            true => !self.is_segmented,
+            false => !self.is_covering && !self.definition.is_of_metadata(),
+        }
+    }
+
     /// Whether the cluster created the index, and will drop it when it is unused.
     #[must_use]
     pub const fn is_automatic(&self) -> bool {
@@ -420,6 +429,10 @@ pub struct IndexChanges {
     /// Indexes that the container was created with and has lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<IndexKey>,
+    /// [Outdated](DeclaredIndex::is_outdated) indexes that are being rebuilt. They are no longer listed, but writes maintain them
+    /// and queries use them until their successors are complete.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<DeclaredIndex>,
     /// Automatic indexes that users have dropped, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub declined: Vec<DeclinedIndex>,

@@ -195,7 +195,7 @@ fn fits(name: &QName, step: &KeyName, is_extended: bool) -> bool {
 
 /// The indexes for which a write carries entries.
 pub(crate) fn posted_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
-    container.all_indexes().into_iter().filter(|index| !index.is_segmented).collect()
+    container.stored_indexes().into_iter().filter(|index| !index.is_segmented).collect()
 }
 
 /// An index that gets the value of a node.

@@ -15,7 +15,8 @@ use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
 use phoenixmldb_types::DocumentName;
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Narrows the candidates by each index condition that has at most `postings_max` postings.
 ///
@@ -66,6 +67,12 @@ fn narrow_by(
             open.extend(&merged.bounds);
         }
     }
+    let mut text_indexes = BTreeMap::new();
+    for IndexCondition { index, .. } in open.iter().filter(|condition| condition.index.is_segmented) {
+        if let Entry::Vacant(entry) = text_indexes.entry(index.key) {
+            entry.insert(TextIndex::open(run, view, index)?);
+        }
+    }
     // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.
     let first_round = (open.len() > 1).then_some(SELECTED_DOCUMENTS_MIN);
     for round_max in first_round.into_iter().chain([postings_max]) {
@@ -75,9 +82,10 @@ fn narrow_by(
             }
             let most = round_max.min(candidates.entries_max());
             let IndexCondition { index, postings, terms, .. } = condition;
-            let found = match index.is_segmented {
-                true => TextIndex::open(run, view, index)?.map_or(Ok(None), |text| text.documents(terms, most)),
-                false => documents(&*view.snapshot, &prefix, postings, most, &mut run.covers.borrow_mut()),
+            let found = match text_indexes.get(&index.key) {
+                Some(Some(text)) => text.documents(terms, most),
+                Some(None) => Ok(None),
+                None => documents(&*view.snapshot, &prefix, postings, most, &mut run.covers.borrow_mut()),
             };
             match found.map_err(failed)? {
                 Some(mut names) => {

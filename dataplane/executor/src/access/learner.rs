@@ -8,7 +8,7 @@ use crate::cache::value_keys::KeyCollector;
 use crate::cache::values::{CachedValues, SortedRun};
 use crate::error::Result;
 use crate::fragment::ValueCondition;
-use crate::limits::LEARNED_CONDITIONS_MAX;
+use crate::limits::{LEARNED_CONDITIONS_MAX, SUMMARIZED_BYTES_MAX};
 use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
@@ -50,13 +50,15 @@ impl<'a> Learner<'a> {
         Self { values, reader, ..Self::default() }
     }
 
-    /// Also learns the values of the conditions, and the path summary unless it is cached. A large container gets no
-    /// summary on the side, because that takes every event of every document.
+    /// Also learns the values of the conditions, and the path summary unless it is cached. Only a very small container gets
+    /// a summary on the side, because that takes every event of every document, and so doubles the time of the scan.
     pub(crate) fn new(run: &ShardRun<'a>, conditions: &[&'a ValueCondition]) -> Result<Self> {
         let mut learner = Self::filter(conditions);
         if run.may_cache() {
             let caches = &run.reader.caches;
-            let lacks_summary = run.reader.cached(&caches.summaries, &()).is_none() && !run.is_large()?;
+            let lacks_summary = run.reader.cached(&caches.summaries, &()).is_none()
+                && !run.is_large()?
+                && run.size()?.1.saturating_mul(run.shards as u64) <= SUMMARIZED_BYTES_MAX;
             learner.summary = lacks_summary.then(PathSummary::default);
             learner.allowance = learner.reader.as_ref().map(|_| caches.values.allowance(run.shards));
         }

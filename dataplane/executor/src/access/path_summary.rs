@@ -5,7 +5,8 @@
 //!  a path or a number that never occurs  no document can match
 //! ```
 //!
-//! The first fragment that reads all documents builds the summary. Later ones update it only if they have a use for it.
+//! The first fragment that counts a path builds the summary; in a very small container, any that reads all documents does. Later
+//! ones update it only if they have a use for it.
 
 use crate::cache::container::CacheEntry;
 use crate::cache::path_summary::PathSummary;

@@ -79,7 +79,7 @@ pub(crate) fn news(view: &dyn Snapshot, shard: ShardId, map: &ClusterMap) -> Res
             commands.push(ShardCommand::DefineIndexes(IndexList {
                 container: container.id,
                 version: changes.version,
-                indexes: container.all_indexes().iter().map(listed).collect(),
+                indexes: container.stored_indexes().iter().map(listed).collect(),
                 dropped: changes.dropped.clone(),
             }));
         }
