@@ -258,10 +258,10 @@ fn present(snapshot: &dyn Snapshot, additions: &[Addition<'_>]) -> Result<Vec<Pr
     let Some(((first, _), (last, _))) = places.keys().next().zip(places.keys().next_back()) else { return Ok(all) };
     let mut previous = Vec::new();
     for pair in snapshot.scan(Cf::Write, first.to_vec()..keyspace::versions(last, Timestamp::MAX).end) {
-        let (key, _) = pair?;
+        let (key, record) = pair?;
         let version = keyspace::split_version(&key)?;
         if let Some(place) = places.get(&version) {
-            all[*place].exists = true;
+            all[*place].exists = Record::size(&record)?.is_some();
             all[*place].is_newest = previous != version.0;
         }
         version.0.clone_into(&mut previous);

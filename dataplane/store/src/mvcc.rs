@@ -127,7 +127,7 @@ pub fn tally(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId, at
     tally_with_prefix(snapshot, shard, container, "", at)
 }
 
-/// As [`tally`], for the documents whose names start with `prefix`.
+/// As [`tally()`], for the documents whose names start with `prefix`.
 pub fn tally_with_prefix(
     snapshot: &dyn Snapshot,
     shard: ShardId,

@@ -145,7 +145,6 @@ impl DocumentSet {
         self.0.iter().map(|byte| byte.count_ones()).sum()
     }
 
-    /// In ascending order.
     pub fn members(&self) -> impl Iterator<Item = u32> + '_ {
         (0..self.0.len() as u32 * 8).filter(|document| self.contains(*document))
     }
