@@ -69,11 +69,17 @@ pub fn client(nodes: Vec<String>) -> Client {
     Client::new(ClusterClientOptions { nodes, ..ClusterClientOptions::default() }).unwrap()
 }
 
-/// A client without retries.
+/// Options for one attempt per call. Discovery is off, because that attempt could go to a node that the test has stopped.
+#[must_use]
+pub fn without_retries(nodes: Vec<String>) -> ClusterClientOptions {
+    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
+    ClusterClientOptions { nodes, retry_policy, no_discovery: true, ..ClusterClientOptions::default() }
+}
+
+/// A client that makes one attempt per call, on one of these nodes.
 #[must_use]
 pub fn client_without_retries(nodes: Vec<String>) -> Client {
-    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
-    Client::new(ClusterClientOptions { nodes, retry_policy, ..ClusterClientOptions::default() }).unwrap()
+    Client::new(without_retries(nodes)).unwrap()
 }
 
 /// The newest text of a document. `None`: there is no such document.

@@ -1,6 +1,7 @@
 //! Passwords, and clients that sign in with them.
 
-use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Credentials, PublicError, RetryPolicy};
+use crate::without_retries;
+use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Credentials, PublicError};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -17,9 +18,7 @@ pub fn write_private(file: &Path, text: &str) -> String {
 /// A client that signs in, without encryption and without retries.
 #[must_use]
 pub fn signed_in(nodes: Vec<String>, credentials: Credentials) -> Client {
-    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
-    let credentials = Some(credentials);
-    Client::new(ClusterClientOptions { nodes, credentials, retry_policy, ..ClusterClientOptions::default() }).unwrap()
+    Client::new(ClusterClientOptions { credentials: Some(credentials), ..without_retries(nodes) }).unwrap()
 }
 
 /// The same for a user with [`PASSWORD`].

@@ -1,11 +1,12 @@
 //! Encrypted connections: a port with given certificates, and an open cluster that is closed while it serves.
 
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Tls};
+use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, Tls};
 use phoenixmldb_cluster_tests::http::{get, until_ok};
 use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, turn, until,
+    without_retries,
 };
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
@@ -32,8 +33,7 @@ fn write_pair(folder: &Path) -> [PathBuf; 3] {
 
 fn encrypted(nodes: Vec<String>, ca: &Path) -> Client {
     let tls = Some(Tls { ca: Some(ca.to_owned()), ..Tls::default() });
-    let retry_policy = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
-    Client::new(ClusterClientOptions { nodes, tls, retry_policy, ..ClusterClientOptions::default() }).unwrap()
+    Client::new(ClusterClientOptions { tls, ..without_retries(nodes) }).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
