@@ -45,7 +45,10 @@ pub(crate) fn change(
         state.version += 1;
     }
     if let Some(text) = &text {
-        let is_automatic = matches!(change, IndexChange::Observe { .. } | IndexChange::Age);
+        let is_automatic = matches!(
+            change,
+            IndexChange::Observe { .. } | IndexChange::Age | IndexChange::Rebuild { converts: Some(_), .. }
+        );
         state.record(now_ms, Level::Info, "control", text, if is_automatic { "control" } else { "operator" });
     }
     Ok(Outcome::Container(changed, text.is_some()))
@@ -99,7 +102,12 @@ pub fn change_container(
             container.index_changes.version += 1;
             format!("index {wanted} of {name} dropped")
         }
-        IndexChange::Rebuild { name: wanted, words_version } => {
+        IndexChange::Rebuild { converts: Some(key), .. }
+            if container.index_changes.is_cancelled || all.iter().all(|index| index.key != *key) =>
+        {
+            return Ok(None);
+        }
+        IndexChange::Rebuild { name: wanted, words_version, .. } => {
             let chosen = match wanted {
                 Some(wanted) => vec![named(wanted).ok_or_else(|| missing(wanted))?],
                 None => container.declared_indexes(),
@@ -234,7 +242,7 @@ mod tests {
             |indexes: Vec<phoenixmldb_types::DeclaredIndex>| Vec::from_iter(indexes.iter().map(|index| index.key));
         let mut container = orders();
         let old = container.complete_indexes();
-        assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0 }));
+        assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0, converts: None }));
         keep_replaced(&mut container, old.clone(), 0);
         release_replaced(&mut container);
         let new = keys(container.all_indexes());
@@ -271,7 +279,11 @@ mod tests {
     #[test]
     fn a_rebuilt_index_has_another_key_and_a_cancelled_one_goes_on() {
         let mut container = orders();
-        let rebuild = |name: Option<&str>| IndexChange::Rebuild { name: name.map(str::to_owned), words_version: 1 };
+        let rebuild = |name: Option<&str>| IndexChange::Rebuild {
+            name: name.map(str::to_owned),
+            words_version: 1,
+            converts: None,
+        };
         assert!(done(&mut container, &rebuild(Some("total"))));
         let first = container.all_indexes()[0].clone();
         assert!(first.since == 1 && first.key != Index::parse("total").unwrap().first_key());
@@ -281,6 +293,21 @@ mod tests {
         assert_eq!((&container.all_indexes()[0], container.index_changes.is_cancelled), (&first, false), "it goes on");
         assert!(done(&mut container, &rebuild(None)));
         assert_ne!(container.all_indexes()[0].key, first.key);
+    }
+
+    #[test]
+    fn a_late_request_for_a_conversion_changes_nothing() {
+        let mut container = orders();
+        let converts = Some(container.all_indexes()[0].key);
+        let conversion = IndexChange::Rebuild { name: Some("total".to_owned()), words_version: 0, converts };
+        let mut canceled = container.clone();
+        assert!(done(&mut canceled, &create("a")) && done(&mut canceled, &IndexChange::Cancel));
+        assert!(!done(&mut canceled, &conversion) && canceled.index_changes.is_cancelled);
+
+        assert!(done(&mut container, &conversion) && !done(&mut container, &conversion));
+        container.index_changes.built = container.index_changes.version;
+        assert!(!done(&mut container, &conversion));
+        assert_eq!(used(&container), ["total"]);
     }
 
     const HOUR_MS: u64 = 3_600_000;

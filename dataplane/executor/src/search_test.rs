@@ -41,6 +41,8 @@ fn a_search_reads_only_the_documents_of_its_result() {
         for (fragment, expected, documents) in [
             ("count($D/a[b contains text 'red pen'])".to_owned(), "30", 0),
             (STATISTICS.to_owned(), "300 4950 30", 0),
+            ("exists($D/a[b contains text 'red']/t)".to_owned(), "true", 1),
+            ("empty($D/a[b contains text 'red']/t)".to_owned(), "false", 1),
             ("sum($D/a[b contains text 'red']/t, ())".to_owned(), "4350", 30),
             (ranked(2, "red", &[("$s", "descending")], "xs:integer($a/t)"), "0 of 0000;10 of 0010;", 2),
         ] {

@@ -1,7 +1,7 @@
 //! Rebuilds the indexes of earlier releases, one after the other: all text indexes, and the other indexes of containers that
 //! are large enough to need covers. Queries use the old index meanwhile, unless another tokenizer has filled it.
 //!
-//! Every data node checks. If two ask at once, the second request restarts a build that has hardly begun.
+//! Every data node checks. A request names the index by its key, so only the first one has an effect.
 
 use crate::limits::{COVERED_SHARD_BYTES_MIN, INDEX_CHECK_INTERVAL_MS, INDEX_REPORT_MS_MAX};
 use crate::replicas::Replicas;
@@ -28,8 +28,11 @@ fn next_rebuild(container: &MapContainer, upgrades: Upgrades) -> Option<IndexCha
         IndexType::Text { .. } => index.words_version < WORDS_VERSION || upgrades.segments && index.is_outdated(),
         _ => upgrades.covers && index.is_outdated(),
     };
-    let name = container.all_indexes().into_iter().find(needs_rebuild)?.definition.name().to_owned();
-    Some(IndexChange::Rebuild { name: Some(name), words_version: WORDS_VERSION })
+    let index = container.all_indexes().into_iter().find(needs_rebuild)?;
+    let name = Some(index.definition.name().to_owned());
+    // A controller of an earlier release would ignore the key, and its state would diverge.
+    let converts = upgrades.segments.then_some(index.key);
+    Some(IndexChange::Rebuild { name, words_version: WORDS_VERSION, converts })
 }
 
 /// Judges by the shards that this node leads.
@@ -88,8 +91,11 @@ mod tests {
     fn only_outdated_indexes_of_idle_containers_are_rebuilt() {
         let none = Upgrades { segments: false, covers: false };
         let all = Upgrades { segments: true, covers: true };
-        let rebuild = IndexChange::Rebuild { name: Some("notes".to_owned()), words_version: WORDS_VERSION };
-        assert_eq!(next_rebuild(&container("notes: n as text", 1), none), Some(rebuild));
+        for (upgrades, converts) in [(none, None), (all, Some(IndexKey(1)))] {
+            let rebuild =
+                IndexChange::Rebuild { name: Some("notes".to_owned()), words_version: WORDS_VERSION, converts };
+            assert_eq!(next_rebuild(&container("notes: n as text", 1), upgrades), Some(rebuild));
+        }
         for (definition, words_version, expected) in [
             ("n as text", WORDS_VERSION, [false, true]),
             ("n as string", 0, [false, true]),

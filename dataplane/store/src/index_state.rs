@@ -119,7 +119,7 @@ pub fn put(overlay: &mut Overlay<'_>, shard: ShardId, container: ContainerId, st
 /// Whether all documents have their entries in an index.
 #[must_use]
 pub fn is_built(state: &IndexState, key: IndexKey) -> bool {
-    state.indexes.iter().any(|known| known.key == key && known.usable_from.is_some())
+    state.index(key).is_some_and(|known| known.usable_from.is_some())
 }
 
 /// Whether a reader at `at` finds all documents by this index. `since` is the index version that the index came with.

@@ -126,6 +126,9 @@ impl IndexDefinition {
         let (text_before, value_type) = match text.rsplit_once(" as ") {
             Some((before, wanted)) if !wanted.contains('}') => match IndexType::parse(wanted) {
                 Some(value_type) => (before, value_type),
+                None if wanted.trim() == "text without stop words" => {
+                    return refuse("stop words are in a language; write, for example, text in en without stop words");
+                }
                 None => {
                     return refuse(
                         "the type must be string, number, date, dateTime, boolean, text, or text in a language \
@@ -386,6 +389,11 @@ pub enum IndexChange {
         /// As in [`DeclaredIndex`].
         #[serde(default, skip_serializing_if = "is_no_version")]
         words_version: u32,
+        /// Set when a node converts an outdated index: the key of that index. Every node asks from its own copy of the map,
+        /// so the request does nothing if the index has been replaced or a build was canceled. Needs
+        /// `Feature::CoveringIndexes`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        converts: Option<IndexKey>,
     },
     /// Stops the building. Indexes that are not complete stay, and are not used.
     Cancel,
@@ -513,7 +521,7 @@ mod tests {
             ("total as money", "must be string, number"),
             ("total, metadata(total)", "create two indexes"),
             ("note as text in tlh", "in a language"),
-            ("note as text without stop words", "in a language"),
+            ("note as text without stop words", "text in en without stop words"),
             (&"a".repeat(INDEX_DEFINITION_BYTES_MAX + 1), "1024 bytes"),
             (&format!("n:@a,{}", "b".repeat(INDEX_DEFINITION_BYTES_MAX - 5)), "standard spelling"),
         ] {

@@ -103,4 +103,7 @@ async fn without_auto_index_only_declared_indexes_spare_documents() {
         let explained = ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "--explain", &query])));
         assert!(explained.contains(said), "{explained}");
     }
+    let search = "collection('orders')/o[total contains text '7']";
+    let explained = ok(&tokio::task::block_in_place(|| cli(&client.nodes(), &["query", "--explain", search])));
+    assert!(explained.contains("index create orders 'total2: total as text'"), "the name is taken: {explained}");
 }

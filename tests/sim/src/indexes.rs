@@ -30,7 +30,9 @@ impl Clients {
         while !self.stopped() {
             sleep(Duration::from_millis(dice.between(PAUSE_MS.0, PAUSE_MS.1))).await;
             self.history.note("the index of lists is to be built again");
-            self.world.change_indexes(&name, &IndexChange::Rebuild { name: None, words_version: 0 }).await;
+            self.world
+                .change_indexes(&name, &IndexChange::Rebuild { name: None, words_version: 0, converts: None })
+                .await;
             let deadline = Instant::now() + Duration::from_millis(FOLLOWED_MS);
             while is_building(&self.world.map(), &name) && Instant::now() < deadline && !self.stopped() {
                 sleep(Duration::from_millis(POLL_MS)).await;

@@ -55,7 +55,7 @@ fn any_command() -> impl Strategy<Value = Command> {
             let change = match what {
                 0 | 1 => IndexChange::Create { definition: index(&format!("{name}: a{what}")), if_not_exists, words_version: 1 },
                 2 => IndexChange::Drop { name, if_exists: true },
-                3 => IndexChange::Rebuild { name: Some(name), words_version: 0 },
+                3 => IndexChange::Rebuild { name: Some(name), words_version: 0, converts: None },
                 _ => IndexChange::Cancel,
             };
             change_indexes(&format!("c{container}"), change)

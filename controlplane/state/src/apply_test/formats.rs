@@ -81,7 +81,10 @@ fn one_of_each_new() -> [Vec<Command>; 12] {
             change_indexes("orders", IndexChange::Drop { name: "total".into(), if_exists: false }),
             called(
                 17,
-                change_indexes("orders", IndexChange::Rebuild { name: Some("prices".into()), words_version: 0 }),
+                change_indexes(
+                    "orders",
+                    IndexChange::Rebuild { name: Some("prices".into()), words_version: 0, converts: None },
+                ),
             ),
             change_indexes("orders", IndexChange::Cancel),
         ],

@@ -9,7 +9,7 @@
 
 use crate::documents::index_order::{has_values, ordering_index, why_no_index, why_not};
 use crate::documents::index_values::indexed_conditions;
-use phoenixmldb_types::{DeclaredIndex, MapContainer};
+use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
@@ -54,8 +54,21 @@ fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
     format!("order by {definition}: {how}")
 }
 
+/// The definition, with a name of its own if another index has its default name.
+fn with_free_name(container: &MapContainer, definition: &str) -> String {
+    let indexes = container.declared_indexes();
+    let is_taken = |name: &str| indexes.iter().any(|index| index.definition.name() == name);
+    let Some(parsed) = IndexDefinition::parse(definition).ok().filter(|parsed| is_taken(parsed.name())) else {
+        return definition.to_owned();
+    };
+    let stem = parsed.name().replace(|c: char| !c.is_ascii_alphanumeric(), "");
+    let name = (2..).map(|number| format!("{stem}{number}")).find(|name| !is_taken(name)).unwrap_or_default();
+    format!("{name}: {definition}")
+}
+
 fn without_index(container: &MapContainer, definition: &str) -> String {
-    let quoted = if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition.to_owned() };
+    let definition = with_free_name(container, definition);
+    let quoted = if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition };
     format!("no index; create one with phoenixmldb-cluster index create {} {quoted}", container.name)
 }
 

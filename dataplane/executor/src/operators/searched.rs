@@ -22,7 +22,7 @@ use crate::tuples::tuple;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Tree, size};
 use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, TextSearch};
-use phoenixmldb_xquery::distribute::{DocumentQuery, Reduction};
+use phoenixmldb_xquery::distribute::{Combine, DocumentQuery, Reduction};
 use std::sync::Arc;
 
 /// The words of a shard: those in a text index, if one is used, and those of all other documents.
@@ -200,7 +200,14 @@ fn each_result(
 
 fn aggregate(run: &ShardRun<'_>, query: &DocumentQuery, hits: &[Hit<'_>]) -> Result<Outcome> {
     let mut partial = Vec::new();
-    each_result(run, query, hits, |_, results| accumulate(run, &mut partial, &results).map(|()| true))?;
+    each_result(run, query, hits, |_, results| {
+        accumulate(run, &mut partial, &results)?;
+        // One item decides `exists` and `empty`.
+        Ok(!matches!(
+            (run.fragment.plan.combine, &partial[..]),
+            (Some(Combine::Any), [Atomic::Boolean(true)]) | (Some(Combine::All), [Atomic::Boolean(false)])
+        ))
+    })?;
     Ok(Outcome::Answered(partial))
 }
 

@@ -95,7 +95,7 @@ impl IndexRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let RebuildIndexesRequest { container, name, call_id: id } = request.into_inner();
         let chosen = Some(name.clone()).filter(|name| !name.is_empty());
-        let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION };
+        let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION, converts: None };
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let mut indexes = to_wire(&changed.map_err(status)?.0);
         indexes.retain(|index| index.state == "building" && (!index.automatic || index.name == name));
