@@ -13,18 +13,14 @@ use std::path::{Path, PathBuf};
 /// Run an XQuery query or update
 #[derive(clap::Parser)]
 #[command(after_help = "\
-Examples:
-  phoenixmldb-cluster query \"count(collection('orders')//order)\"
-  phoenixmldb-cluster query --container orders --timing 'sum(collection()//total)'
-  phoenixmldb-cluster query --input order.xml '//total/string()'
-  phoenixmldb-cluster query --local -o json 'map { \"a\": 1 }'
-  phoenixmldb-cluster query --bulk \"delete nodes collection('orders')[order/@year < 2020]\"
 Variables: --var n=5 is cast to the type that the query declares for $n;
 --var 'd:=xs:date(\"2024-02-29\")' is evaluated as an expression.
+To query a file without a server, name it with --input.
+
 Examples:
   phoenixmldb-cluster query \"count(collection('orders')//order)\"
-  phoenixmldb-cluster query --file report.xq -v year=2026 --method json
   phoenixmldb-cluster query --explain \"collection('orders')//order[total > 1000]\"
+  phoenixmldb-cluster query --bulk \"delete nodes collection('orders')[order/@year < 2020]\"
   phoenixmldb-cluster query --bulk --file migrate.xq --resume 65a1c0de4200001-19687037908-9f3c5a7e12d04b68")]
 pub(crate) struct Query {
     /// Query text, or - for standard input
