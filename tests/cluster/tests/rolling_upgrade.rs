@@ -36,7 +36,7 @@ async fn round(client: &Client, names: &[String; 2], number: u64) -> Result<(), 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_upgrade_under_load_fails_no_call() {
     let Some(previous) = std::env::var_os("PHOENIXMLDB_PREVIOUS_SERVER") else {
-        return skipped("set PHOENIXMLDB_PREVIOUS_SERVER to the phoenixmldb-server of an earlier release");
+        return skipped("it needs the last release, which ./check --long builds");
     };
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
