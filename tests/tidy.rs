@@ -41,14 +41,16 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("store", &["xdm", "types"]),
     ("engine", &["store"]),
     ("shard", &["store", "xdm", "types"]),
-    ("coordinator", &["access", "shard", "store", "xquery", "xdm", "types"]),
-    ("executor", &["coordinator", "shard", "store", "xquery", "xdm", "types"]),
+    ("protocol", &["access", "shard", "store", "xquery", "xdm", "types"]),
+    ("coordinator", &["access", "protocol", "shard", "store", "xquery", "xdm", "types"]),
+    ("executor", &["protocol", "shard", "store", "xquery", "xdm", "types"]),
     (
         "node",
         &[
             "access",
             "coordinator",
             "executor",
+            "protocol",
             "shard",
             "store",
             "engine",
@@ -62,10 +64,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("client", &["proto", "tls", "types"]),
     ("backup", &["types"]),
-    ("drills", &["client", "types"]),
+    ("drills", &["client", "status", "types"]),
     ("http", &["proto", "status", "types", "xdm"]),
     ("server", &["http", "node", "process", "proto", "types", "usage"]),
-    ("status", &["client", "drills"]),
+    ("status", &["proto", "types"]),
     ("local", &["client", "status"]),
     ("tui", &["client", "status", "types", "usage"]),
     ("cli", &["access", "client", "backup", "drills", "local", "status", "types", "usage", "tui", "xquery", "xdm"]),
@@ -389,8 +391,9 @@ fn the_manual_and_the_messages_use_standard_terms() {
         page.prose.iter().for_each(|text| check(&path, text));
     }
     // The text of events is part of the replicated state, which every version must produce identically.
-    let is_product =
-        |path: &&PathBuf| !["tests/", "_test", "controlplane/state/"].iter().any(|part| name(path).contains(part));
+    let is_product = |path: &&PathBuf| {
+        !["tests/", "_test", "controlplane/state/", "event_text.rs"].iter().any(|part| name(path).contains(part))
+    };
     for path in files(".rs").iter().filter(is_product) {
         let source = fs::read_to_string(path).unwrap();
         let code = source.split("#[cfg(test)]\nmod tests").next().unwrap();
@@ -460,29 +463,6 @@ fn clocks_are_read_in_one_file() {
         let allowed = ["proto/types/src/clock.rs", "tests/tidy.rs"].contains(&name(&path).as_str());
         assert!(allowed || !reads, "{} reads a clock; take a types::Clock", name(&path));
     }
-}
-
-/// The table promises a test for each case, and a renamed or deleted test would leave the promise behind.
-#[test]
-fn every_case_of_the_page_on_security_names_a_test() {
-    let sources: Vec<String> = files(".rs").iter().map(|file| fs::read_to_string(file).unwrap()).collect();
-    let tests: BTreeSet<&str> = sources.iter().flat_map(|source| texts::test_names(source)).collect();
-    let page = fs::read_to_string(root().join("docs/internals/security.md")).unwrap();
-    let mut cases: Vec<u32> = Vec::new();
-    for row in page.split_once("## Test coverage").unwrap().1.lines() {
-        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let Some(Ok(numbers)) =
-            cells.get(1).map(|cell| cell.split(", ").map(str::parse).collect::<Result<Vec<u32>, _>>())
-        else {
-            continue;
-        };
-        cases.extend(numbers);
-        cells[4]
-            .split(", ")
-            .for_each(|test| assert!(tests.contains(test.trim_matches('`')), "there is no test {test}"));
-    }
-    cases.sort_unstable();
-    assert_eq!(cases, Vec::from_iter(1..=81));
 }
 
 /// A call without a row would need the permission `admin`, and nobody would know why.

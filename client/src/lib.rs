@@ -93,6 +93,7 @@ mod discovery_test;
 pub use client::Client;
 pub use error::ClientError;
 pub use options::{ClusterClientOptions, LoadBalancing, RetryPolicy, Tls};
+pub use phoenixmldb_proto::states;
 pub use phoenixmldb_proto::{PublicError, admin as admin_v1, v1};
 pub use phoenixmldb_types::{Code, Retry};
 pub use sign_in::Credentials;

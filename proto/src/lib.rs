@@ -10,6 +10,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | [`status`] | errors as a gRPC status, and back |
+//! | [`states`] | the states in a cluster snapshot as types |
 //! | [`problem`] | errors as an HTTP problem document |
 //! | [`call_outcome`] | whether a failed call may have been carried out |
 //! | [`deadline`] | how long a caller waits |
@@ -50,9 +51,7 @@ pub mod deadline;
 mod json;
 pub mod multiplex;
 pub mod problem;
+pub mod states;
 pub mod status;
-
-#[doc(hidden)] // the old path
-pub use call_outcome as open;
 
 pub use status::PublicError;

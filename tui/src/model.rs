@@ -5,6 +5,7 @@ use crate::history::{History, Moment};
 use crate::limits::{FILTER_COMPILED_BYTES_MAX, STALE_INTERVALS_MAX};
 use crate::theme::Palette;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, ShardView};
+use phoenixmldb_client::states::ShardStatus;
 use phoenixmldb_status::facts::{self, Heat};
 use phoenixmldb_status::{Health, headline, health};
 use regex::{Regex, RegexBuilder};
@@ -314,7 +315,7 @@ impl Model {
     #[must_use]
     pub fn shards(&self) -> Vec<&ShardView> {
         let shards = self.cluster().map(|cluster| cluster.shards.iter()).into_iter().flatten();
-        shards.filter(|shard| !self.faults_only || shard.state != "ok").collect()
+        shards.filter(|shard| !self.faults_only || shard.state() != ShardStatus::Ok).collect()
     }
 
     /// The shard under the cursor.
@@ -341,7 +342,7 @@ impl Model {
             Screen::Overview => {
                 let items = self.attention();
                 let item = items.get(self.attention_at.min(items.len().saturating_sub(1)));
-                item.and_then(|item| item.command).unwrap_or("status").to_owned()
+                item.map_or("status", |item| item.command).to_owned()
             }
         }
     }

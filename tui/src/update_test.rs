@@ -134,7 +134,7 @@ fn y_copies_the_command_for_the_cursor() {
     let mut model = after(vec![fixture::degraded()]);
     model.program = "phoenixmldb-cluster --endpoint a:1".into();
     let copied = keys(&mut model, "y");
-    assert_eq!(copied, Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 status".into())));
+    assert_eq!(copied, Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 members".into())));
     keys(&mut model, "2");
     update(&mut model, Event::Key(Key::Right));
     assert_eq!(keys(&mut model, "y"), Some(Request::Copy("phoenixmldb-cluster --endpoint a:1 shards 1".into())));

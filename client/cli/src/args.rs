@@ -285,7 +285,9 @@ mod tests {
     /// The dashboard tells operators what to type.
     #[test]
     fn every_command_on_the_dashboard_is_accepted() {
-        for command in phoenixmldb_tui::attention::COMMANDS.into_iter().chain(["shards 3"]) {
+        for command in
+            phoenixmldb_tui::attention::COMMANDS.map(|(_, command)| command).into_iter().chain(["shards 3", "events"])
+        {
             assert_accepted(&words(&format!("phoenixmldb-cluster --endpoint a:1,b:2 {command}")));
         }
     }

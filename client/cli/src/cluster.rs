@@ -4,6 +4,7 @@ use crate::error::CliError;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
+use phoenixmldb_client::states::ReplicaStatus;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::facts::lag_entries;
 use std::time::Duration;
@@ -79,11 +80,18 @@ pub(crate) fn shard_table<'a>(out: &Out, shards: impl IntoIterator<Item = &'a Sh
     let mut rows = vec![head.into_iter().map(str::to_owned).collect::<Vec<_>>()];
     for shard in shards {
         let leader = if shard.leader.is_empty() { "-" } else { &shard.leader };
-        let copies: Vec<String> = shard
-            .replicas
-            .iter()
-            .map(|r| if r.state == "healthy" { r.node.clone() } else { format!("{}({})", r.node, r.state) })
-            .collect();
+        let copies: Vec<String> =
+            shard
+                .replicas
+                .iter()
+                .map(|r| {
+                    if r.state() == ReplicaStatus::Healthy {
+                        r.node.clone()
+                    } else {
+                        format!("{}({})", r.node, r.state)
+                    }
+                })
+                .collect();
         let mut row = vec![
             shard.id.to_string(),
             shard.state.clone(),

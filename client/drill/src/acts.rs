@@ -9,6 +9,7 @@ use crate::minority;
 use crate::safety::trouble;
 use crate::stage::{Stage, Undo, ms};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_types::drill::Faults;
 use tokio::time::sleep;
 
@@ -102,8 +103,9 @@ async fn add_node(stage: &Stage<'_>) -> Result<String, DrillError> {
             guest.start(beside)?;
         }
     }
-    let is_member =
-        |cluster: &ClusterSnapshot| cluster.nodes.iter().any(|node| node.name == name && node.state == "healthy");
+    let is_member = |cluster: &ClusterSnapshot| {
+        cluster.nodes.iter().any(|node| node.name == name && node.state() == NodeStatus::Healthy)
+    };
     stage.watcher.until(is_member).await;
     (stage.tell)(&format!("{name} has joined"));
     stage.even_out().await?;

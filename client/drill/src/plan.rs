@@ -5,8 +5,9 @@
 
 use crate::catalogue::Drill;
 use crate::limits::ROOM_PERCENT;
-use crate::safety::{controllers, lost_without, members, trouble, uncontrolled_without};
+use crate::safety::trouble;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
+use phoenixmldb_status::quorum::{controllers, lost_without, members, uncontrolled_without};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,35 +1,17 @@
-//! Whether a cluster is well, and what it can do without. Pure functions of a snapshot.
+//! Whether a cluster is well enough for a drill. Pure functions of a snapshot.
 //!
 //! No drill begins, and none has passed, while [`trouble`] finds something.
 
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ShardView};
+use phoenixmldb_client::states::{BalanceStatus, NodeStatus, ShardStatus};
+use phoenixmldb_status::quorum::{members, votes};
 
 /// What the names of the containers that drills make begin with.
 pub const CONTAINERS: &str = "phoenixmldb-drill-";
 
-/// A copy that votes. New copies only follow at first.
-pub(crate) fn votes(copy: &&ReplicaView) -> bool {
-    copy.role != "learner"
-}
-
-/// Whether `join` has announced the node, and it has not started yet. Such a node is no fault.
-fn is_announced(node: &NodeView) -> bool {
-    node.raft_id.is_empty() && node.state == "joining"
-}
-
-/// Whether a copy can be part of its group's majority.
-fn counts(copy: &&ReplicaView) -> bool {
-    votes(copy) && !matches!(copy.state.as_str(), "down" | "unknown") && copy.behind_ms == 0
-}
-
-/// The nodes that are members.
-pub fn members(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
-    cluster.nodes.iter().filter(|node| !is_announced(node))
-}
-
 fn of_node(node: &NodeView) -> Option<String> {
     let reason = if node.reason.is_empty() { String::new() } else { format!(" ({})", node.reason) };
-    (node.state != "healthy").then(|| format!("{} is {}{reason}", node.name, node.state))
+    (node.state() != NodeStatus::Healthy).then(|| format!("{} is {}{reason}", node.name, node.state))
 }
 
 fn of_shard(shard: &ShardView, wanted: usize) -> Option<String> {
@@ -40,7 +22,7 @@ fn of_shard(shard: &ShardView, wanted: usize) -> Option<String> {
     if copies < wanted {
         return Some(format!("shard {id} has {copies} of {wanted} replicas"));
     }
-    (shard.state != "ok").then(|| format!("shard {id} is {}", shard.state))
+    (shard.state() != ShardStatus::Ok).then(|| format!("shard {id} is {}", shard.state))
 }
 
 /// Why the cluster is not well. `None`: all nodes are healthy, no copy is missing, and nothing moves.
@@ -69,12 +51,12 @@ pub fn trouble(cluster: &ClusterSnapshot) -> Option<String> {
 /// Why no drill may begin, although the cluster is well: it would disturb something, or leave something behind.
 #[must_use]
 pub fn obstacle(cluster: &ClusterSnapshot) -> Option<String> {
-    let state = cluster.balance.as_ref().map_or("", |balance| balance.state.as_str());
+    let state = cluster.balance.as_ref().map(|balance| balance.state());
     match state {
-        "paused" => {
+        Some(BalanceStatus::Paused) => {
             return Some("rebalancing is paused, so the cluster could not rebalance after the drill".to_owned());
         }
-        "running" => return Some("rebalancing is in progress".to_owned()),
+        Some(BalanceStatus::Running) => return Some("rebalancing is in progress".to_owned()),
         _ => {}
     }
     other_drill(cluster, "")
@@ -91,40 +73,12 @@ pub fn other_drill(cluster: &ClusterSnapshot, own: &str) -> Option<String> {
     ))
 }
 
-/// The group that has no majority without these nodes, in words. `None`: every group has one.
-#[must_use]
-pub fn lost_without(cluster: &ClusterSnapshot, nodes: &[String]) -> Option<String> {
-    let is_lost = |voters: usize, left: usize| voters > 0 && left * 2 <= voters;
-    let without = nodes.join(", ");
-    let shard = cluster.shards.iter().find(|shard| {
-        let left = shard.replicas.iter().filter(counts).filter(|copy| !nodes.contains(&copy.node)).count();
-        is_lost(shard.replicas.iter().filter(votes).count(), left)
-    });
-    if let Some(shard) = shard {
-        return Some(format!("shard {} has no quorum without {without}", shard.id));
-    }
-    let left = cluster.clock_nodes.iter().filter(|node| !nodes.contains(node)).count();
-    is_lost(cluster.clock_nodes.len(), left).then(|| format!("the timestamp oracle has no quorum without {without}"))
-}
-
-/// The nodes that vote in the control group.
-pub fn controllers(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
-    members(cluster).filter(|node| matches!(node.control_role.as_str(), "leader" | "follower"))
-}
-
-/// As [`lost_without`], for the control group.
-#[must_use]
-pub fn uncontrolled_without(cluster: &ClusterSnapshot, nodes: &[String]) -> Option<String> {
-    let all = controllers(cluster).count();
-    let left = controllers(cluster).filter(|node| !nodes.contains(&node.name)).count();
-    (left * 2 <= all).then(|| format!("the controllers have no quorum without {}", nodes.join(", ")))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fixture::cluster;
     use phoenixmldb_client::admin_v1::{BalanceView, ContainerView, MoveView, Problem};
+    use phoenixmldb_status::quorum::{lost_without, uncontrolled_without};
 
     type Change = fn(&mut ClusterSnapshot);
 

@@ -11,6 +11,7 @@ use crate::server::{Broken, Server, Servers};
 use crate::watcher::Watcher;
 use parking_lot::Mutex;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebalanceRequest};
+use phoenixmldb_client::states::BalanceStatus;
 use phoenixmldb_client::{Client, Code};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -92,7 +93,7 @@ impl Stage<'_> {
             if balance.balanced {
                 return Ok(());
             }
-            if balance.state != "running" && !balance.steps.is_empty() {
+            if balance.state() != BalanceStatus::Running && !balance.steps.is_empty() {
                 // It is refused while a copy is missing. That ends, or the time limit of the drill does.
                 drop(self.client.rebalance(RebalanceRequest::default()).await);
             }

@@ -4,10 +4,11 @@
 //! stopped.
 
 use crate::limits::{LOOK_MS_MAX, POLL_MS};
-use crate::safety::votes;
 use parking_lot::Mutex;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ReplicaView, ShardView};
+use phoenixmldb_client::states::{NodeStatus, ReplicaStatus};
+use phoenixmldb_status::quorum::votes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,15 +42,17 @@ impl Observer {
             self.leader_changes += u64::from(before.is_some_and(|before| before != shard.leader));
         }
         // The controllers notice a loss only after a while. A copy that has just got its vote is unknown at first.
-        let stands =
-            |copy: &&ReplicaView| copy.state != "down" && !(self.is_broken && self.victims.contains(&copy.node));
+        let stands = |copy: &&ReplicaView| {
+            copy.state() != ReplicaStatus::Down && !(self.is_broken && self.victims.contains(&copy.node))
+        };
         let live = |shard: &ShardView| shard.replicas.iter().filter(votes).filter(stands).count();
         let fewest = cluster.shards.iter().map(live).min();
         self.fewest_copies = self.fewest_copies.into_iter().chain(fewest).min();
         let names =
-            |state: &'static str| cluster.nodes.iter().filter(move |node| node.state == state).map(|node| &node.name);
-        self.known.extend(names("healthy").cloned());
-        let mut lost = names("down").filter(|name| self.known.contains(*name) && !self.victims.contains(name));
+            |state: NodeStatus| cluster.nodes.iter().filter(move |node| node.state() == state).map(|node| &node.name);
+        self.known.extend(names(NodeStatus::Healthy).cloned());
+        let mut lost =
+            names(NodeStatus::Down).filter(|name| self.known.contains(*name) && !self.victims.contains(name));
         lost.next().map(|name| format!("{name} is also down"))
     }
 }

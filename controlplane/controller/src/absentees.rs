@@ -5,10 +5,11 @@
 //! whose name it has and, after `rebuild-node`, that it may join. Answers are not authenticated. They change what
 //! `status` advises, and never the replicated state.
 
-use crate::heartbeats::{Health, Heartbeats};
+use crate::heartbeats::Heartbeats;
 use crate::limits::SUSPECT_AFTER_MS;
 use phoenixmldb_proto::admin::NodeView;
 use phoenixmldb_proto::internal::{RecallRequest, RecallResponse};
+use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::intent::{AWAITS_JOIN, IDENTITY_LOST, STARTED_EMPTY};
 use phoenixmldb_types::{MapNode, NodeName, SecurityLevel};
@@ -93,7 +94,7 @@ impl Absentees {
             if node.raft_id.is_empty() {
                 let reason = if absentee.answer.needs_join { AWAITS_JOIN } else { STARTED_EMPTY };
                 reason.clone_into(&mut node.reason);
-            } else if node.state == Health::Down.name() && node.raft_id == absentee.member.raft_id.to_string() {
+            } else if node.state() == NodeStatus::Down && node.raft_id == absentee.member.raft_id.to_string() {
                 IDENTITY_LOST.clone_into(&mut node.cause);
             }
         }

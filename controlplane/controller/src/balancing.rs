@@ -21,6 +21,7 @@ use phoenixmldb_placement::{
     rebalance, relieve, spread_clock,
 };
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, Problem};
+use phoenixmldb_proto::states::BalanceStatus;
 use phoenixmldb_state::{Arrangement, Balancing, ClusterState, Command, Move, Relocation};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{GroupId, NodeName};
@@ -405,9 +406,9 @@ impl Balancer<'_> {
     pub(crate) fn view(&self, most: usize) -> BalanceView {
         let (mut shards, threshold) = (self.shards(), self.state.settings.rebalance_threshold);
         let (state, is_running) = match self.state.balancing {
-            Balancing::Automatic => ("automatic", false),
-            Balancing::Running { .. } => ("running", true),
-            Balancing::Paused => ("paused", false),
+            Balancing::Automatic => (BalanceStatus::Automatic, false),
+            Balancing::Running { .. } => (BalanceStatus::Running, true),
+            Balancing::Paused => (BalanceStatus::Paused, false),
         };
         let requests = self.relief(&shards).map(|relief| relief.above_mean);
         let is_even = self.moves(&shards, true, 1).is_empty() && self.leads_evenly(&shards) && requests.is_none();
@@ -444,7 +445,7 @@ impl Balancer<'_> {
         let Imbalance { copies, leaders, bytes } = uneven;
         BalanceView {
             balanced: is_even && !is_running && self.state.moves.is_empty(),
-            state: state.to_owned(),
+            state: state.to_string(),
             waits_for,
             copies_percent: rounded(copies),
             leaders_percent: rounded(leaders),

@@ -1,7 +1,7 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
 use crate::backlogs::applied_position;
-use crate::event_text;
+use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{DATABASE_AHEAD_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
 use crate::problems::{Observations, cause, full, problems};
@@ -9,8 +9,10 @@ use crate::trends::Trends;
 use phoenixmldb_proto::admin::{
     ClusterSnapshot, ContainerView, Event, LastBackup, MoveView, NodeView, ReplicaView, SettingsView, ShardView,
 };
+use phoenixmldb_proto::states::{ControlRole, NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Backup, ClusterState, Move, NodeRecord, NodeState};
+use phoenixmldb_types::intent::STANDALONE_NODE;
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{Access, GroupId, SecurityLevel, Settings};
 use std::collections::BTreeMap;
@@ -69,7 +71,8 @@ pub fn snapshot(
     let mut warnings = Vec::new();
     let copies = state.settings.replication_factor as usize;
     let short = state.shards.shards.iter().filter(|shard| shard.replicas.len() < copies).count();
-    if short > 0 {
+    let is_standalone = state.nodes.keys().map(|name| name.as_str()).eq([STANDALONE_NODE]);
+    if short > 0 && !is_standalone {
         let placed = state.shards.shards.iter().map(|shard| shard.replicas.len()).min().unwrap_or(0);
         warnings.push(format!(
             "{short} {} {placed} of {copies} replicas: add {} more data node{}",
@@ -129,7 +132,8 @@ pub fn snapshot(
 
 /// A cluster is not balanced while a shard is between two leaders, because the outcome is not known yet.
 pub(crate) fn note_leader_changes(cluster: &mut ClusterSnapshot) {
-    let changing = cluster.shards.iter().find(|shard| shard.leader.is_empty() && shard.state != "unavailable");
+    let changing =
+        cluster.shards.iter().find(|shard| shard.leader.is_empty() && shard.state() != ShardStatus::Unavailable);
     if let (Some(shard), Some(balance)) = (changing, cluster.balance.as_mut().filter(|balance| balance.balanced)) {
         balance.balanced = false;
         balance.waits_for = format!("shard {} is changing its leader", shard.id);
@@ -234,23 +238,23 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
             let lag_ms = if lag_entries == 0 { 0 } else { trends.lag_ms(group, applied, reported) };
             let has_backlog = has_vote && heartbeats.has_backlog(group, &replica.node, now);
             let state = match (health, own) {
-                (Health::Down, _) => "down",
-                (_, None) => "unknown",
-                (_, Some(_)) if lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_backlog => "lagging",
-                (_, Some(_)) => "healthy",
+                (Health::Down, _) => ReplicaStatus::Down,
+                (_, None) => ReplicaStatus::Unknown,
+                (_, Some(_)) if lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_backlog => ReplicaStatus::Lagging,
+                (_, Some(_)) => ReplicaStatus::Healthy,
             };
             voting += usize::from(has_vote);
             live += usize::from(has_vote && own.is_some() && known.counts(group, replica));
             ReplicaView {
                 node: replica.node.to_string(),
                 role: match (leads, has_vote) {
-                    (true, _) => "leader",
-                    (false, true) => "follower",
+                    (true, _) => ReplicaRole::Leader,
+                    (false, true) => ReplicaRole::Follower,
                     // The copy is still catching up.
-                    (false, false) => "learner",
+                    (false, false) => ReplicaRole::Learner,
                 }
-                .to_owned(),
-                state: state.to_owned(),
+                .to_string(),
+                state: state.to_string(),
                 match_index: matched,
                 applied_index: own.map_or(0, |report| report.applied),
                 lag_entries,
@@ -263,13 +267,13 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
     let inconsistency = state.inconsistent.get(&shard.id).map(|known| known.difference.clone()).unwrap_or_default();
     let is_changing = trends.leaderless_ms(group, now).is_some_and(|ms| ms <= leader_change_ms_max(&state.settings));
     let state = if (led.is_none() && !is_changing) || live * 2 <= voting {
-        "unavailable"
+        ShardStatus::Unavailable
     } else if !inconsistency.is_empty() {
-        "inconsistent"
+        ShardStatus::Inconsistent
     } else if live < state.voters(group).count() {
-        "under-replicated"
+        ShardStatus::UnderReplicated
     } else {
-        "ok"
+        ShardStatus::Ok
     };
     let report = led.map(|(_, report)| report.clone()).unwrap_or_default();
     ShardView {
@@ -283,7 +287,7 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
         bytes: report.bytes,
         requests_per_s: report.requests_per_s,
         commit_index: report.committed,
-        state: state.to_owned(),
+        state: state.to_string(),
         resolved_timestamp: report.resolved_timestamp,
         inconsistency,
         joint_ms: trends.joint_ms(group),
@@ -302,9 +306,10 @@ fn left_on(state: &ClusterState, record: &NodeRecord) -> String {
 /// When the removal of a node began. If that event has expired, the removal is older than every remaining event.
 fn draining_since_ms(state: &ClusterState, record: &NodeRecord) -> u64 {
     let name = record.node.name.as_str();
-    let abandoned = format!("and {name} is removed");
-    let begun = state.events.iter().rev().find(|event| {
-        (event.subject == name && event.text.starts_with("is to go: ")) || event.text.ends_with(&abandoned)
+    let begun = state.events.iter().rev().find(|event| match event_text::kind(&event.text) {
+        EventKind::RemovalStarted { .. } => event.subject == name,
+        EventKind::DiskReplaced { former, .. } => former == name,
+        _ => false,
     });
     begun.or(state.events.front()).map_or(record.since_ms, |event| event.time_ms)
 }
@@ -343,7 +348,7 @@ fn node_views(
             health => health,
         };
         let (behind_ms, copies_behind) = known.behind_ms(&node.name);
-        let has_lagging_replica = copies().any(|replica| replica.state == "lagging");
+        let has_lagging_replica = copies().any(|replica| replica.state() == ReplicaStatus::Lagging);
         let lagging =
             health == Health::Healthy && (lag_entries > LAGGING_ENTRIES || behind_ms > 0 || has_lagging_replica);
         let silent_ms = heartbeats.silent_ms(&node.name, viewpoint.now);
@@ -371,13 +376,13 @@ fn node_views(
         NodeView {
             name: name.clone(),
             state: match health {
-                Health::Healthy if record.draining => "draining",
-                Health::Healthy if is_maintained => "maintenance",
-                Health::Healthy if is_read_only => "read-only",
-                Health::Healthy if lagging => "lagging",
-                health => health.name(),
+                Health::Healthy if record.draining => NodeStatus::Draining,
+                Health::Healthy if is_maintained => NodeStatus::Maintenance,
+                Health::Healthy if is_read_only => NodeStatus::ReadOnly,
+                Health::Healthy if lagging => NodeStatus::Lagging,
+                health => health.status(),
             }
-            .to_owned(),
+            .to_string(),
             reason,
             since_ms: match health {
                 Health::Healthy if record.draining => draining_since_ms(state, record),
@@ -392,13 +397,13 @@ fn node_views(
                 Health::Suspect | Health::Down => silent_since_ms(heartbeats, record, viewpoint),
             },
             control_role: if leads {
-                "leader"
+                ControlRole::Leader
             } else if voter {
-                "follower"
+                ControlRole::Follower
             } else {
-                "data"
+                ControlRole::Data
             }
-            .to_owned(),
+            .to_string(),
             controller: node.controller,
             data: node.data,
             zone: node.zone.clone(),
@@ -434,7 +439,7 @@ fn node_views(
     };
     let announced = state.announced.iter().map(|(name, since_ms)| NodeView {
         name: name.to_string(),
-        state: Health::Joining.name().to_owned(),
+        state: NodeStatus::Joining.name().to_owned(),
         reason: "not started".to_owned(),
         since_ms: *since_ms,
         control_role: "data".to_owned(),

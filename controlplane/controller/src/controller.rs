@@ -5,11 +5,13 @@ use crate::balancing::{Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
 use crate::heartbeats::{Heartbeat, Heartbeats};
 use crate::limits::{HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX};
-use crate::machine::{ControlMachine, STATE_FILE};
+use crate::machine::ControlMachine;
 use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
+use crate::peers::Dialer;
 use crate::postponed::PostponedRebuilds;
 use crate::stalls::Stalls;
+use crate::state_file::StateFile;
 use crate::trends::Trends;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -21,11 +23,22 @@ use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, O
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// What a controller is started with.
+pub struct ControllerConfig {
+    pub own: NodeName,
+    pub disk: RaftId,
+    pub file: Arc<dyn StateFile>,
+    pub groups: Arc<Groups>,
+    pub membership: Membership,
+    pub settings: Settings,
+    pub clock: Arc<dyn Clock>,
+    pub dialer: Arc<dyn Dialer>,
+}
 
 pub struct Controller {
     /// The name of this node.
@@ -45,6 +58,7 @@ pub struct Controller {
     /// The settings that this node was started with.
     pub(crate) settings: Settings,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) dialer: Arc<dyn Dialer>,
     /// Held from reading the settings until others have replaced them, so that no change is lost beside another.
     pub(crate) settings_change: tokio::sync::Mutex<()>,
 }
@@ -54,19 +68,12 @@ pub fn refused(refusal: &Refusal) -> PublicError {
 }
 
 impl Controller {
-    /// Opens the control group with its state in the folder `data`. The founder also starts the group.
-    #[boxed]
-    pub async fn start(
-        own: NodeName,
-        data: &Path,
-        groups: &Arc<Groups>,
-        membership: Membership,
-        settings: Settings,
-        clock: Arc<dyn Clock>,
-    ) -> Result<Arc<Self>, StateFault> {
-        let (machine, state) = ControlMachine::open(data.join(STATE_FILE))?;
-        let others = membership.voters.iter().any(|voter| voter.name != own)
-            || state.borrow().nodes.values().any(|known| known.node.controller && known.node.name != own);
+    /// Opens the control group. The founder also starts it.
+    pub(crate) async fn start(config: &ControllerConfig) -> Result<Arc<Self>, StateFault> {
+        let ControllerConfig { own, file, groups, membership, settings, clock, dialer, .. } = config;
+        let (machine, state) = ControlMachine::open(file.clone())?;
+        let others = membership.voters.iter().any(|voter| voter.name != *own)
+            || state.borrow().nodes.values().any(|known| known.node.controller && known.node.name != *own);
         let group = groups.open_copy(GroupId::CONTROL, Box::new(machine), others).await?;
         if membership.founder {
             let peer = |member: &Member| {
@@ -81,7 +88,7 @@ impl Controller {
         let (trends, failed_moves, stalls) = (Mutex::default(), Mutex::default(), Mutex::default());
         let settings_change = tokio::sync::Mutex::default();
         Ok(Arc::new(Self {
-            own,
+            own: own.clone(),
             group,
             state,
             heartbeats,
@@ -91,9 +98,10 @@ impl Controller {
             stalls,
             postponed: Mutex::default(),
             absentees: Mutex::default(),
-            membership,
-            settings,
-            clock,
+            membership: membership.clone(),
+            settings: settings.clone(),
+            clock: clock.clone(),
+            dialer: dialer.clone(),
             settings_change,
         }))
     }
@@ -243,8 +251,7 @@ impl Controller {
     }
 
     /// The members to recall now. Empty unless this node leads the control group.
-    #[must_use]
-    pub fn recalls(&self) -> Vec<Recall> {
+    pub(crate) fn recalls(&self) -> Vec<Recall> {
         if self.group.leadership().is_none() {
             *self.absentees.lock() = Absentees::default();
             return Vec::new();
@@ -256,7 +263,7 @@ impl Controller {
     }
 
     /// Records the answer to a recall. The default answer stands for none.
-    pub fn record_recall(&self, node: &NodeName, answer: RecallResponse) {
+    pub(crate) fn record_recall(&self, node: &NodeName, answer: RecallResponse) {
         self.absentees.lock().record(node, answer);
     }
 
@@ -392,10 +399,13 @@ impl Controller {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::TcpDialer;
+    use crate::state_file::DiskFile;
     use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
     use phoenixmldb_raft::{Addresses, GroupsConfig, MemoryLog, Tuning, rpc};
     use phoenixmldb_types::ClusterId;
     use phoenixmldb_types::clock::SystemClock;
+    use std::path::Path;
 
     /// The only controller of a cluster that was formed with the default settings.
     async fn alone(folder: &Path, settings: Settings) -> Arc<Controller> {
@@ -428,8 +438,17 @@ mod tests {
             wants_vote: false,
             settings: None,
         };
-        let controller = Controller::start(own, folder, &groups, membership, settings, Arc::new(SystemClock));
-        let controller = controller.await.unwrap();
+        let config = ControllerConfig {
+            own,
+            disk: RaftId(1),
+            file: Arc::new(DiskFile::in_directory(folder)),
+            groups,
+            membership,
+            settings,
+            clock: Arc::new(SystemClock),
+            dialer: Arc::new(TcpDialer::default()),
+        };
+        let controller = Controller::start(&config).await.unwrap();
         controller.group.wait_leader(Duration::from_secs(10)).await.unwrap();
         let (cluster_id, incarnation) = (controller.membership.cluster_id.clone(), "life".to_owned());
         let form = Command::Form { cluster_id, incarnation, settings: Settings::default(), now_ms: 1 };

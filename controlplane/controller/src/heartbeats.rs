@@ -6,6 +6,7 @@ use crate::limits::{DOWN_AFTER_MS, ESTABLISHED_AFTER_MS, NOTE_BYTES_MAX, NOTES_M
 use crate::request_rates::RequestRates;
 use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
 use phoenixmldb_proto::internal::{ElectionReport, GroupReport};
+use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
@@ -118,14 +119,13 @@ pub enum Health {
 }
 
 impl Health {
-    /// The word that the API has for it.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub const fn status(self) -> NodeStatus {
         match self {
-            Self::Joining => "joining",
-            Self::Healthy => "healthy",
-            Self::Suspect => "suspect",
-            Self::Down => "down",
+            Self::Joining => NodeStatus::Joining,
+            Self::Healthy => NodeStatus::Healthy,
+            Self::Suspect => NodeStatus::Suspect,
+            Self::Down => NodeStatus::Down,
         }
     }
 }

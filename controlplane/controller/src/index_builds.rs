@@ -5,6 +5,7 @@
 use crate::heartbeats::Heartbeats;
 use phoenixmldb_proto::admin::{OperationStep, OperationView};
 use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
+use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::{GroupId, MapContainer, NodeName};
@@ -91,7 +92,7 @@ fn view(
     let count = |documents: u64| u32::try_from(documents).unwrap_or(u32::MAX);
     let operation = OperationView {
         id: format!("index-{}", container.name),
-        kind: "index".to_owned(),
+        kind: OperationKind::Index.to_string(),
         since_ms: changes.since_ms,
         done: count(done),
         all: count(all),

@@ -12,14 +12,12 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_proto::internal::ElectionReport;
 use phoenixmldb_state::{ClusterState, Command, GENERATION, LeaderChange, Level, NodeState};
-use phoenixmldb_types::{Code, GroupId, NodeName, RaftId, boxed};
-use std::sync::Arc;
+use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
 use std::time::Duration;
 
 impl Controller {
     /// Does the leader's work whenever this node leads the control group. Never returns.
-    #[boxed]
-    pub async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(&self) {
         tokio::join!(self.lead(), self.move_copies());
     }
 

@@ -1,4 +1,4 @@
-//! The control plane's driver: the control group, and what its leader does.
+//! The control plane's driver: the control group, what its leader does, and the link that every node has to it.
 //!
 //! ```text
 //!  heartbeats ─► heartbeats, trends ─┬─► leader_duties: form, place, record who leads and who is down ─┬─► propose ─► machine
@@ -9,6 +9,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`controller`] | the control group on this node: proposals, heartbeats, the view of its leader |
+//! | [`link`], [`service`] | the half that runs on every node; the gRPC service between the two halves |
 //! | `leader_duties` | what the leader does on its own |
 //! | `leadership` | operators move the leadership of the control group and of shards |
 //! | `copies`, `mover` | which groups need other copies, pure; and how they get them, also when a node is removed |
@@ -29,11 +30,12 @@
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
 //! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
-//! | [`machine`], [`durable_file`] | the replicated state behind Raft, and its file |
+//! | [`machine`], [`state_file`], [`durable_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
-//! | [`peers`], [`time_span`], [`limits`] | calls to the replicas of other nodes; `3d 4h`; bounds |
+//! | [`peers`], [`time_span`], [`limits`] | channels to other nodes; `3d 4h`; bounds |
 //!
-//! What every node's process needs, whatever its roles, is in `controlplane/process`.
+//! The simulation runs all of it. Only the [`peers::Dialer`], the [`state_file::StateFile`], the [`link::Reporter`] and the
+//! [`service::Identities`] come from outside, in production from `controlplane/process`.
 
 #![allow(missing_docs)] // only our own crates import this one
 
@@ -60,6 +62,7 @@ mod index_changes;
 mod leader_duties;
 mod leadership;
 pub mod limits;
+pub mod link;
 mod log_ages;
 pub mod machine;
 mod maintenance;
@@ -76,10 +79,12 @@ mod request_rates;
 mod restores;
 mod security;
 mod security_view;
+pub mod service;
 mod stalls;
+pub mod state_file;
 pub mod time_span;
 pub mod trends;
 mod verbs;
 mod votes;
 
-pub use controller::Controller;
+pub use controller::{Controller, ControllerConfig};

@@ -168,3 +168,25 @@ pub const REFUSALS_SHOWN_MAX: usize = 20;
 /// Longest postponement of a rebuild by one call, in milliseconds: shards lack a replica meanwhile, so a command that has
 /// gone away must not delay the rebuild for long.
 pub const REBUILD_POSTPONED_MS_MAX: u64 = 60_000;
+
+/// Time between two calls of the control leader to a silent member, in milliseconds: a node with an empty disk is found
+/// before it counts as down.
+pub const RECALL_INTERVAL_MS: u64 = 500;
+
+/// Most events in one answer, in events: all that are kept.
+pub const EVENTS_PAGE_MAX: usize = 1_000;
+
+/// Longest time that a stopping node tries to tell the control leader, in milliseconds: a round trip between continents. Without it
+/// the leader finds out by missing heartbeats.
+pub const LAST_HEARTBEAT_MS_MAX: u64 = 300;
+
+/// Time after which all nodes that run know new settings, in milliseconds: ten heartbeats to the control leader. A node that was
+/// cut off for longer may stand for election in vain, because the others hear their leader.
+pub const SETTINGS_SPREAD_MS: u64 = 5_000;
+
+/// Time between two looks of a node in maintenance at what it leads, in milliseconds: short against a failover, and long enough
+/// for an attempt that others refuse.
+pub const HAND_OVER_INTERVAL_MS: u64 = 300;
+
+/// Largest message of the control plane, in bytes: the cluster map and snapshots are sent whole.
+pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

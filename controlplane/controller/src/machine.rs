@@ -3,22 +3,17 @@
 //! The file is written with every snapshot, when the cluster map changes, and when the process stops. After a restart the
 //! log repeats what is missing in it, so that most entries need no disk write.
 
-use crate::durable_file::write_durably;
+use crate::state_file::StateFile;
 use bytes::Bytes;
-use fs_err as fs;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_state::{ClusterState, Command, apply};
-use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 const FORMAT: u8 = 1;
 
-/// The file of the state, in the folder of the node.
-pub const STATE_FILE: &str = "control.state";
-
 pub struct ControlMachine {
-    file: PathBuf,
+    file: Arc<dyn StateFile>,
     state: ClusterState,
     position: Option<Bytes>,
     published: watch::Sender<Arc<ClusterState>>,
@@ -26,16 +21,15 @@ pub struct ControlMachine {
 
 impl ControlMachine {
     /// Reads the state from the file, or begins with an empty one. The receiver gets every new state.
-    pub fn open(file: PathBuf) -> Result<(Self, watch::Receiver<Arc<ClusterState>>), StateFault> {
-        let fault = |reason: String| StateFault::new(format!("reading {}", file.display()), reason);
-        let (state, position) = match fs::read(&file) {
-            Ok(bytes) => {
+    pub fn open(file: Arc<dyn StateFile>) -> Result<(Self, watch::Receiver<Arc<ClusterState>>), StateFault> {
+        let fault = |reason: String| StateFault::new(format!("reading {file}"), reason);
+        let (state, position) = match file.read().map_err(|error| fault(error.to_string()))? {
+            Some(bytes) => {
                 let (position, state) = split(&bytes).ok_or_else(|| fault("the file is corrupt".to_owned()))?;
                 let state = ClusterState::from_bytes(state).map_err(|error| fault(error.to_string()))?;
                 (state, Some(Bytes::copy_from_slice(position)))
             }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => (ClusterState::default(), None),
-            Err(error) => return Err(fault(error.to_string())),
+            None => (ClusterState::default(), None),
         };
         let (published, receiver) = watch::channel(Arc::new(state.clone()));
         Ok((Self { file, state, position, published }, receiver))
@@ -49,8 +43,7 @@ impl ControlMachine {
         bytes.extend_from_slice(position);
         bytes.extend_from_slice(&state);
         bytes.extend_from_slice(&xxhash_rust::xxh3::xxh3_64(&bytes).to_be_bytes());
-        write_durably(&self.file, &bytes)
-            .map_err(|error| StateFault::new(format!("writing {}", self.file.display()), error))
+        self.file.write(&bytes).map_err(|error| StateFault::new(format!("writing {}", self.file), error))
     }
 
     fn publish(&self) {
@@ -122,6 +115,7 @@ impl ReplicatedState for ControlMachine {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state_file::DiskFile;
     use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
     use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, MemoryLog, Peer, Tuning, rpc};
     use phoenixmldb_types::{ClusterId, GroupId, Settings};
@@ -134,7 +128,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn stopping_writes_the_state_to_its_file() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("control.state");
+        let file = Arc::new(DiskFile::in_directory(folder.path()));
         let (runtime, own) = (tokio::runtime::Handle::current(), Peer { raft_id: 1, ..Peer::default() });
         let config = GroupsConfig {
             allows_leases: true,
@@ -173,7 +167,7 @@ mod tests {
     #[test]
     fn a_flushed_state_is_read_again_and_damage_is_found() {
         let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("control.state");
+        let file = Arc::new(DiskFile::in_directory(folder.path()));
         let (mut machine, _) = ControlMachine::open(file.clone()).unwrap();
         let entry = CommittedEntry { index: 1, term: 1, command: form().to_bytes().into() };
         machine.apply(&[entry], Bytes::from_static(b"position")).unwrap();
@@ -182,9 +176,9 @@ mod tests {
         assert_eq!(again.position().unwrap().unwrap(), "position");
         assert_eq!(published.borrow().identity.as_ref().unwrap().1, "life");
 
-        let mut bytes = std::fs::read(&file).unwrap();
+        let mut bytes = file.read().unwrap().unwrap();
         bytes[20] ^= 1;
-        std::fs::write(&file, bytes).unwrap();
+        file.write(&bytes).unwrap();
         let message = ControlMachine::open(file).err().unwrap().to_string();
         assert!(message.contains("control.state") && message.contains("corrupt"), "{message}");
     }

@@ -32,3 +32,11 @@ pub struct Membership {
     #[serde(default)]
     pub settings: Option<Settings>,
 }
+
+impl Membership {
+    /// Whether this is the disk of one of the first voters of the control group.
+    #[must_use]
+    pub fn is_first_voter(&self, disk: RaftId) -> bool {
+        self.voters.iter().any(|voter| voter.raft_id == disk)
+    }
+}

@@ -8,11 +8,12 @@ use crate::copies::{Change, Steps, steps};
 use crate::limits::{
     BALANCING_MOVES_DEFAULT, BALANCING_MOVES_MAX, CALL_TIMEOUT_MS, COPIES_INTERVAL_MS, PLAN_STEPS_MAX,
 };
-use crate::peers::shard_service;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, RebalanceRequest};
+use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{ChangeMembersRequest, RequestContext, Voter};
 use phoenixmldb_state::{Balancing, ClusterState, Command};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Code, boxed};
 use std::time::Duration;
@@ -124,9 +125,14 @@ impl Controller {
         };
         let ask = async {
             let known = state.nodes.get(leader).ok_or_else(|| "the node is not a member".to_owned())?;
-            let answer = shard_service(&known.node.peer_address).await?.change_members(request).await;
+            let channel = self.dialer.channel(&known.node.peer_address).map_err(|error| error.message)?;
+            let answer = ShardServiceClient::new(channel).change_members(request).await;
             answer.map(|answer| answer.into_inner().agreed).map_err(|status| PublicError::from(&status).message)
         };
+        if let Some(known) = state.moves.get(group).filter(|_| planted::on(Bug::EndMoveUnconfirmed)) {
+            let (from, now_ms) = (known.from.clone(), self.clock.wall_ms());
+            self.propose_or_log(&Command::EndMove { group: *group, from, now_ms }).await;
+        }
         match tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS * 2), ask).await {
             Ok(Ok(true)) => {
                 self.stalls.lock().end(*group);

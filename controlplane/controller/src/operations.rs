@@ -6,6 +6,7 @@
 
 use crate::capacity::LACKS_SPACE;
 use crate::copies::{PlacedGroup, Planner};
+use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::index_builds;
 use crate::limits::OPERATION_STEPS_MAX;
@@ -13,6 +14,7 @@ use crate::problems::subject;
 use crate::stalls::Stalls;
 use crate::votes::vote_steps;
 use phoenixmldb_proto::admin::{BalanceView, OperationStep, OperationView};
+use phoenixmldb_proto::states::{OperationKind, OperationStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Balancing, ClusterState, Event, Move, NodeRecord, node_of_lost_disk};
 use phoenixmldb_types::shard_map::Replica;
@@ -41,7 +43,7 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
     let indexes = index_builds::views(known.state, known.heartbeats, known.now);
     let indexes = indexes.into_iter().map(|(operation, steps)| match operation.waits_for.is_empty() {
         true => with_steps(operation, steps),
-        false => OperationView { state: "waiting".to_owned(), ..operation },
+        false => OperationView { state: OperationStatus::Waiting.to_string(), ..operation },
     });
     removed.chain(maintained).chain(view.rebalance()).chain(view.copies()).chain(indexes).collect()
 }
@@ -66,7 +68,12 @@ pub(crate) fn with_steps(operation: OperationView, mut steps: Vec<OperationStep>
     // What waits is what an operator looks for.
     steps.sort_by_key(|step| step.waits_for.is_empty());
     steps.truncate(OPERATION_STEPS_MAX);
-    OperationView { state: if gets_on { "running" } else { "waiting" }.to_owned(), waits_for, steps, ..operation }
+    OperationView {
+        state: if gets_on { OperationStatus::Running } else { OperationStatus::Waiting }.to_string(),
+        waits_for,
+        steps,
+        ..operation
+    }
 }
 
 struct View<'a> {
@@ -76,9 +83,10 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    /// The newest event about something whose text begins like this.
-    fn event(&self, about: &str, start: &str) -> Option<&Event> {
-        self.known.state.events.iter().rev().find(|event| event.subject == about && event.text.starts_with(start))
+    /// The newest event of a kind about a subject.
+    fn event(&self, about: &str, is_wanted: impl Fn(EventKind<'_>) -> bool) -> Option<&Event> {
+        let mut newest_first = self.known.state.events.iter().rev();
+        newest_first.find(|event| event.subject == about && is_wanted(event_text::kind(&event.text)))
     }
 
     /// A group with a new copy on its way. `from` is the node of the old one, if there is one.
@@ -103,13 +111,16 @@ impl View<'_> {
     /// A node is being removed, or the copies of its lost disk are made again.
     fn removal(&self, record: &NodeRecord) -> OperationView {
         let (state, name) = (self.known.state, &record.node.name);
-        let lost = node_of_lost_disk(name).and_then(|node| Some((node, self.event(node, "its disk is lost: ")?)));
-        let (kind, node, begun) = match lost {
-            Some((node, event)) => ("rebuild", node, Some(event)),
-            None => ("remove", name.as_str(), self.event(name.as_str(), "is to go: ")),
+        let replaced = |node| self.event(node, |kind| matches!(kind, EventKind::DiskReplaced { .. }));
+        let removed = || self.event(name.as_str(), |kind| matches!(kind, EventKind::RemovalStarted { .. }));
+        let (kind, node, begun) = match node_of_lost_disk(name).and_then(|node| Some((node, replaced(node)?))) {
+            Some((node, event)) => (OperationKind::Rebuild, node, Some(event)),
+            None => (OperationKind::Remove, name.as_str(), removed()),
         };
-        // Both events say how many copies there were.
-        let first = begun.and_then(|event| event.text.split_once(": ")?.1.split(' ').next()?.parse().ok()).unwrap_or(0);
+        let first = match begun.map(|event| event_text::kind(&event.text)) {
+            Some(EventKind::DiskReplaced { replicas, .. } | EventKind::RemovalStarted { replicas }) => replicas,
+            _ => 0,
+        };
         let left = state.copies_on(name);
         let all = left.max(first);
         let without_place = self.planner.without_place(&self.placed, name);
@@ -137,7 +148,7 @@ impl View<'_> {
         let steps = self.placed.iter().filter(here).filter_map(step).chain(vote).collect();
         let operation = OperationView {
             id: format!("{kind}-{node}"),
-            kind: kind.to_owned(),
+            kind: kind.to_string(),
             node: node.to_owned(),
             since_ms: begun.map_or(0, |event| event.time_ms),
             done: count(all - left),
@@ -213,7 +224,7 @@ impl View<'_> {
         let is_ready = steps.is_empty();
         let operation = OperationView {
             id: format!("maintenance-{name}"),
-            kind: "maintenance".to_owned(),
+            kind: OperationKind::Maintenance.to_string(),
             node: name.to_string(),
             since_ms,
             done: count(here.len() - steps.len()),
@@ -222,7 +233,7 @@ impl View<'_> {
             ..OperationView::default()
         };
         let operation = with_steps(operation, steps);
-        if is_ready { OperationView { state: "ready".to_owned(), ..operation } } else { operation }
+        if is_ready { OperationView { state: OperationStatus::Ready.to_string(), ..operation } } else { operation }
     }
 
     /// The nodes are being evened out, or they stay uneven because of a pause or a lack of disk space.
@@ -232,8 +243,8 @@ impl View<'_> {
             Balancing::Automatic if balance.waits_for.contains(LACKS_SPACE) => None,
             Balancing::Automatic => return None,
             Balancing::Paused if balance.waits_for.is_empty() => return None,
-            Balancing::Paused => self.event("control", "rebalancing is paused"),
-            Balancing::Running { .. } => self.event("control", "rebalancing begins"),
+            Balancing::Paused => self.event("control", |kind| kind == EventKind::RebalancingPaused),
+            Balancing::Running { .. } => self.event("control", |kind| kind == EventKind::RebalancingStarted),
         };
         let is_ours = |one: &Move| !self.planner.is_draining(&one.from.node) && !self.planner.is_lost(&one.from.node);
         let step = |one: &PlacedGroup<'_>| {
@@ -242,12 +253,12 @@ impl View<'_> {
         };
         let steps: Vec<OperationStep> = self.placed.iter().filter_map(step).collect();
         let since = begun.map_or(u64::MAX, |event| event.id);
-        let is_moved = |event: &&Event| event.id > since && event.text.starts_with("copy moved ");
+        let is_moved = |event: &&Event| event.id > since && event_text::kind(&event.text) == EventKind::ReplicaMoved;
         let done = state.events.iter().filter(is_moved).count();
         let left = balance.steps.iter().filter(|step| step.kind == "copy").count();
         let operation = OperationView {
             id: "rebalance".to_owned(),
-            kind: "rebalance".to_owned(),
+            kind: OperationKind::Rebalance.to_string(),
             since_ms: begun.map_or(0, |event| event.time_ms),
             done: count(done),
             all: count(done + steps.len() + left),
@@ -258,7 +269,11 @@ impl View<'_> {
         if is_moving || balance.waits_for.is_empty() {
             return Some(operation);
         }
-        Some(OperationView { state: "waiting".to_owned(), waits_for: balance.waits_for.clone(), ..operation })
+        Some(OperationView {
+            state: OperationStatus::Waiting.to_string(),
+            waits_for: balance.waits_for.clone(),
+            ..operation
+        })
     }
 
     /// Shards lack copies, or have more than they are to have. A cluster of one node waits for others, and nobody has begun
@@ -297,7 +312,7 @@ impl View<'_> {
         }
         let operation = OperationView {
             id: "copies".to_owned(),
-            kind: "copies".to_owned(),
+            kind: OperationKind::Copies.to_string(),
             since_ms: self.copies_since_ms(),
             done: count(done),
             all: count(all),
@@ -310,8 +325,7 @@ impl View<'_> {
     /// one.
     fn copies_since_ms(&self) -> u64 {
         let state = self.known.state;
-        let is_setting =
-            |event: &&Event| event.text.starts_with("settings changed: ") && event.text.contains("replication_factor");
+        let is_setting = |event: &&Event| event_text::kind(&event.text) == EventKind::ReplicationFactorChanged;
         let set = state.events.iter().rev().find(is_setting).map(|event| event.time_ms);
         let joined = state.nodes.values().filter(|record| record.node.data).map(|record| record.since_ms);
         let lost = state.nodes.values().filter(|record| self.planner.is_lost(&record.node.name));

@@ -1,18 +1,104 @@
-//! Calls to the copies on another node.
+//! How the control plane reaches other nodes. All of its calls pass through a [`Dialer`], so the simulation can run the
+//! real clients and services over its own network.
 
 use crate::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS};
-use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
-use phoenixmldb_raft::peer_connection::connect;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_raft::encryption;
+use phoenixmldb_raft::peer_connection::connect_lazily;
+use phoenixmldb_types::Code;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
 use tonic::transport::{Channel, Endpoint};
+use tower::{Service, ServiceExt};
 
-/// Connects to the shard service of a node, by its peer address. Error: why there is no connection, in words.
-pub async fn shard_service(address: &str) -> Result<ShardServiceClient<Channel>, String> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
-    // Keep-alive pings find out soon whether a node hangs, while a node that is working may take its time to answer.
-    let endpoint = endpoint
+pub type PeerCall = BoxFuture<'static, Result<Response<Body>, Status>>;
+
+/// Carries gRPC calls to one address. Cheap to clone.
+#[derive(Clone)]
+pub struct PeerChannel(Arc<dyn Fn(Request<Body>) -> PeerCall + Send + Sync>);
+
+impl PeerChannel {
+    pub fn new(call: impl Fn(Request<Body>) -> PeerCall + Send + Sync + 'static) -> Self {
+        Self(Arc::new(call))
+    }
+}
+
+impl From<Channel> for PeerChannel {
+    fn from(channel: Channel) -> Self {
+        Self::new(move |request| {
+            channel
+                .clone()
+                .oneshot(request)
+                .map(|answer| answer.map_err(|error| Status::from_error(error.into())))
+                .boxed()
+        })
+    }
+}
+
+impl Service<Request<Body>> for PeerChannel {
+    type Response = Response<Body>;
+    type Error = Status;
+    type Future = PeerCall;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> PeerCall {
+        (self.0)(request)
+    }
+}
+
+/// Opens channels to the peer ports of other nodes. A channel connects when it is first used, so the only error is a
+/// malformed address.
+pub trait Dialer: Send + Sync {
+    fn channel(&self, address: &str) -> Result<PeerChannel, PublicError>;
+
+    /// A channel without TLS, even if the cluster requires it.
+    fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError>;
+}
+
+/// Dials over TCP, and keeps one connection per address until the rule for encryption changes.
+#[derive(Default)]
+pub struct TcpDialer(Mutex<HashMap<String, KeptChannel>>);
+
+struct KeptChannel {
+    channel: PeerChannel,
+    encryption_generation: u64,
+}
+
+fn endpoint(address: &str) -> Result<Endpoint, PublicError> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .map_err(|error| PublicError::new(Code::InvalidArgument, format!("{address}: {error}")))?;
+    // Keep-alive pings soon reveal a node that hangs, while one that is working may take its time to answer.
+    Ok(endpoint
         .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
+        .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_millis(CALL_TIMEOUT_MS))
-        .keep_alive_timeout(Duration::from_millis(CALL_TIMEOUT_MS));
-    connect(&endpoint).await.map(ShardServiceClient::new).map_err(|error| error.to_string())
+        .keep_alive_timeout(Duration::from_millis(CALL_TIMEOUT_MS)))
+}
+
+impl Dialer for TcpDialer {
+    fn channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        let mut channels = self.0.lock();
+        let encryption_generation = *encryption::generation().borrow();
+        if let Some(kept) = channels.get(address).filter(|kept| kept.encryption_generation == encryption_generation) {
+            return Ok(kept.channel.clone());
+        }
+        let channel = PeerChannel::from(connect_lazily(&endpoint(address)?));
+        channels.insert(address.to_owned(), KeptChannel { channel: channel.clone(), encryption_generation });
+        Ok(channel)
+    }
+
+    fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        Ok(endpoint(address)?.connect_lazy().into())
+    }
 }

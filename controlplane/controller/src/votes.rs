@@ -6,6 +6,7 @@ use crate::heartbeats::{Health, Heartbeats};
 use phoenixmldb_placement::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_state::{ClusterState, NodeRecord};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{MapNode, NodeName, RaftId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +44,9 @@ pub(crate) fn control_nodes(
         name: record.node.name.clone(),
         zone: record.node.zone.clone(),
         votes: record.node.controller,
-        may_vote: heartbeats.get(&record.node.name).is_some_and(|last| last.can_vote),
+        // Only a heartbeat says so. Until the first one is overdue, a departing vote waits for it.
+        may_vote: heartbeats.health(&record.node.name, now) == Health::Joining
+            || heartbeats.get(&record.node.name).is_some_and(|last| last.can_vote),
         is_ready: record.maintenance_since_ms.is_none()
             && heartbeats.health(&record.node.name, now) == Health::Healthy
             && heartbeats.get(&record.node.name).is_some_and(|last| last.can_vote),
@@ -64,11 +67,16 @@ pub(crate) fn vote_steps(
     now: Duration,
 ) -> VoteSteps {
     // Before shards are placed, the first nodes may still be on their way.
-    let VoteChanges { added, removed } = if state.shards.is_formed() {
+    let VoteChanges { mut added, mut removed } = if state.shards.is_formed() {
         change_votes(&control_nodes(state, heartbeats, voters, now))
     } else {
         VoteChanges::default()
     };
+    if planted::on(Bug::VoteGoesFirst) {
+        let leaving = state.nodes.values().filter(|record| record.draining && record.node.controller);
+        removed.extend(leaving.map(|record| record.node.name.clone()));
+        added.retain(|_| removed.is_empty());
+    }
     let nodes: Vec<&MapNode> = state.nodes.values().map(|record| &record.node).collect();
     let ids: Vec<RaftId> = voters.keys().copied().map(RaftId).collect();
     let is_healthy = |node: &MapNode| heartbeats.health(&node.name, now) == Health::Healthy;
@@ -134,8 +142,15 @@ mod tests {
         // It takes over the copies of shards, and cannot vote.
         join(&mut state, 4, false);
         apply(&mut state, &Command::Drain { node: name(3), now_ms: 5 });
-        assert_eq!(vote_steps(&state, &heard(&[1, 2, 3]), &voters, NOW).removed, [name(3)]);
-        assert_eq!(vote_steps(&state, &heard(&[1, 3]), &voters, NOW), VoteSteps::default(), "node2 does not answer");
+        let steps = |voting: &[u64]| {
+            let mut heartbeats = heard(voting);
+            Beat::default().send(4, NOW, &mut heartbeats);
+            vote_steps(&state, &heartbeats, &voters, NOW)
+        };
+        assert_eq!(steps(&[1, 2, 3]).removed, [name(3)]);
+        assert_eq!(steps(&[1, 3]), VoteSteps::default(), "node2 does not answer");
+        let unheard = vote_steps(&state, &heard(&[1, 2, 3]), &voters, NOW);
+        assert_eq!(unheard, VoteSteps::default(), "node4 may yet turn out to be a controller");
     }
 
     #[test]

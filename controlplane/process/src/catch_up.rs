@@ -4,10 +4,9 @@
 //! also waits for the replicas that the control leader is about to give it. The result is final: if it followed the lag,
 //! a burst of writes could take all nodes out of a load balancer at once.
 
-use crate::control_plane::own_controller::votes;
 use crate::limits::CATCH_UP_LAG_MS;
 use crate::readiness::{Milestone, Readiness};
-use phoenixmldb_proto::internal::HeartbeatResponse;
+use phoenixmldb_controller::link::{Incoming, votes};
 use phoenixmldb_raft::Groups;
 use phoenixmldb_state::node_of_lost_disk;
 use phoenixmldb_types::{ClusterMap, GroupId, RaftId};
@@ -16,42 +15,18 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Whether the node has yet to receive replicas that the cluster map may not show.
-#[derive(Default)]
-pub(crate) enum Incoming {
-    /// The control leader has not answered yet.
-    #[default]
-    Pending,
-    /// There is no control leader, or it runs an earlier release.
-    Unknown,
-    /// What the node is waiting for.
-    Expected(String),
-    /// The map of this version has all replicas.
-    Complete { map_version: u64 },
-}
-
-impl Incoming {
-    pub(crate) fn from_answer(answer: &HeartbeatResponse) -> Self {
-        match answer.incoming_replicas.as_deref() {
-            None => Self::Unknown,
-            Some("") => Self::Complete { map_version: answer.map_version },
-            Some(reason) => Self::Expected(reason.to_owned()),
+/// Why the replicas that `map` places on the node may not be all.
+fn awaited(incoming: &Incoming, map: &ClusterMap, own: RaftId) -> Option<String> {
+    match incoming {
+        Incoming::Pending => Some("waiting for the control leader".to_owned()),
+        Incoming::Expected(reason) => Some(reason.clone()),
+        Incoming::Complete { map_version } => {
+            (map.version < *map_version).then(|| "waiting for the cluster map".to_owned())
         }
-    }
-
-    /// Why the replicas that `map` places on the node may not be all.
-    fn reason(&self, map: &ClusterMap, own: RaftId) -> Option<String> {
-        match self {
-            Self::Pending => Some("waiting for the control leader".to_owned()),
-            Self::Expected(reason) => Some(reason.clone()),
-            Self::Complete { map_version } => {
-                (map.version < *map_version).then(|| "waiting for the cluster map".to_owned())
-            }
-            Self::Unknown => {
-                let name = &map.nodes.iter().find(|node| node.raft_id == own)?.name;
-                let is_rebuilt = map.nodes.iter().any(|node| node_of_lost_disk(&node.name) == Some(name.as_str()));
-                is_rebuilt.then(|| format!("the operation rebuild-{name} has not finished"))
-            }
+        Incoming::Unknown => {
+            let name = &map.nodes.iter().find(|node| node.raft_id == own)?.name;
+            let is_rebuilt = map.nodes.iter().any(|node| node_of_lost_disk(&node.name) == Some(name.as_str()));
+            is_rebuilt.then(|| format!("the operation rebuild-{name} has not finished"))
         }
     }
 }
@@ -115,7 +90,7 @@ pub(crate) async fn follow(
             let group = groups.get(id)?;
             Some(Position { applied: group.applied(), leader_commit: group.leader_commit() })
         };
-        let awaited = incoming.borrow().reason(&map, own);
+        let awaited = awaited(&incoming.borrow(), &map, own);
         let lagging = voting_groups(&map, own).filter_map(|id| progress.check(id, position(id).unwrap_or_default()));
         let behind: Vec<String> = awaited.into_iter().chain(lagging).collect();
         // Holding the groups would delay their shutdown.

@@ -3,11 +3,11 @@
 //!
 //! `forming/duplicate.rs` decides which of two such processes has to end.
 
-use crate::control_plane::client::{Unanswered, hello};
 use crate::error::StartError;
 use crate::forming::decide::incarnation_conflict;
 use crate::forming::duplicate::{Claim, GreetingRound};
 use crate::forming::greeting::{hello_from_wire, hello_to_wire};
+use crate::greet::{Unanswered, hello};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};

@@ -3,14 +3,14 @@
 //! The node greets its peers again and again, and `forming/decide.rs` decides from their answers. A node that has no
 //! peers waits for `init`, for `join`, or for a control leader to recall it (`forming/recall.rs`).
 
-use crate::control_plane::client::{Unanswered, hello};
 use crate::error::StartError;
 use crate::forming::decide::{PeerAnswers, Peers, Step, decide, enter};
 use crate::forming::duplicate::Claim;
 use crate::forming::greeting::{Hello, hello_from_wire, hello_to_wire};
 use crate::forming::recall::Recalled;
+use crate::greet::{Unanswered, hello};
 use crate::limits::{FORMING_STEADY_MS, HELLO_INTERVAL_MS, RECALL_VALID_MS, SHARED_NAME_VOTES_MAX};
-use crate::process::{Process, apply_intent, votes_first};
+use crate::process::{Process, apply_intent};
 use crate::readiness::NOT_INITIALISED;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::membership::Membership;
@@ -94,7 +94,7 @@ impl Process {
                     // A node that shares a name with the first voters was meant to be one of them, and was only found
                     // too late.
                     let is_late = search.shares_name && membership.voters.len() < SHARED_NAME_VOTES_MAX;
-                    membership.wants_vote = !votes_first(&membership, &self.own)
+                    membership.wants_vote = !membership.is_first_voter(self.own.raft_id)
                         && (self.wants_vote()? || (is_late && self.config.controller));
                     self.dir.write("membership.json", &membership)?;
                     self.publish_membership(&membership);

@@ -1,5 +1,4 @@
-//! What every node's process needs, whatever its roles: configuration, folder, ports, readiness, and the link to the
-//! control plane.
+//! What every node's process needs, whatever its roles: configuration, data directory, ports and readiness.
 //!
 //! ```text
 //!  phoenixmldb-controller ─┐                                 ┌─ controlplane/controller: the control group
@@ -10,7 +9,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`process`] | starts a node, serves it, and stops it |
-//! | `find_cluster`, `duplicate_check` | greets peers until the node has a cluster; ends one of two processes with the same identity |
+//! | `find_cluster`, `duplicate_check`, `greet` | greets peers until the node has a cluster; ends one of two processes with the same identity |
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
@@ -20,12 +19,10 @@
 //! | `gate` | who sends a request, and whether the caller may |
 //! | [`security`] | certificates: of the node, of its client port, and the authorities that sign them |
 //! | [`rpc`], [`view`] | the services that every node has, and the cluster as any node can show it |
-//! | `raft_settings` | the Raft groups follow the settings that operators change |
 //! | `disk_monitor`, `ballast` | watches the free disk space; sets space aside for a full disk |
 //! | `saved_files`, [`corruption`] | files that the data directory has lost; corrupt data that the node has found |
 //! | `drills` | recovery drills ask the process for faults |
-//! | `hand_over` | a node in maintenance lets others lead |
-//! | [`control_plane`] | calls to the control leader; registration, cluster map, heartbeats |
+//! | [`reporter`], `resources` | what the process puts into its heartbeats; what it uses of its machine |
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
 //! | `catch_up`, `service_manager` | whether the replicas have caught up; notifications for systemd |
 //! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
@@ -39,7 +36,6 @@ mod audit;
 mod ballast;
 mod catch_up;
 pub mod config;
-pub mod control_plane;
 pub mod corruption;
 pub mod data_dir;
 pub mod descriptors;
@@ -50,7 +46,7 @@ pub mod error;
 mod find_cluster;
 pub mod forming;
 mod gate;
-mod hand_over;
+mod greet;
 pub mod limits;
 pub mod log_database;
 pub mod metrics;
@@ -58,8 +54,9 @@ pub mod ports;
 mod predecessor;
 pub mod process;
 pub mod program;
-mod raft_settings;
 pub mod readiness;
+pub mod reporter;
+mod resources;
 pub mod rpc;
 mod saved_files;
 pub mod security;
@@ -69,6 +66,6 @@ pub mod standalone;
 pub mod verify;
 pub mod view;
 
-pub use control_plane::link::Link;
 pub use error::StartError;
+pub use phoenixmldb_controller::link::Link;
 pub use process::Process;

@@ -5,18 +5,11 @@
 /// together find each other at once.
 pub const HELLO_INTERVAL_MS: u64 = 200;
 
-/// Time between two calls of the control leader to a silent member, in milliseconds: a node with an empty disk is found
-/// before it counts as down.
-pub const RECALL_INTERVAL_MS: u64 = 500;
-
 /// How long a node goes by the last such call, in milliseconds: longer than a new control leader takes to repeat it.
 pub const RECALL_VALID_MS: u64 = 15_000;
 
 /// Shortest time between two snapshots of a cluster watch, in milliseconds: a screen need not show more.
 pub const WATCH_INTERVAL_MS_MIN: u64 = 100;
-
-/// Most events in one answer, in events: all that are kept.
-pub const EVENTS_PAGE_MAX: usize = 1_000;
 
 /// Attempts to compare all copies of a shard at the same log position, in attempts: under load their positions differ
 /// for moments only.
@@ -129,10 +122,6 @@ pub const REACH_BACK_MS_MAX: u64 = 500;
 /// Longest time a stopping node spends on transferring its leaderships, in milliseconds: elections replace the others.
 pub const HAND_OVER_MS_MAX: u64 = 3_000;
 
-/// Longest time that a stopping node tries to tell the control leader, in milliseconds: a round trip between continents. Without it
-/// the leader finds out by missing heartbeats.
-pub const LAST_HEARTBEAT_MS_MAX: u64 = 300;
-
 /// Longest time that a node which corrupt data has stopped stays alive to tell the control leader, in milliseconds: three
 /// heartbeats.
 pub const CORRUPTION_REPORT_MS_MAX: u64 = 1_500;
@@ -189,14 +178,6 @@ pub const CLUSTER_WATCHERS_MAX: usize = 256;
 /// Most clients that watch the topology through one node, in streams: each gets a message only when the topology
 /// changes.
 pub const TOPOLOGY_WATCHERS_MAX: usize = 10_000;
-
-/// Time after which all nodes that run know new settings, in milliseconds: ten heartbeats to the control leader. A node that was
-/// cut off for longer may stand for election in vain, because the others hear their leader.
-pub const SETTINGS_SPREAD_MS: u64 = 5_000;
-
-/// Time between two looks of a node in maintenance at what it leads, in milliseconds: short against a failover, and long enough
-/// for an attempt that others refuse.
-pub const HAND_OVER_INTERVAL_MS: u64 = 300;
 
 /// Longest time for which a drill breaks a process without asking again, in milliseconds: a drill that was killed leaves nothing
 /// broken behind for longer.

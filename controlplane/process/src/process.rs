@@ -7,9 +7,6 @@
 
 use crate::catch_up;
 use crate::config::{Given, OpenTo, Origin, ProcessConfig, check_settings};
-use crate::control_plane::client::ControlClient;
-use crate::control_plane::link::Link;
-use crate::control_plane::own_controller::{ControllerConfig, OwnController, votes};
 use crate::corruption::Corruption;
 use crate::data_dir::{DataDir, new_boot_id};
 use crate::descriptors::Descriptors;
@@ -19,7 +16,6 @@ use crate::error::StartError;
 use crate::forming::greeting::Hello;
 use crate::forming::greeting_state::GreetingState;
 use crate::gate::{self, Gate};
-use crate::hand_over::hand_over_in_maintenance;
 use crate::limits::{FINISH_MS_MAX, FINISH_PEERS_MS_MIN, HAND_OVER_MS_MAX, SHUTDOWN_RESERVE_MS_MAX};
 use crate::metrics;
 use crate::ports::advertise::{advertised, is_loopback};
@@ -29,11 +25,12 @@ use crate::ports::health::{self, DataNodes};
 use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
 use crate::ports::multiplex;
 use crate::ports::port::{Port, Users};
-use crate::raft_settings::{follow_settings, tuning};
 use crate::readiness::{Milestone, Readiness};
+use crate::reporter::{LastReport, LoadProbe, ProcessReporter};
+use crate::resources::ResourceProbe;
 use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
-use crate::rpc::control::{ControlRpc, Rejections};
+use crate::rpc::identities::{NodeIdentity, Rejections};
 use crate::rpc::node_metrics::MetricsRpc;
 use crate::saved_files::{SavedMap, check_complete};
 use crate::security::certificate_files::CertificateFiles;
@@ -48,17 +45,23 @@ use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
 use phoenixmldb_access::Call;
+use phoenixmldb_controller::ControllerConfig;
+use phoenixmldb_controller::link::{
+    ClientConfig, ControlClient, Link, LinkConfig, OwnController, follow_settings, tuning, votes,
+};
 use phoenixmldb_controller::membership::{Member, Membership};
+use phoenixmldb_controller::peers::TcpDialer;
+use phoenixmldb_controller::service::ControlRpc;
+use phoenixmldb_controller::state_file::DiskFile;
 use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
-use phoenixmldb_proto::internal::control_service_server::ControlServiceServer;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
 use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, rpc};
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
-use phoenixmldb_types::{GroupId, Settings, boxed};
+use phoenixmldb_types::{CallId, ClusterMap, GroupId, Settings, boxed};
 use rustix::fs::Mode;
 use rustix::process::umask;
 use std::sync::{Arc, OnceLock};
@@ -156,9 +159,9 @@ impl Process {
         let clients_max = descriptors.for_clients_up_to(config.callers.max_connections);
         let client_port = Port::open(Users::Clients, (&config.bind, config.port), health, clients_max, &here).await?;
         let rejections = Rejections::default();
-        let greet = ControlServiceServer::new(ControlRpc::forming(greeting_state.clone(), rejections.clone()));
         let mut greetings = RoutesBuilder::default();
-        greetings.add_service(greet);
+        ControlRpc::forming(Arc::new(NodeIdentity::forming(greeting_state.clone(), rejections.clone())))
+            .add_to(&mut greetings);
         let greetings = greetings_only(greetings.routes().prepare().into_axum_router(), readiness.clone());
         let (at, raft) = ((config.raft_bind.as_str(), config.raft_port), &config.raft_runtime);
         let peer_port = Port::open(Users::Nodes, at, greetings, descriptors.for_peers(), raft).await?;
@@ -330,36 +333,36 @@ impl Process {
         if self.config.settings.expect_data_nodes > 0 {
             settings.expect_data_nodes = self.config.settings.expect_data_nodes;
         }
-        let controller = OwnController::new(ControllerConfig {
+        let config = ControllerConfig {
             own: self.own.name.clone(),
             disk: self.own.raft_id,
-            data: self.dir.path().to_owned(),
+            file: Arc::new(DiskFile::in_directory(self.dir.path())),
             groups: groups.clone(),
             membership: membership.clone(),
             settings,
             clock: self.config.clock.clone(),
-        });
-        // Votes may have changed since the node became a member.
+            dialer: Arc::new(TcpDialer::default()),
+        };
         let is_voter = match &self.saved_map {
             SavedMap::Intact(map) => votes(map, self.own.raft_id),
             // A node that loses its vote deletes that log.
             SavedMap::Lost => self.has_control_log.get().copied(),
             SavedMap::Absent => None,
         };
-        if is_voter.unwrap_or(votes_first(membership, &self.own) || membership.wants_vote) {
-            controller.start().await.map_err(|fault| StartError::Storage(fault.to_string()))?;
-        }
-        Ok(controller)
+        OwnController::open(config, is_voter).await.map_err(|fault| StartError::Storage(fault.to_string()))
     }
 
     /// The link to the control plane. `votes`: this node has a controller.
-    pub fn link(&self, membership: &Membership, votes: bool) -> Result<Link, StartError> {
-        let others = membership.voters.iter().filter(|voter| voter.raft_id != self.own.raft_id);
-        let addresses = others.map(|voter| voter.peer_address.clone()).collect();
+    #[must_use]
+    pub fn link(&self, membership: &Membership, votes: bool) -> Link {
         let own = votes.then_some(&self.own.peer_address);
-        let given = own.into_iter().chain(&self.config.bootstrap).chain(&self.config.peers).cloned().collect();
-        let (cluster_id, incarnation) = (membership.cluster_id.to_string(), membership.incarnation.clone());
-        let client = ControlClient::new(cluster_id, incarnation, given, addresses);
+        let client = ControlClient::new(ClientConfig {
+            membership,
+            own: self.own.raft_id,
+            given: own.into_iter().chain(&self.config.bootstrap).chain(&self.config.peers).cloned().collect(),
+            dialer: Arc::new(TcpDialer::default()),
+            new_call_id: Box::new(|| CallId(uuid::Uuid::new_v4().as_u128())),
+        });
         let node = NodeDescription {
             name: self.own.name.to_string(),
             raft_id: self.own.raft_id.0,
@@ -372,10 +375,36 @@ impl Process {
             boot_id: self.greeting_state.lock().boot_id,
             generation: phoenixmldb_types::GENERATION,
         };
-        let known = self.saved_map.get().cloned();
-        let (given, dir, addresses) = (self.config.given.clone(), self.dir.clone(), self.addresses.clone());
-        let link = Link::new(Arc::new(client), node, self.config.controller, given, dir, known, addresses);
-        Ok(link.with_security(self.security.clone()).with_disk_state(self.corruption(), self.saved_map.is_lost()))
+        let dir = self.dir.clone();
+        let store = move |map: &ClusterMap| {
+            let stored = dir.mark_generation(map.generation).and_then(|()| dir.write("map.json", map));
+            stored.map_err(|error| error.to_string())
+        };
+        Link::new(LinkConfig {
+            client,
+            node,
+            can_vote: self.config.controller,
+            stored_map: self.saved_map.get().cloned(),
+            has_lost_map: self.saved_map.is_lost(),
+            store: Arc::new(store),
+            addresses: self.addresses.clone(),
+        })
+    }
+
+    /// Keeps this node in touch with the control plane. Never returns.
+    #[boxed]
+    pub async fn run_link(&self, link: &Link, groups: &Arc<Groups>, load: LoadProbe) {
+        let reporter = ProcessReporter {
+            groups: groups.clone(),
+            load,
+            resources: ResourceProbe::new(self.dir.path()),
+            readiness: self.readiness.clone(),
+            security: self.security.clone(),
+            corruption: self.corruption(),
+            given: self.config.given.clone(),
+            last: LastReport::default(),
+        };
+        link.clone().run(groups.clone(), Box::new(reporter)).await;
     }
 
     /// Serves everything on both ports.
@@ -393,11 +422,9 @@ impl Process {
         self.config.raft_runtime.spawn(groups.compare_clocks(self.clock.clone(), link.map()));
         tokio::spawn(follow_settings(Arc::downgrade(groups), link.map()));
         tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone()));
-        let (own, maintained) = (self.own.raft_id, link.maintained());
-        tokio::spawn(hand_over_in_maintenance(Arc::downgrade(groups), own, maintained, link.map()));
         tokio::spawn(catch_up::follow(
             Arc::downgrade(groups),
-            own,
+            self.own.raft_id,
             link.map(),
             link.incoming(),
             self.readiness.clone(),
@@ -416,8 +443,9 @@ impl Process {
             clock: self.clock.clone(),
         };
         tokio::spawn(follower.run(link.map()));
-        let control = ControlRpc::new(self.greeting_state.clone(), self.rejections.clone(), controller, signer, link);
-        peer.add_service(ControlServiceServer::new(control));
+        let identity = NodeIdentity::forming(self.greeting_state.clone(), self.rejections.clone());
+        ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.client().clone())
+            .add_to(&mut peer);
         let relayed_metrics = MetricsRpc::new(self.own.raft_id);
         peer.add_service(relayed_metrics.service());
         (data_role.add_peer_services)(&mut peer);
@@ -566,11 +594,6 @@ fn follow_credential_files(
         None => tokio::spawn(reloads.acknowledge()),
     };
     Ok(())
-}
-
-/// Whether a node is one of the first voters of the control group.
-pub(crate) fn votes_first(membership: &Membership, own: &Member) -> bool {
-    membership.voters.iter().any(|voter| voter.raft_id == own.raft_id)
 }
 
 /// Adds the values that `init` or `join` recorded where nothing else was given. Returns whether there is such a record.

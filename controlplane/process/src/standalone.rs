@@ -1,10 +1,10 @@
 //! A process that has only the controller role, from its start to its end.
 
 use crate::config::ProcessConfig;
-use crate::control_plane::link::no_load;
 use crate::error::StartError;
 use crate::process::{DataRole, Process};
 use crate::program::end_on_fatal;
+use crate::reporter::no_load;
 use crate::signals::Signals;
 use phoenixmldb_types::boxed;
 
@@ -20,7 +20,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         let membership = process.find_cluster().await?;
         let groups = process.open_groups(&membership, end_on_fatal(process.corruption()))?;
         let controller = process.start_controller(&groups, &membership).await?;
-        let link = process.link(&membership, controller.get().is_some())?;
+        let link = process.link(&membership, controller.get().is_some());
         process.serve(&groups, &membership, controller, &link, DataRole::absent())?;
         Ok::<_, StartError>((groups, link, membership))
     };
@@ -39,7 +39,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
         process.resign(&groups).await;
     };
     tokio::select! {
-        () = link.clone().run(groups.clone(), no_load(), process.readiness().clone()) => {}
+        () = process.run_link(&link, &groups, no_load()) => {}
         error = process.until_conflict(&membership) => return Err(error),
         () = until_resigned => {}
     }

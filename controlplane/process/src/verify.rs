@@ -2,11 +2,13 @@
 
 use crate::data_dir::{DataDir, Identity};
 use crate::error::StartError;
-use phoenixmldb_controller::machine::{ControlMachine, STATE_FILE};
+use phoenixmldb_controller::machine::ControlMachine;
 use phoenixmldb_controller::membership::Membership;
+use phoenixmldb_controller::state_file::{DiskFile, STATE_FILE};
 use phoenixmldb_types::ClusterMap;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 
 pub const IDENTITY_FILE: &str = "node.json";
 pub const MEMBERSHIP_FILE: &str = "membership.json";
@@ -48,7 +50,8 @@ pub fn verify_files(dir: &DataDir) -> Files {
     read::<Membership>(dir, MEMBERSHIP_FILE, has_joined, &mut reports);
     let map = read::<ClusterMap>(dir, MAP_FILE, false, &mut reports);
     if exists(STATE_FILE) {
-        let fault = ControlMachine::open(dir.path().join(STATE_FILE)).err().map(|fault| fault.to_string());
+        let fault =
+            ControlMachine::open(Arc::new(DiskFile::in_directory(dir.path()))).err().map(|fault| fault.to_string());
         reports.push(FileReport { name: STATE_FILE, fault });
     }
     Files { identity, map, reports }

@@ -8,6 +8,7 @@ use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, GroupId, MapContainer, MapNode, NodeName,
@@ -221,12 +222,14 @@ impl ClusterState {
     /// Whether the node is a member. Error: the member of this name has another disk.
     pub fn is_member(&self, name: &NodeName, disk: RaftId) -> Result<bool, Refusal> {
         match self.nodes.get(name).map(|record| &record.node) {
-            Some(known) if known.raft_id != disk => Err(Refusal::IdentityMismatch {
-                name: name.to_string(),
-                address: known.peer_address.clone(),
-                known: known.raft_id,
-                given: disk,
-            }),
+            Some(known) if known.raft_id != disk && !planted::on(Bug::AdmitOtherDisk) => {
+                Err(Refusal::IdentityMismatch {
+                    name: name.to_string(),
+                    address: known.peer_address.clone(),
+                    known: known.raft_id,
+                    given: disk,
+                })
+            }
             known => Ok(known.is_some()),
         }
     }

@@ -7,8 +7,8 @@
 //!                              the name's shard:     DirectoryEntry, where a name is looked up
 //! ```
 
-use crate::error::CoordinatorError;
 use crate::shards::router::Router;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp};

@@ -4,25 +4,28 @@
 //! `query`.
 
 use crate::change::{DocumentKey, Write};
-use crate::error::CoordinatorError;
-use crate::kept_trees::KeptTrees;
+use crate::control_plane::ControlPlane;
 use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
-use crate::memory_pool::{MemoryReservation, QueryAdmission};
 use crate::query::compiled::CompiledQuery;
 use crate::query_cache::QueryCache;
+use crate::query_memory::QueryAdmission;
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
-use crate::shards::transport::{ControlPlane, Read, ReadConsistency, ShardTransport, TransportError};
 use crate::slow_queries::SlowQueries;
 use crate::spill_space::SpillSpace;
 use crate::transactions::table::TransactionTable;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::kept_trees::KeptTrees;
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_protocol::transport::{Read, ReadConsistency, ShardTransport, TransportError};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
-use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::collections::HashSet;
 use std::future::Future;
@@ -264,10 +267,30 @@ impl Coordinator {
         self.check_container(name)?;
         match self.router.container(name) {
             Err(CoordinatorError::ContainerNotFound { .. }) => {
-                self.control.refresh().await;
-                self.router.container(name)
+                let confirmed = self.confirm_map(name).await;
+                // Even after a failure, the container may have arrived with a map from elsewhere.
+                self.router.container(name).map_err(|missing| confirmed.err().unwrap_or(missing))
             }
             found => found,
+        }
+    }
+
+    /// Fetches the newest map before this node says that a container does not exist. From an outdated map, that would be a
+    /// stale answer to a strong read.
+    pub(crate) async fn confirm_map(&self, container: &ContainerName) -> Result<(), CoordinatorError> {
+        match self.control.refresh().await {
+            Ok(()) => Ok(()),
+            Err(_) if planted::on(Bug::MissingWithoutMap) => Ok(()),
+            Err(error) => Err(CoordinatorError::Control {
+                code: Code::NoQuorum,
+                message: format!(
+                    "{} cannot confirm whether the container {container} exists: {error}",
+                    self.router.own()
+                ),
+                help:
+                    "check the name, start the controllers, or retry on another node; see: phoenixmldb-cluster status"
+                        .to_owned(),
+            }),
         }
     }
 
@@ -333,7 +356,7 @@ impl Coordinator {
             Err(CoordinatorError::ContainerDropped { .. }) => {}
             result => return result,
         }
-        self.control.refresh().await;
+        self.confirm_map(name).await?;
         let container = self.router.container(name)?;
         if container.id == deleted {
             return Err(CoordinatorError::ContainerNotFound { name: name.to_string() });

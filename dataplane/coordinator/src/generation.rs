@@ -6,10 +6,10 @@
 //! answered counts as outdated.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::GENERATION_PROBE_MS_MAX;
-use crate::shards::transport::{BlocksRequest, OLDER_RELEASE, TransportError};
 use futures::future::join_all;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::{
@@ -28,7 +28,7 @@ enum Obstacle {
 impl Obstacle {
     fn of_answer<T>(node: &NodeName, answer: &Result<T, TransportError>) -> Option<Self> {
         match answer {
-            Err(TransportError::Failed(reason)) if reason == OLDER_RELEASE => Some(Self::Outdated(node.clone())),
+            Err(TransportError::OlderRelease) => Some(Self::Outdated(node.clone())),
             Err(TransportError::Unreachable(_) | TransportError::Lost(_)) => Some(Self::Silent(node.clone())),
             // Any other answer comes from the handler of the call.
             _ => None,
@@ -135,7 +135,7 @@ mod tests {
             obstacle.map(|obstacle| obstacle.into_error(Feature::BlockStorage).to_string())
         };
         assert_eq!(verdict(TransportError::NoReplica), None);
-        let older = verdict(TransportError::Failed(OLDER_RELEASE.to_owned())).unwrap();
+        let older = verdict(TransportError::OlderRelease).unwrap();
         assert_eq!(older, "a streamed document is not supported by node2, which runs an earlier version");
         let silent = verdict(TransportError::Lost(String::new())).unwrap();
         assert!(silent.ends_with("node2 has not reported its version"), "{silent}");

@@ -6,10 +6,6 @@ pub const CSV_HEADER_ROWS_MAX: usize = 10_000;
 /// Memory for those rows, in bytes. They are held back until the header is known.
 pub const CSV_HEADER_BYTES_MAX: usize = 8 << 20;
 
-/// Input from which on parsing and encoding counts as blocking work, in bytes: it takes a millisecond, which is more
-/// than it costs to move the thread's other tasks away.
-pub const BLOCKING_BYTES_MIN: usize = 256 << 10;
-
 /// Maximum size of a batch once it is encoded, in bytes. Entities and attribute defaults can add megabytes to each
 /// document. Sixteen times the text of a batch leaves room for JSON numbers, which grow about eightfold.
 pub const BATCH_ENCODED_BYTES_MAX: usize = 256 << 20;
@@ -157,10 +153,6 @@ pub const OUTCOME_POLL_MS: u64 = 100;
 /// which the locks of a dead transaction can be removed.
 pub const CONFLICT_MS_MAX: u64 = 10_000;
 
-/// How long requests with an idempotency key get the conflict of an earlier one, in milliseconds. A duplicate that the
-/// network has delayed arrives sooner, and must not be applied after its sender was told that nothing was written.
-pub const CONFLICT_REPLAYED_MS: u64 = 10_000;
-
 /// Part of a single write's time in which it is attempted again, in percent. The rest is for storing the answer that
 /// the write was given up, which takes an entry of the shard's log, and for sending that answer.
 pub const CONFLICT_TIME_PERCENT: u32 = 75;
@@ -172,17 +164,6 @@ pub const CONFLICT_PAUSE_MS_MIN: u64 = 4;
 /// Longest mean pause between two attempts of a single write, in milliseconds: a document is free soon after its lock
 /// is gone.
 pub const CONFLICT_PAUSE_MS_MAX: u64 = 250;
-
-/// Postings of a document in one index, in postings. A document with more is a candidate for every condition on that
-/// index.
-pub const INDEXED_VALUES_MAX: usize = 1_000;
-
-/// Different words of a document in one index of texts, in words, as above: a novel has as many.
-pub const INDEXED_WORDS_MAX: usize = 10_000;
-
-/// Indexed text of a document up to which a text index stores the positions of its words, in bytes: more than the longest
-/// novels, and a single log entry has to hold them. Of a longer one, it stores only the words.
-pub const POSITIONED_TEXT_BYTES_MAX: usize = 4 << 20;
 
 /// Time from which a query is logged as slow, in milliseconds, unless an operator sets another: people notice a second.
 pub const SLOW_QUERY_MS_DEFAULT: u64 = 1_000;
@@ -208,16 +189,9 @@ pub const BLOCKS_WAIT_MS_MAX: u64 = 10_000;
 /// Time for telling a shard that an upload has ended, in milliseconds. A shard that does not hear of it finds out by itself.
 pub const UPLOAD_CANCEL_MS_MAX: u64 = 5_000;
 
-/// Text of the containers that each node fetches for a join, in bytes. Every shard builds its own table of them.
-pub const JOINED_BYTES_MAX: u64 = 128 << 20;
-
 /// Text of a document from which on its tree is kept for later queries on this node, in bytes: a smaller one is decoded in less time
 /// than it takes to ask for its version.
 pub const KEPT_TREE_BYTES_MIN: u64 = 64 << 10;
-
-/// Encoded size of a document beyond which `doc()` reads only the parts that its query needs, in bytes: a smaller one is decoded in a few
-/// milliseconds, and then serves every query.
-pub const PROJECTED_DOCUMENT_BYTES_MIN: usize = 1 << 20;
 
 /// Blocks that are asked for at a time when most may be left out, in blocks: their stand-ins take some hundred kilobytes.
 pub const OUTLINED_BLOCKS_PER_REQUEST_MAX: usize = 4_096;
@@ -292,10 +266,6 @@ pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
 /// What a shard is asked for beyond its expected share of a page, in standard deviations: by chance, a second request is
 /// practically never needed.
 pub const SHARED_PAGE_DEVIATION_FACTOR: u64 = 6;
-
-/// Longest number that an index takes for a valid decimal without casting it, in bytes. Queries read the documents with
-/// longer ones.
-pub const DECIMAL_TEXT_BYTES_MAX: usize = 40;
 
 /// Documents of an update from which on its size is estimated before it is applied, in documents: eight times the sample,
 /// which then adds little work.

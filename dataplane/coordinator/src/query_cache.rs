@@ -1,7 +1,7 @@
 //! Caches compiled queries, because applications send the same ones again and again.
 
-use crate::cache::Cache;
 use crate::limits::{CACHED_QUERY_BYTES_MAX, COMPILED_BYTES_MIN, COMPILED_PER_TEXT_BYTES, QUERY_CACHE_BYTES};
+use phoenixmldb_protocol::cache::Cache;
 
 /// Compiled forms `T` by query text.
 pub(crate) struct QueryCache<T>(Cache<String, T>);

@@ -2,9 +2,9 @@
 //!
 //! The files have no name, so the operating system reclaims them when a query ends or the process dies.
 
-use crate::error::CoordinatorError;
 use crate::limits::{SPILL_FREE_BYTES_MAX, SPILL_FREE_BYTES_MIN, SPILL_FREE_PERCENT};
-use crate::memory_pool::{MemoryPool, MemoryReservation};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_xdm::budget::bytes_text;
 use std::fs::File;
 use std::os::unix::fs::FileExt;

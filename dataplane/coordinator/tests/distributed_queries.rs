@@ -4,15 +4,16 @@
 
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
-use phoenixmldb_coordinator::items::ResultItem;
 use phoenixmldb_coordinator::limits::{FETCHED_BYTES_MAX, QUERIES_MAX};
-use phoenixmldb_coordinator::transport::{
+use phoenixmldb_coordinator::{
+    ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
+    Router, ShardTransport, TransportError,
+};
+use phoenixmldb_protocol::items::ResultItem;
+use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
     Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardPage, Stored, Tuple, Unfinished,
-};
-use phoenixmldb_coordinator::{
-    ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryInfo, QueryRequest, Read, ReadConsistency,
-    ResultPart, Router, ShardTransport, TransportError,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -56,7 +57,7 @@ struct Shards(Arc<Script>);
 
 #[async_trait]
 impl ShardTransport for Shards {
-    fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_coordinator::transport::LostContact> {
+    fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
         None
     }
 
@@ -297,7 +298,9 @@ impl ControlPlane for NoControl {
         Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
     }
 
-    async fn refresh(&self) {}
+    async fn refresh(&self) -> Result<(), CoordinatorError> {
+        Ok(())
+    }
 }
 
 fn map() -> ClusterMap {

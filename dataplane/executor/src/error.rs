@@ -1,6 +1,6 @@
 //! The errors of a fragment, as the coordinator receives them.
 
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 
 pub(crate) type Result<T> = std::result::Result<T, TransportError>;
 

@@ -21,7 +21,7 @@ use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
 use crate::shard_run::ShardRun;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;

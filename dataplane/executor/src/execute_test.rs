@@ -4,7 +4,7 @@ use crate::fixture_test::{PLACE, RUNTIME, Replica, request, rows};
 use crate::limits::{AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FIRST_BYTES_KEPT_MAX, FIRST_TUPLES_KEPT_MIN};
 use crate::{ReadyReplica, RunningInstall};
 use futures::executor::block_on_stream;
-use phoenixmldb_coordinator::transport::{DocumentContent, FragmentRequest, Output, TransportError};
+use phoenixmldb_protocol::transport::{DocumentContent, FragmentRequest, Output, TransportError};
 use phoenixmldb_store::{Batch, Kv, KvError, Snapshot};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

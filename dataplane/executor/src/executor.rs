@@ -19,8 +19,8 @@ use crate::schedule::workers::{Turn, Workers};
 use crate::shard_run::{PartSender, ShardRun};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use phoenixmldb_coordinator::catch_panic;
-use phoenixmldb_coordinator::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
+use phoenixmldb_protocol::blocking::catch_panic;
+use phoenixmldb_protocol::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName};
@@ -243,7 +243,7 @@ impl SharedRequest {
         let started = Instant::now();
         let invocation = &self.invocation;
         let fragment =
-            self.fragment.get_or_init(|| BoundFragment::new(invocation, reader.replica.coordinator.as_ref()));
+            self.fragment.get_or_init(|| BoundFragment::new(invocation, reader.replica.coordinator.as_deref()));
         let fragment = fragment.as_ref().map_err(Clone::clone)?;
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
         let shards = self.shards.load(Ordering::Relaxed).max(1);

@@ -2,9 +2,9 @@
 
 use crate::error::Result;
 use crate::{Executor, Invocation, ReadyReplica, SegmentSource, StateChanges};
-use phoenixmldb_coordinator::Indexer;
-use phoenixmldb_coordinator::items::Style;
-use phoenixmldb_coordinator::transport::{
+use phoenixmldb_protocol::indexing::indexer::Indexer;
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::transport::{
     FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, Output, Read, TransportError,
 };
 use phoenixmldb_shard::indexes::{IndexList, ListedIndex};

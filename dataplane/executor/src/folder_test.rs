@@ -1,7 +1,7 @@
 //! A fragment over a folder reads only the folder, and shares no cached state with those over the container.
 
 use crate::fixture_test::{Answer, Replica, first, request};
-use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 
 /// The documents are named 0000 to 0999, so the prefix 012 selects those from 120 to 129.
 fn replica(indexes: &[&str]) -> Replica {

@@ -5,10 +5,12 @@ use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
 use crate::limits::COVERED_VALUES_MAX;
 use crate::plan::AccessPath;
-use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
-use phoenixmldb_coordinator::{
-    Coordinator, compared_name, has_marks, indexed_conditions, indexed_names, ordering_index,
-};
+use phoenixmldb_protocol::cluster_access::ClusterAccess;
+use phoenixmldb_protocol::indexing::indexer::{compared_name, indexed_names};
+use phoenixmldb_protocol::indexing::marks::has_marks;
+use phoenixmldb_protocol::indexing::order::ordering_index;
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_store::cover::KeptName;
 use phoenixmldb_store::posting::{self, Mark, Posting};
 use phoenixmldb_store::projector::Kept;
@@ -153,10 +155,10 @@ pub(crate) struct BoundFragment {
 
 impl BoundFragment {
     /// Error: the fragment does not compile.
-    pub(crate) fn new(invocation: &Invocation, coordinator: Option<&Coordinator>) -> Result<Self> {
+    pub(crate) fn new(invocation: &Invocation, coordinator: Option<&dyn ClusterAccess>) -> Result<Self> {
         let Invocation { request, indexes, .. } = invocation;
         let plan = match coordinator {
-            Some(coordinator) => coordinator.fragment_plan(&request.query),
+            Some(coordinator) => coordinator.plan(&request.query),
             None => FragmentPlan::analyze(&request.query).map(Arc::new),
         };
         let plan = plan.map_err(query_error)?;

@@ -1,7 +1,7 @@
 //! Going through values in order changes no result and no error, and spares most documents.
 
 use crate::fixture_test::{Replica, first, request, without_indexes};
-use phoenixmldb_coordinator::transport::Output;
+use phoenixmldb_protocol::transport::Output;
 use proptest::prelude::*;
 
 const INDEXES: [&str; 4] = ["v", "@k", "@d as date", "w as number"];

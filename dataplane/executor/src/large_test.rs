@@ -3,7 +3,7 @@
 use crate::fixture_test::{Replica, first, request, without_indexes};
 use crate::limits::PROJECTED_ROWS_HELD_MAX;
 use crate::{index_order_test, projection_test};
-use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use crate::fixture_test::{Replica, first, request, without_indexes};
 use crate::limits::OPTIONAL_BUILD_MS_MIN;
-use phoenixmldb_coordinator::transport::Output;
+use phoenixmldb_protocol::transport::Output;
 use proptest::prelude::*;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use crate::fixture_test::{Replica, first, request, without_indexes};
 use crate::limits::SEGMENT_DOCUMENTS_MAX;
-use phoenixmldb_coordinator::limits::{INDEXED_WORDS_MAX, POSITIONED_TEXT_BYTES_MAX};
-use phoenixmldb_coordinator::transport::Output;
+use phoenixmldb_protocol::limits::{INDEXED_WORDS_MAX, POSITIONED_TEXT_BYTES_MAX};
+use phoenixmldb_protocol::transport::Output;
 use proptest::prelude::*;
 
 const POSITIONS: &str = "cached word positions";

@@ -8,7 +8,7 @@ use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
-use phoenixmldb_coordinator::transport::{FragmentPart, FragmentRequest, FragmentSummary, Output};
+use phoenixmldb_protocol::transport::{FragmentPart, FragmentRequest, FragmentSummary, Output};
 use phoenixmldb_xdm::{QueryBudget, Sequence};
 use phoenixmldb_xquery::distribute::{Needs, joined_variable};
 use phoenixmldb_xquery::{DynamicContext, NoResolver};

@@ -2,7 +2,7 @@
 
 use crate::fixture_test::{Replica, request, without_indexes};
 use crate::limits::{CACHED_VALUES_PER_DOCUMENT_MAX, RECENT_VALUES_DOCUMENTS_MAX};
-use phoenixmldb_coordinator::transport::{FragmentRequest, Output};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_xdm::{Atomic, QName};
 use proptest::prelude::*;
 use std::sync::atomic::Ordering;

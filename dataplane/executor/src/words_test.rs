@@ -1,7 +1,7 @@
 //! Text indexes and cached words change the result of no search.
 
 use crate::fixture_test::{Replica, request, without_indexes};
-use phoenixmldb_coordinator::transport::Output;
+use phoenixmldb_protocol::transport::Output;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;

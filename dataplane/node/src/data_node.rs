@@ -21,7 +21,6 @@ use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
-use phoenixmldb_proto::internal::shard_service_server::ShardServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
@@ -252,18 +251,14 @@ impl DataNode {
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
         routes.add_service(SeedServiceServer::new(SeedRpc::new(self.cluster_id.to_string(), self.replicas.clone())));
-        let rpc = ShardRpc::new(
+        ShardRpc::new(
             self.cluster_id.to_string(),
             self.replicas.clone(),
             self.timestamps.clone(),
             self.counters.clone(),
             self.coordinator.clone(),
-        );
-        routes.add_service(
-            ShardServiceServer::new(rpc)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
-        );
+        )
+        .add_to(routes);
     }
 
     /// Sends new transactions to other nodes from now on. Returns whether this node has unfinished ones.

@@ -7,8 +7,8 @@
 //! ```
 
 use phoenixmldb_coordinator::CoordinatorError;
-use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::StateFault;
 use phoenixmldb_store::KvError;
 use phoenixmldb_xquery::context::DATABASE_NAMESPACE;
@@ -64,7 +64,9 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
             .with("since_ms", since_ms)
             .with("answering", answering.join(","))
             .with("silent", silent.join(",")),
-        CoordinatorError::ShardUnavailable { shard, .. } => public.with("shard", shard),
+        CoordinatorError::ShardUnavailable { shard, .. } | CoordinatorError::WriteInDoubt { shard, .. } => {
+            public.with("shard", shard)
+        }
         CoordinatorError::TransactionConflict { container, document, winner, version }
         | CoordinatorError::WriteConflict { container, document, winner, version, .. } => {
             let public = public.with("container", container).with("document", document).with("version", version);
@@ -114,6 +116,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ShuttingDown
         | CoordinatorError::Control { .. }
         | CoordinatorError::ReadOnly { .. }
+        | CoordinatorError::OlderRelease
         | CoordinatorError::Internal { .. } => public,
     }
 }

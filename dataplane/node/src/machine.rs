@@ -6,8 +6,8 @@
 use crate::error::storage_fault;
 use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller};
 use bytes::Bytes;
-use phoenixmldb_coordinator::run_at_process_priority;
 use phoenixmldb_executor::StateChanges;
+use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_shard::clock::ClockState;
 use phoenixmldb_shard::txn::{TxnCommand, participant};

@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{GroupId, MapNode, NodeName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

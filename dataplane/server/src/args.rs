@@ -153,7 +153,7 @@ impl Flags {
         }
         let node_id = match self.node.node_id.clone().or_else(|| file.node_id.clone()) {
             Some(name) => name,
-            None if single => NodeName::parse("local").expect("a checked name"),
+            None if single => NodeName::parse(phoenixmldb_types::intent::STANDALONE_NODE).expect("a checked name"),
             None => return Err(fail("--node-id", "required unless the configuration file sets cluster.nodeId")),
         };
         let given = if self.roles.is_empty() { &file.roles } else { &self.roles };

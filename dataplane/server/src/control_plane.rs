@@ -20,9 +20,10 @@ impl ControlPlane for Control {
         if_not_exists: bool,
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let created = self.0.client().create_container(name, options, if_not_exists, call_id).await;
-        self.refresh().await;
-        created.map_err(refused)
+        self.0
+            .then_fetch_map(self.0.client().create_container(name, options, if_not_exists, call_id))
+            .await
+            .map_err(refused)
     }
 
     async fn delete_container(
@@ -31,9 +32,7 @@ impl ControlPlane for Control {
         if_exists: bool,
         call_id: Option<CallId>,
     ) -> Result<Option<ContainerId>, CoordinatorError> {
-        let deleted = self.0.client().delete_container(name, if_exists, call_id).await;
-        self.refresh().await;
-        deleted.map_err(refused)
+        self.0.then_fetch_map(self.0.client().delete_container(name, if_exists, call_id)).await.map_err(refused)
     }
 
     async fn rename_container(
@@ -42,9 +41,7 @@ impl ControlPlane for Control {
         new_name: &ContainerName,
         call_id: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError> {
-        let renamed = self.0.client().rename_container(name, new_name, call_id).await;
-        self.refresh().await;
-        renamed.map_err(refused)
+        self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
     }
 
     async fn change_indexes(
@@ -53,14 +50,10 @@ impl ControlPlane for Control {
         change: &IndexChange,
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let changed = self.0.client().change_indexes(name, change, call_id).await;
-        self.refresh().await;
-        changed.map_err(refused)
+        self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
     }
 
-    async fn refresh(&self) {
-        if let Err(error) = self.0.register().await {
-            tracing::debug!(%error, "cannot fetch the latest cluster map");
-        }
+    async fn refresh(&self) -> Result<(), CoordinatorError> {
+        self.0.fetch_map().await.map_err(refused)
     }
 }

@@ -9,9 +9,9 @@ mod http_api;
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
 use phoenixmldb_node::{DataNode, DataNodeConfig, raise_priority};
-use phoenixmldb_process::control_plane::link::DataReport;
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
+use phoenixmldb_process::reporter::DataReport;
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::{Process, StartError, config, standalone};
 use std::process::ExitCode;
@@ -106,7 +106,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     let on_fatal = end_on_fatal(process.corruption());
     let groups = process.open_groups(&membership, on_fatal.clone())?;
     let controller = process.start_controller(&groups, &membership).await?;
-    let link = process.link(&membership, controller.get().is_some())?;
+    let link = process.link(&membership, controller.get().is_some());
     let node = DataNode::start(DataNodeConfig {
         name: process.own().name.clone(),
         cluster_id: membership.cluster_id.clone(),
@@ -162,7 +162,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         }
     };
     tokio::select! {
-        () = link.clone().run(groups.clone(), probe, process.readiness().clone()) => {}
+        () = process.run_link(&link, &groups, probe) => {}
         error = process.until_conflict(&membership) => return Err(error),
         () = until_resigned => {}
     }

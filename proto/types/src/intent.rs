@@ -19,6 +19,9 @@ pub const CLIENT_PORT_DEFAULT: u16 = 5432;
 /// Version of the file.
 pub const INTENT_FORMAT: u32 = 1;
 
+/// The name of a server that was started without `--cluster`.
+pub const STANDALONE_NODE: &str = "local";
+
 /// Why a member is down whose server is running with an empty data directory. Shown by the node and by `status`.
 pub const IDENTITY_LOST: &str = "identity lost: run rebuild-node";
 

@@ -46,9 +46,6 @@ pub mod units;
 pub mod user_reset;
 pub mod xquery_module;
 
-#[doc(hidden)] // the old path
-pub use crash_point as sites;
-
 /// Makes an `async fn` return a boxed future. Put it on functions that another crate awaits.
 ///
 /// rustc generates the code of an unboxed future in every crate that awaits it, together with everything that it awaits

@@ -84,8 +84,16 @@ bugs! {
     ForgetUnknownIndex = "forget-unknown-index",
     /// After the decision, locks are resolved only on the anchor, and only by the coordinator.
     ForgetLocks = "forget-locks",
-    /// A node whose disk was lost comes back with the identity of that disk, and votes as if it remembered.
-    KeepIdentity = "keep-identity",
+    /// A node whose disk was lost is admitted under its name, as if it still had its replicas.
+    AdmitOtherDisk = "admit-other-disk",
+    /// The old replica of a move leaves the map before its group has agreed to do without it.
+    EndMoveUnconfirmed = "end-move-unconfirmed",
+    /// A node accepts a map from a controller that is behind.
+    AcceptOlderMap = "accept-older-map",
+    /// A node uses a map that it could not store.
+    UseUnstoredMap = "use-unstored-map",
+    /// A node that cannot fetch the newest map reports the containers that it has not heard of as missing.
+    MissingWithoutMap = "missing-without-map",
     /// A vote of the control group is taken before another node has one.
     VoteGoesFirst = "vote-goes-first",
     /// A cached query result is updated from the stored versions, although their tombstones may have been collected.

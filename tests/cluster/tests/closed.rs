@@ -1,4 +1,4 @@
-//! Clusters that are closed in every way: with certificates, encryption and logins. `docs/internals/security.md` describes them.
+//! Clusters that are closed in every way: with certificates, encryption and logins. `docs/internals/security.md` describes the design.
 
 use phoenixmldb_access::{Need, calls::CALLS};
 use phoenixmldb_client::v1::ContainerOptions;

@@ -88,7 +88,7 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     })
     .await;
     let events = ok(&cli(&at, &["events"]));
-    assert_eq!(events.matches("copies differ").count(), 1, "{events}");
+    assert_eq!(events.matches("replicas differ").count(), 1, "{events}");
     let metrics = phoenixmldb_cluster_tests::http::get(&at[0], "/cluster/metrics").await.body;
     assert!(metrics.contains("phoenixmldb_shards{state=\"inconsistent\"} 1\n"), "{metrics}");
     let (code, _) = refused(&cli(&at, &["status", "--wait", "healthy", "--timeout", "500ms"]));
@@ -105,5 +105,5 @@ async fn a_copy_that_differs_is_reported_until_it_is_equal_again() {
     let (code, equal) = compare_copies(&at).await;
     assert_eq!((code, equal.matches("3 equal").count()), (Some(0), 16), "{equal}");
     healthy(&client).await;
-    assert!(ok(&cli(&at, &["events"])).contains("all copies are equal again"));
+    assert!(ok(&cli(&at, &["events"])).contains("all replicas are identical again"));
 }

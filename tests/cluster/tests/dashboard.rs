@@ -29,7 +29,7 @@ async fn the_dashboard_shows_a_lost_node_and_the_new_leaders() {
     let victim = names[0].clone();
     cluster.nodes[0].kill().unwrap();
     pty.until("the node is down", |screen| {
-        row(screen, &victim).contains("DOWN") && screen.contains(&format!("{victim} down for"))
+        row(screen, &victim).contains("DOWN") && screen.contains(&format!("{victim} down; restart"))
     });
     pty.press("2");
     // Every shard has a leader again, and it is another node. A frame may arrive in pieces, so all rows are awaited.

@@ -1,71 +1,9 @@
-//! Shards whose majority is lost for good go on with what is left, once an operator has typed that this may cost data.
+//! The commands that accept the loss of data. The simulation tests how shards go on without their majority.
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, two_with_common_shards, until, until_copies_are_equal,
-};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
-
-#[tokio::test]
-async fn dead_nodes_are_removed_with_the_majority_of_some_shards() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 5, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    write(&client, 1).await;
-    let at = cluster.endpoints();
-    let equal = ok(&cli(&at, &["check", "--shards"]));
-    assert_eq!(equal.matches("3 equal").count(), 16, "every copy has every document: {equal}");
-    let ([a, b], lost) = two_with_common_shards(&client.get_cluster().await.unwrap());
-    let typed = lost.iter().map(|shard| format!("shard={shard}")).collect::<Vec<_>>().join(",");
-
-    let (code, error) = refused(&cli(&at, &["remove-node", &a, "--accept-data-loss", "shard=0"]));
-    assert!(code == 8 && error.contains("shard 0 still has a quorum"), "{code} {error}");
-    let (code, error) = refused(&cli(&at, &["remove-node", &a, "--accept-data-loss", "shard=99"]));
-    assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 16"), "{code} {error}");
-
-    for victim in [&a, &b] {
-        cluster.node(victim).unwrap().kill().unwrap();
-    }
-    until("both are down", || async {
-        let status = ok(&cli(&at, &["status"]));
-        [&a, &b].iter().all(|name| status.contains(&format!("{name}: down")))
-    })
-    .await;
-    // A leader that is left says with a later heartbeat that nobody follows it.
-    until("a refusal says what to type", || async {
-        let (code, error) = refused(&cli(&at, &["remove-node", &a]));
-        code == 8 && error.contains("has no quorum without") && error.contains(&format!("--accept-data-loss {typed}\n"))
-    })
-    .await;
-    let removed = cli(&at, &["remove-node", &a, &b, "--accept-data-loss", &typed, "--timeout", "60s"]);
-    assert_eq!(ok(&removed), format!("{a} is removed\n{b} is removed\n"));
-    let notes = String::from_utf8_lossy(&removed.stderr).into_owned();
-    assert!(notes.contains(&format!("shard {} recovers from its replica on node", lost[0])), "{notes}");
-
-    // What the copies that are left had is all there, and every shard gets its three copies again.
-    check_documents(&client, 1).await;
-    write(&client, 2).await;
-    until_copies_are_equal(&at).await;
-    check_documents(&client, 2).await;
-
-    // A shard goes on alone once, and not again whenever its node starts.
-    let mut restarted = Vec::new();
-    for node in
-        cluster.nodes.iter_mut().filter(|node| node.name.starts_with("node") && node.name != a && node.name != b)
-    {
-        node.kill().unwrap();
-        node.start().unwrap();
-        restarted.push([node.client.clone()]);
-    }
-    // The retries of a client do not outlast the start of all nodes.
-    until("the nodes are ready", || async { restarted.iter().all(|node| cli(node, &["ready"]).status.success()) })
-        .await;
-    check_documents(&client, 2).await;
-    until_copies_are_equal(&at).await;
-}
 
 #[tokio::test]
 async fn a_shard_without_any_copy_begins_again_without_documents() {
@@ -80,7 +18,12 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
     let dead = (1..=4).map(|number| format!("node{number}")).find(|name| !seen.clock_nodes.contains(name)).unwrap();
     let lost = seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id.to_string());
     let lost = lost.collect::<Vec<_>>().join(",");
-    let before: u64 = seen.shards.iter().map(|shard| shard.documents).sum();
+    let accept =
+        |shards: &str| refused(&cli(&cluster.endpoints(), &["remove-node", &dead, "--accept-data-loss", shards]));
+    let (code, error) = accept("shard=0");
+    assert!(code == 8 && error.contains("shard 0 still has a quorum"), "{code} {error}");
+    let (code, error) = accept("shard=99");
+    assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 16"), "{code} {error}");
     cluster.node(&dead).unwrap().kill().unwrap();
     let at: Vec<String> =
         cluster.nodes.iter().filter(|node| node.name != dead).map(|node| node.client.clone()).collect();
@@ -93,7 +36,6 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
         count.is_ok_and(|found| found.items[0].text.parse::<u64>().is_ok_and(|left| left < 60))
     })
     .await;
-    assert!(before <= 60);
     write(&client, 2).await;
     check_documents(&client, 2).await;
 }

@@ -1,16 +1,9 @@
 //! Kills nodes under load: no acknowledged write is lost, no client sees an error, and all copies stay equal.
 
-use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_client::{Client, ClusterClientOptions, Transaction, TransactionOptions};
-use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, formed, healthy, heartbeats_per_second, is_long_run, ok, on_two_shards, until,
-};
+use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_cluster_tests::{alone, cli, formed, healthy, is_long_run, ok, until};
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::LocalCluster;
-use phoenixmldb_types::clock::{Clock, SystemClock};
-use phoenixmldb_types::drill::{DRILL_FILE, FaultRequest, Faults};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 fn rounds() -> usize {
@@ -44,16 +37,6 @@ async fn killed_nodes_lose_no_acknowledged_write() {
         let status = ok(&cli(&cluster.endpoints(), &["status"]));
         let shape = status.replace("leader)", "X)").replace("follower)", "X)");
         shape.ends_with("Shards: 16 (balanced)\n") && shape.matches(": healthy (X)").count() == 3
-    })
-    .await;
-    // A leader does not make up for heartbeats missed in a pause, so only an undisturbed measurement counts.
-    until("the control leader sends the default of twenty heartbeats a second", || async {
-        let idle = client.get_cluster().await.unwrap();
-        let Some(leader) = idle.nodes.iter().find(|node| node.name == idle.leader) else { return false };
-        let follower = idle.nodes.iter().find(|node| node.name != idle.leader).unwrap();
-        let per_second = heartbeats_per_second(&leader.client_address, "control", &follower.name).await;
-        println!("{per_second:.1} heartbeats a second");
-        (if is_long_run() { 18.0 } else { 16.0 }..=22.0).contains(&per_second)
     })
     .await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
@@ -92,98 +75,4 @@ async fn killed_nodes_lose_no_acknowledged_write() {
     }
     let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
     assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn documents_and_transactions_work_without_controllers() {
-    let _alone = alone().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 3, 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    client.put_document("orders", "a.xml", "<a/>").await.unwrap();
-    // A data node learns of the container in the background, or when it is asked for it. Both need a controller.
-    for node in cluster.endpoints() {
-        let options = ClusterClientOptions { nodes: vec![node], no_discovery: true, ..ClusterClientOptions::default() };
-        Client::new(options).unwrap().get_container("orders").await.unwrap();
-    }
-    let both = on_two_shards(&client, "orders").await;
-    let before = client.begin(TransactionOptions::default()).await.unwrap();
-    for name in ["control1", "control2", "control3"] {
-        cluster.node(name).unwrap().kill().unwrap();
-    }
-    client.put_document("orders", "b.xml", "<b/>").await.unwrap();
-    let got = client.get_document("orders", "a.xml", Consistency::Strong).await.unwrap();
-    assert_eq!(&got.content[..], b"<a/>");
-    // No step of a commit over two shards needs a controller, whether the transaction began before or after the crash.
-    let commits = async |txn: Transaction, content: &'static str| {
-        for name in &both {
-            txn.put("orders", name, content).await.unwrap();
-        }
-        assert_eq!(txn.commit().await.unwrap().shards, 2);
-        for name in &both {
-            let got = client.get_document("orders", name, Consistency::Strong).await.unwrap();
-            assert_eq!(&got.content[..], content.as_bytes());
-        }
-    };
-    commits(before, "<before/>").await;
-    commits(client.begin(TransactionOptions::default()).await.unwrap(), "<during/>").await;
-    let status = cli(&cluster.endpoints(), &["status", "--check"]);
-    let text = String::from_utf8_lossy(&status.stdout).into_owned();
-    assert_eq!(status.status.code(), Some(5), "{text}");
-    assert!(text.contains("Leader: none"), "{text}");
-
-    // A data node that restarts without controllers serves with the cluster map from its disk.
-    let node = cluster.node("node2").unwrap();
-    node.kill().unwrap();
-    node.start().unwrap();
-    let only = phoenixmldb_cluster_tests::client(vec![node.client.clone()]);
-    phoenixmldb_cluster_tests::until("node2 serves", || async {
-        only.get_document("orders", "b.xml", Consistency::Strong).await.is_ok()
-    })
-    .await;
-    cluster.start().unwrap();
-    healthy(&client).await;
-}
-
-/// A leader hears the other nodes, and none hears it. They elect others, and what it had begun must not wait for the network.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_write_waits_for_a_leader_that_nobody_hears() {
-    let _alone = alone().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[]).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let written: Arc<Vec<AtomicU64>> = Arc::new((0..32).map(|_| AtomicU64::new(0)).collect());
-    let writers: Vec<_> = (0..written.len())
-        .map(|own| {
-            let (client, written) = (client.clone(), written.clone());
-            tokio::spawn(async move {
-                loop {
-                    client.put_document("c", &format!("{own}.xml"), "<a/>").await.unwrap();
-                    written[own].fetch_add(1, Ordering::Relaxed);
-                }
-            })
-        })
-        .collect();
-    let seen = || -> Vec<u64> { written.iter().map(|count| count.load(Ordering::Relaxed)).collect() };
-    let all_go_on_from =
-        |before: Vec<u64>| async move { seen().iter().zip(&before).all(|(now, before)| *now > before + 2) };
-    until("everybody writes", || all_go_on_from(vec![0; written.len()])).await;
-
-    let until_ms = SystemClock.wall_ms() + 50_000;
-    let request = FaultRequest { until_ms, faults: Faults { cuts_outgoing: true, ..Faults::default() } };
-    let file = folder.path().join("node1").join(DRILL_FILE);
-    std::fs::write(&file, serde_json::to_vec(&request).unwrap()).unwrap();
-    until("others lead", || async {
-        let cluster = client.get_cluster().await;
-        cluster
-            .is_ok_and(|cluster| cluster.shards.iter().all(|shard| !shard.leader.is_empty() && shard.leader != "node1"))
-    })
-    .await;
-    let before = seen();
-    until("everybody goes on", || all_go_on_from(before.clone())).await;
-    assert!(SystemClock.wall_ms() < until_ms, "only once the network was whole again");
-    writers.iter().for_each(|writer| assert!(!writer.is_finished(), "a write has failed"));
-    std::fs::remove_file(&file).unwrap();
 }

@@ -252,59 +252,6 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
 }
 
 #[tokio::test]
-async fn a_cluster_grown_from_one_node_survives_its_loss() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let home = folder.path();
-    let ports = free_ports(6).unwrap();
-    let mut nodes: Vec<LocalNode> = Vec::new();
-    for (name, pair) in ["node1", "node2", "node3"].into_iter().zip(ports.chunks(2)) {
-        let args = [&["--cluster"], LONG_TIMEOUTS].concat();
-        nodes.push(LocalNode::new("phoenixmldb-server", name, home, (pair[0], pair[1]), &args).unwrap());
-    }
-    let data = home.join("node1").display().to_string();
-    ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "c", "--data", &data])).clear();
-    nodes[0].start().unwrap();
-    let first = client(vec![nodes[0].client.clone()]);
-    healthy(&first).await;
-    let at: Vec<String> = nodes.iter().map(|node| node.client.clone()).collect();
-    let status = ok(&cli(&at[..1], &["status"]));
-    assert!(status.ends_with("(16 under-replicated: 1 of 3 copies, needs 2 more data nodes)\n"), "{status}");
-    first.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    for number in 0..40 {
-        first.put_document("orders", &format!("{number}.xml"), "<o/>").await.unwrap();
-    }
-
-    for n in 1..=2 {
-        ok(&join(home, &format!("node{}", n + 1), &nodes[0].peer, &[])).clear();
-        nodes[n].start().unwrap();
-    }
-    until("every shard has three copies and leaders are spread", || async {
-        ok(&cli(&at[..1], &["status"])).ends_with("Shards: 16 (balanced)\n")
-    })
-    .await;
-    let equal = ok(&cli(&at, &["check", "--shards"]));
-    assert_eq!(equal.matches("3 equal").count(), 16, "{equal}");
-
-    until("the new nodes vote in the control group", || async {
-        ok(&cli(&at[..1], &["status"])).matches("healthy (follower)").count() == 2
-    })
-    .await;
-    // The first node was the first controller, led the clock group, and was the first to have every document.
-    nodes[0].kill().unwrap();
-    let rest = client(at[1..].to_vec());
-    until("the others elect leaders", || async { rest.put_document("orders", "after.xml", "<o/>").await.is_ok() })
-        .await;
-    for number in 0..40 {
-        assert!(rest.document_exists("orders", &format!("{number}.xml")).await.unwrap(), "{number}.xml is lost");
-    }
-    until("the control group has a leader", || async {
-        String::from_utf8_lossy(&cli(&at[1..], &["status"]).stdout).contains("healthy (leader)")
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn joined_controllers_vote_and_replace_the_first() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
@@ -458,7 +405,10 @@ async fn the_cluster_settings_override_those_of_a_node() {
     let at = cluster.endpoints();
     let line = format!("  node3: sharding.shardCount 32 (file {}) is ignored; the cluster uses 16\n", file.display());
     until("the difference is shown", || async { ok(&cli(&at, &["status", "--verbose"])).contains(&line) }).await;
-    until("there are 16 shards", || async { ok(&cli(&at, &["status"])).ends_with("Shards: 16 (balanced)\n") }).await;
+    until("there are 16 shards", || async {
+        ok(&cli(&at, &["status"])).contains("Shards: 16 (balanced)\nAttention: ")
+    })
+    .await;
     let log = std::fs::read_to_string(folder.path().join("node3.log")).unwrap();
     assert!(log.contains("is ignored; the cluster uses 16"), "{log}");
 

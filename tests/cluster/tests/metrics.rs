@@ -6,7 +6,7 @@ use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::http::get;
 use phoenixmldb_cluster_tests::metrics::{MetricsPage, scrape};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, heartbeats_per_second, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,87 +123,6 @@ async fn exported_metrics_match_the_documentation() {
     assert_eq!(page.status, 404);
     assert!(page.body.contains("/cluster/metrics") && page.body.contains("/ready"), "{}", page.body);
     assert!(get(&nodes[0], "/cluster/metrics").await.headers["x-control-applied"].parse::<u64>().unwrap() > 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn elections_are_timely_and_reported_once() {
-    let _alone = alone().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    // A leader does not make up for heartbeats missed in a pause, so only an undisturbed measurement counts.
-    until("the leader of a shard sends a heartbeat every 100 ms", || async {
-        let seen = client.get_cluster().await.unwrap();
-        let Some(leader) = seen.nodes.iter().find(|node| node.name == seen.shards[0].leader) else { return false };
-        let follower = seen.nodes.iter().find(|node| node.name != leader.name).unwrap();
-        let per_second = heartbeats_per_second(&leader.client_address, "shard-0", &follower.name).await;
-        println!("{per_second:.1} heartbeats a second");
-        (8.0..=11.0).contains(&per_second)
-    })
-    .await;
-
-    healthy(&client).await;
-    let led = client.get_cluster().await.unwrap();
-    let old = led.leader.clone();
-    let led_by_old: Vec<u32> = led.shards.iter().filter(|shard| shard.leader == old).map(|shard| shard.id).collect();
-    assert!(!led_by_old.is_empty(), "{old} leads no shard");
-    let address = cluster.node(&old).unwrap().client.clone();
-    // Earlier elections have events of their own.
-    let last_event = led.events.last().map_or(0, |event| event.id);
-    cluster.node(&old).unwrap().kill().unwrap();
-    let rest: Vec<String> = cluster.endpoints().into_iter().filter(|node| *node != address).collect();
-    let rest = self::client(rest);
-    until("another leads, and every shard has a leader among the living", || async {
-        rest.get_cluster().await.is_ok_and(|cluster| {
-            let living =
-                |shard: &phoenixmldb_client::admin_v1::ShardView| !shard.leader.is_empty() && shard.leader != old;
-            !cluster.leader.is_empty() && cluster.leader != old && cluster.shards.iter().all(living)
-        })
-    })
-    .await;
-    let new = rest.get_cluster().await.unwrap().leader;
-    let told = || async {
-        let events = rest.list_events(last_event, 1_000).await.unwrap();
-        events.into_iter().map(|event| (event.subject, event.text)).collect::<Vec<_>>()
-    };
-    let down = (old.clone(), "is down".to_owned());
-    let is_down = |told: &[(String, String)]| {
-        told.iter().filter(|(who, text)| *who == down.0 && text.starts_with(&down.1)).count()
-    };
-    until("the node is told to be down", || async { is_down(&told().await) > 0 }).await;
-    let events = told().await;
-    let about = |subject: &str, part: &str| {
-        events.iter().filter(|(known, text)| known == subject && text.contains(part)).count()
-    };
-    assert_eq!(about("control", &format!("heartbeat lost {old}→{new}")), 1, "{events:?}");
-    assert_eq!(about("control", &format!("election timeout on {new} after")), 1, "{events:?}");
-    assert_eq!(about("control", &format!("new leader {new} in term")), 1, "{events:?}");
-    for shard in &led_by_old {
-        assert_eq!(about(&format!("shard {shard}"), &format!("leader {old}→")), 1, "shard {shard}: {events:?}");
-    }
-    // How long followers waited before they started an election.
-    let mut elections = 0.0;
-    for node in cluster.endpoints().iter().filter(|node| **node != address) {
-        let scraped = scrape(node, "/metrics").await;
-        elections += scraped.sum("phoenixmldb_raft_elections_won_total");
-        let metric = |suffix: &str| scraped.sum(&format!("phoenixmldb_election_timeout_ms_{suffix}"));
-        println!("{node}: {} elections, {} ms of silence before them", metric("count"), metric("sum"));
-    }
-    assert!(elections >= led_by_old.len() as f64 + 1.0, "{elections}");
-
-    // The next control leader does not report the same events again.
-    cluster.node(&old).unwrap().start().unwrap();
-    healthy(&client).await;
-    rest.transfer_leadership(&old).await.unwrap();
-    until("the old one leads again", || async {
-        client.get_cluster().await.is_ok_and(|cluster| cluster.leader == old)
-    })
-    .await;
-    healthy(&client).await;
-    let events = client.list_events(last_event, 1_000).await.unwrap();
-    let all: Vec<_> = events.into_iter().map(|event| (event.subject, event.text)).collect();
-    assert_eq!(is_down(&all), 1, "{all:?}");
-    assert_eq!(all.iter().filter(|(who, text)| *who == old && text.starts_with("is back")).count(), 1, "{all:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -141,34 +141,3 @@ async fn one_host_name_for_all_peers_forms_one_cluster() {
     })
     .await;
 }
-
-fn put(hosts: &Hosts, name: &str) -> bool {
-    let line = format!("echo '<a/>' > /data/{name} && phoenixmldb-cluster put c {name} /data/{name} --timeout 10s");
-    hosts.run(1, &line).0 == 0
-}
-
-#[tokio::test]
-async fn losing_nodes_without_shards_costs_no_quorum() {
-    let _turn = turn().await;
-    let Some(mut hosts) = hosts(5) else { return };
-    (1..=3).for_each(|host| hosts.start(host, &format!("{} {LONG_TIMEOUTS}", server_command(host, 3))));
-    hosts.healthy().await;
-    assert_eq!(hosts.run(1, "phoenixmldb-cluster container create c").0, 0);
-    assert!(put(&hosts, "before.xml"));
-    for host in 4..=5 {
-        let join = format!(
-            "phoenixmldb-cluster join --node-id node{host} --bootstrap-peer node1:5433 --data /data/node{host}"
-        );
-        let (code, _, error) = hosts.run(host, &join);
-        assert_eq!(code, 0, "{error}");
-        hosts.start(
-            host,
-            &format!("phoenixmldb-server --cluster --node-id node{host} --data /data/node{host} {LONG_TIMEOUTS}"),
-        );
-    }
-    until("both are members", || async { status(&hosts).matches("healthy (data)").count() == 2 }).await;
-    hosts.kill(4);
-    hosts.kill(5);
-    hosts.kill(2);
-    within(LONG, "writes go on", || async { put(&hosts, "after.xml") }).await;
-}

@@ -1,4 +1,4 @@
-//! Any node can be replaced: its disk, or the whole node, whether it votes in the control group or not.
+//! A node with an empty data directory says what to do, and `rebuild-node` brings it back. The simulation tests the rebuild.
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
@@ -6,13 +6,11 @@ use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, htt
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 
 #[tokio::test]
-async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
+async fn rebuild_node_brings_back_a_first_node_that_has_lost_its_disk() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
     let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    write(&client, 0).await;
     let at = cluster.endpoints();
     let (code, error) = refused(&cli(&at, &["rebuild-node", "node2"]));
     assert_eq!(code, 8, "{error}");
@@ -24,36 +22,22 @@ async fn all_first_nodes_can_lose_their_disks_one_after_the_other() {
     let (code, error) = refused(&cli(&at, &["rebuild-node", "node9"]));
     assert_eq!(code, 1, "{error}");
 
-    for (round, name) in (1..).zip(["node1", "node2", "node3"]) {
-        let node = cluster.node(name).unwrap();
-        node.kill().unwrap();
-        std::fs::remove_dir_all(folder.path().join(name)).unwrap();
-        node.start().unwrap();
-        let page = node.client.clone();
-        until("the node says what to do", || async {
-            let up = std::net::TcpStream::connect(&page).is_ok();
-            up && http::get(&page, "/ready").await.body.contains(&format!("phoenixmldb-cluster rebuild-node {name}"))
-        })
-        .await;
-        write(&client, round).await;
-        // An operator who ends the command may type it again.
-        let begun = ok(&cli(&at, &["rebuild-node", name, "--no-wait"]));
-        assert!(begun.ends_with(&format!(" replicas of {name}\n")), "it is running already: {begun}");
-        if round == 3 {
-            until("it has caught up", || async { http::get(&page, "/ready?caught-up").await.status == 200 }).await;
-            let running = ok(&cli(&at, &["ops", "ls"]));
-            assert!(!running.contains("rebuild-"), "it is caught up only after the rebuild: {running}");
-        } else {
-            assert_eq!(ok(&cli(&at, &["rebuild-node", name, "--timeout", "60s"])), format!("{name} is rebuilt\n"));
-        }
-        healthy(&client).await;
-        let status = || ok(&cli(&at, &["status"]));
-        until("three nodes vote again", || async { !status().contains("(data)") }).await;
-        assert!(!status().contains("-old"), "{}", status());
-        check_documents(&client, round).await;
-        let equal = ok(&cli(&at, &["check", "--shards"]));
-        assert_eq!(equal.matches("3 equal").count(), 16, "{equal}");
-    }
+    let node = cluster.node("node1").unwrap();
+    node.kill().unwrap();
+    std::fs::remove_dir_all(folder.path().join("node1")).unwrap();
+    node.start().unwrap();
+    let page = node.client.clone();
+    until("the node says what to do", || async {
+        let up = std::net::TcpStream::connect(&page).is_ok();
+        up && http::get(&page, "/ready").await.body.contains("phoenixmldb-cluster rebuild-node node1")
+    })
+    .await;
+    let begun = ok(&cli(&at, &["rebuild-node", "node1", "--no-wait"]));
+    assert!(begun.ends_with(" replicas of node1\n"), "it is running already: {begun}");
+    until("it has caught up", || async { http::get(&page, "/ready?caught-up").await.status == 200 }).await;
+    let running = ok(&cli(&at, &["ops", "ls"]));
+    assert!(!running.contains("rebuild-"), "it is caught up only after the rebuild: {running}");
+    healthy(&client).await;
 }
 
 #[tokio::test]
@@ -112,51 +96,4 @@ async fn an_emptied_node_without_peers_needs_only_rebuild_node() {
     })
     .await;
     check_documents(&reader, 1).await;
-}
-
-#[tokio::test]
-async fn the_vote_of_a_removed_node_goes_to_another_one() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    write(&client, 1).await;
-    let ports = free_ports(2).unwrap();
-    let peers = cluster.nodes[0].peer.clone();
-    let args = [&["--cluster", "--peers", &peers], LONG_TIMEOUTS].concat();
-    let mut fourth = LocalNode::new("phoenixmldb-server", "node4", folder.path(), (ports[0], ports[1]), &args).unwrap();
-    fourth.start().unwrap();
-    let at = [cluster.endpoints(), vec![fourth.client.clone()]].concat();
-    until("node4 has joined without a vote", || async {
-        ok(&cli(&at, &["status"])).contains("  node4: healthy (data)\n")
-    })
-    .await;
-
-    // The leader of the control group.
-    let leader = client.get_cluster().await.unwrap().leader;
-    assert_eq!(ok(&cli(&at, &["remove-node", &leader, "--timeout", "60s"])), format!("{leader} is removed\n"));
-    let status = ok(&cli(&at, &["status"]));
-    assert!(
-        status.contains("  node4: healthy (follower)\n") || status.contains("  node4: healthy (leader)\n"),
-        "{status}"
-    );
-    cluster.node(&leader).unwrap().kill().unwrap();
-    check_documents(&client, 1).await;
-    write(&client, 2).await;
-
-    // It may come back with an empty folder, as every first node of a cluster that has changed since.
-    std::fs::remove_dir_all(folder.path().join(&leader)).unwrap();
-    cluster.node(&leader).unwrap().start().unwrap();
-    until("it joins again", || async { ok(&cli(&at, &["status"])).contains(&format!("  {leader}: healthy (data)\n")) })
-        .await;
-    check_documents(&client, 2).await;
-
-    // The other nodes take over the replicas of one that never comes back, which is not a successful rebuild.
-    cluster.node(&leader).unwrap().kill().unwrap();
-    until("it is down", || async { ok(&cli(&at, &["status"])).contains(&format!("{leader}: down")) }).await;
-    ok(&cli(&at, &["rebuild-node", &leader, "--no-wait"])).clear();
-    until("its replicas are rebuilt", || async { !ok(&cli(&at, &["status"])).contains("-old") }).await;
-    let (code, error) = refused(&cli(&at, &["ops", "wait", &format!("rebuild-{leader}"), "--timeout", "2s"]));
-    assert!(code == 7 && error.contains("not running"), "{error}");
 }

@@ -1,5 +1,5 @@
-//! A cluster without a quorum still serves reads and says how old they are, refuses writes quickly, and never accepts a
-//! write that was not agreed on.
+//! A cluster without a quorum still serves reads and says how old they are, refuses writes, and never accepts a
+//! write that was not agreed on. How soon it answers is tested in the simulation.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints times
 
@@ -37,16 +37,6 @@ fn with_consistency(consistency: Consistency) -> QueryOptions {
     QueryOptions { consistency: consistency.into(), ..QueryOptions::default() }
 }
 
-/// Awaits `work`, which may take this long at most.
-async fn within<T>(limit_ms: u64, what: &str, work: impl Future<Output = T>) -> T {
-    let begun = Instant::now();
-    let answer = work.await;
-    let took = begun.elapsed();
-    println!("{what}: {} ms", took.as_millis());
-    assert!(took < Duration::from_millis(limit_ms), "{what} took {} ms", took.as_millis());
-    answer
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     let _alone = alone().await;
@@ -71,15 +61,14 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     let since = Instant::now();
 
     // First right after the loss, while the node still tries to elect leaders.
-    let read =
-        within(1_500, "first get", last.get_document("orders", "07.xml", Consistency::Unspecified)).await.unwrap();
+    let read = last.get_document("orders", "07.xml", Consistency::Unspecified).await.unwrap();
     assert_eq!((&read.content[..], read.read.unwrap().consistency()), (&b"<o>7</o>"[..], Consistency::Stale));
     // Then when the node is certain of the loss, and later.
     for pause_ms in [1_500, 3_000] {
         tokio::time::sleep_until(since + Duration::from_millis(pause_ms)).await;
         // The node measures the age at some moment between the request and the response.
         let asked_ms = u64::try_from(since.elapsed().as_millis()).unwrap();
-        let read = within(1_500, "get", last.get_document("orders", "07.xml", Consistency::Unspecified)).await.unwrap();
+        let read = last.get_document("orders", "07.xml", Consistency::Unspecified).await.unwrap();
         assert_eq!(&read.content[..], b"<o>7</o>");
         let info = read.read.unwrap();
         assert_eq!(info.consistency(), Consistency::Stale);
@@ -90,7 +79,7 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
         );
         assert!(info.applied_index > 0 && info.node == "node3", "{info:?}");
 
-        let put = within(1_300, "put", last.put_document("orders", "never.xml", "<never/>")).await;
+        let put = last.put_document("orders", "never.xml", "<never/>").await;
         let (code, message, help, shard) = refused(put);
         assert_eq!(code, Code::NoQuorum, "{message}");
         assert!(message.contains(&format!("shard {shard} has no quorum reachable from node3")), "{message}");
@@ -99,24 +88,23 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
         let deleted = last.delete_document("orders", "07.xml", false).await;
         assert_eq!(refused(deleted).0, Code::NoQuorum);
 
-        let strong = within(1_300, "strong get", last.get_document("orders", "07.xml", Consistency::Strong)).await;
+        let strong = last.get_document("orders", "07.xml", Consistency::Strong).await;
         assert_eq!(refused(strong).0, Code::NoQuorum);
         let strong =
             last.query_with("collection('orders')//o", Vec::new(), with_consistency(Consistency::Strong)).await;
         assert!(matches!(refused(strong).0, Code::NoQuorum | Code::ClockUnavailable));
 
         for query in ["count(collection('orders')//o)", "count((collection('orders'), ())/o)"] {
-            let found = within(2_500, query, last.query(query)).await.unwrap();
+            let found = last.query(query).await.unwrap();
             assert_eq!(found.items[0].text, "40");
             let info = found.summary.read.unwrap();
             assert_eq!(info.consistency(), Consistency::Stale);
             assert!(info.age_ms + 100 >= lost_ms, "{info:?}");
         }
     }
-    // The node knows of the loss by now, so it answers without waiting.
-    let exists = within(500, "exists", last.document_exists_with("orders", "07.xml", Consistency::Unspecified)).await;
+    let exists = last.document_exists_with("orders", "07.xml", Consistency::Unspecified).await;
     assert!(exists.unwrap().exists);
-    within(500, "put", last.put_document("orders", "never.xml", "<never/>")).await.unwrap_err();
+    last.put_document("orders", "never.xml", "<never/>").await.unwrap_err();
     let listed = last.list_documents("orders", "", 100, "").await.unwrap();
     assert_eq!((listed.documents.len(), listed.read.unwrap().consistency()), (40, Consistency::Stale));
     // Everything that the node has at a timestamp can be read on at that timestamp: the next page, queries and
@@ -130,7 +118,7 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     assert_eq!((counted.items[0].text.as_str(), counted.summary.read.unwrap().read_timestamp), ("40", at));
     let got = last.get_document_at("orders", "07.xml", at, Consistency::Unspecified).await.unwrap();
     assert_eq!(got.read.unwrap().consistency(), Consistency::Stale);
-    let stale = within(300, "stale get", last.get_document("orders", "07.xml", Consistency::Stale)).await.unwrap();
+    let stale = last.get_document("orders", "07.xml", Consistency::Stale).await.unwrap();
     assert_eq!(&stale.content[..], b"<o>7</o>");
 
     // The others return. Refused writes have not happened.

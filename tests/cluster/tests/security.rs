@@ -1,4 +1,4 @@
-//! Who may do what: users, roles and keys on real nodes. `docs/internals/security.md` describes what is shown here.
+//! Who may do what: users, roles and keys on real nodes. `docs/internals/security.md` describes the design.
 
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};

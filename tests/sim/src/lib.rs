@@ -1,8 +1,8 @@
-//! A cluster of data nodes in one process, simulated from a seed: production code on networks, disks and clocks that fail.
+//! A cluster in one process, simulated from a seed: production code on networks, disks and clocks that fail.
 //!
 //! ```text
 //!  seed ─┬─► nemesis: faults of nodes, networks, disks, clocks ─┐
-//!        ├─► members: copies move ──────────────────────────────┼─► World ─► history ─► invariants, digest
+//!        ├─► operator or members: replicas move ────────────────┼─► World ─► history ─► invariants, digest
 //!        └─► clients: reads, writes, transactions ──────────────┘
 //! ```
 //!
@@ -13,10 +13,9 @@
 //! | [`world`] | the simulated cluster |
 //! | [`clients`] | what clients do, and how their answers are checked |
 //! | [`nemesis`] | the faults |
-//! | [`members`] | moves copies of shards between nodes |
-//! | `rebuild` | makes the copies on lost disks again |
+//! | `members` | moves replicas at random, in runs without a control plane |
 //! | `indexes` | rebuilds an index while clients write and use it |
-//! | `operator` | moves votes of the control group |
+//! | `operator` | removes, drains and rebuilds nodes, in runs with a control plane |
 //! | [`monitor`] | checks the cluster while it runs |
 //! | [`invariants`] | the rules, one file for each |
 //! | [`history`] | the events of a run, and their digest |
@@ -31,13 +30,12 @@ pub mod clients;
 pub mod history;
 mod indexes;
 pub mod invariants;
-pub mod members;
+mod members;
 pub mod monitor;
 pub mod nemesis;
 mod operator;
 pub mod panics;
 pub mod parallel;
-mod rebuild;
 pub mod run;
 pub mod scenarios;
 pub mod world;

@@ -25,7 +25,7 @@ struct Args {
     /// Longest pause of a client between two operations, in milliseconds
     #[arg(long, default_value_t = 60)]
     pause_ms: u64,
-    /// With the control plane, which places shards and agrees on moves
+    /// With the control plane, and an operator who removes, drains and rebuilds nodes
     #[arg(long)]
     controllers: bool,
     /// Seeds at the same time [default: one per core]

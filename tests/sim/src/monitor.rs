@@ -3,7 +3,7 @@
 //! | what | every | rule |
 //! |---|---|---|
 //! | leaders, leases, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`lease`], [`log`](crate::invariants::log) |
-//! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`votes`], and that a process ends after a failed write |
+//! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`voters`], [`votes`], and that a process ends after a failed write |
 //! | contents of copies | 1 s | [`copies`](crate::invariants::copies), [`postings`] |
 
 use crate::invariants::Broken;
@@ -11,7 +11,7 @@ use crate::invariants::copies::Copies;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
-use crate::invariants::{lease, postings, votes};
+use crate::invariants::{lease, postings, voters, votes};
 use crate::world::World;
 use crate::world::controllers::CONTROLLERS;
 use phoenixmldb_raft::testing::{Glance, SimWrite, glance, is_bound_to, unchallenged_term, voter_sets};
@@ -30,6 +30,9 @@ const CHECK_MS: u64 = 10;
 
 /// Longest time that a process may run after a failed write of its log, in milliseconds.
 const BROKEN_MS_MAX: u64 = 300;
+
+/// Time since a majority answered within which no other leader can have been elected, in milliseconds.
+const CURRENT_LEADER_MS_MAX: u64 = 100;
 
 /// What earlier checks have seen.
 #[derive(Default)]
@@ -62,8 +65,8 @@ impl Monitor {
         self.check_groups(world)?;
         if round.is_multiple_of(10) {
             self.check_epochs(world).map_err(|how| ("epochs", how))?;
-            if let Some(control) = world.leader_of(GroupId::CONTROL) {
-                votes::check(control.status().voters.len(), CONTROLLERS as usize).map_err(|how| ("votes", how))?;
+            if world.config.controllers {
+                check_control_plane(world)?;
             }
             for (at, node) in world.nodes.iter().enumerate() {
                 let broken_ms = node.log.broken_for().map_or(0, |time| time.as_millis());
@@ -121,8 +124,10 @@ impl Monitor {
     }
 
     fn check_epochs(&mut self, world: &World) -> Result<(), String> {
-        for node in &world.nodes {
-            let Some(map) = node.map.borrow().clone() else { continue };
+        for (at, node) in world.nodes.iter().enumerate() {
+            let map =
+                world.running(at).map_or_else(|| node.map.borrow().clone(), |running| running.map.borrow().clone());
+            let Some(map) = map else { continue };
             let on = format!("{} on disk {}", node.name, node.id);
             self.epochs.record(format!("the map of {on}"), map.version)?;
             self.epochs.record(format!("the shard map of {on}"), map.shards.epoch.0)?;
@@ -154,6 +159,23 @@ impl Monitor {
         }
         Ok(())
     }
+}
+
+fn check_control_plane(world: &World) -> Result<(), Broken> {
+    if let Some(control) = world.leader_of(GroupId::CONTROL) {
+        let first = CONTROLLERS.min(world.config.nodes) as usize;
+        votes::check(control.status().voters.len(), first).map_err(|how| ("votes", how))?;
+    }
+    if let Some(state) = world.control_state() {
+        state.check().map_err(|rule| ("control", rule.to_string()))?;
+    }
+    for (group, placed) in world.map().shards.groups() {
+        let Some(status) = world.leader_of(group).map(|leader| leader.status()) else { continue };
+        if status.quorum_age_ms.is_some_and(|age_ms| age_ms < CURRENT_LEADER_MS_MAX) {
+            voters::check(status.voters.into_keys(), placed).map_err(|how| ("voters", format!("{group}: {how}")))?;
+        }
+    }
+    Ok(())
 }
 
 fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), String> {

@@ -48,7 +48,16 @@ struct Hunt {
 /// A cluster that has the part in which the bug is.
 fn cluster(bug: Bug) -> ClusterConfig {
     let whole = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };
-    if matches!(bug, Bug::KeepIdentity | Bug::VoteGoesFirst) { whole } else { ClusterConfig::default() }
+    let is_in_control_plane = matches!(
+        bug,
+        Bug::AdmitOtherDisk
+            | Bug::VoteGoesFirst
+            | Bug::EndMoveUnconfirmed
+            | Bug::AcceptOlderMap
+            | Bug::UseUnstoredMap
+            | Bug::MissingWithoutMap
+    );
+    if is_in_control_plane { whole } else { ClusterConfig::default() }
 }
 
 impl Hunt {

@@ -1,7 +1,6 @@
 //! Faults of nodes, networks, disks and clocks, drawn from the seed. Nodes lose power or are paused, links are cut, messages are
 //! late, lost or repeated, disks are slow, full, lost or older copies of themselves, logs are lost or applied
-//! slowly, and clocks jump. [`crate::members`]
-//! moves copies at the same time.
+//! slowly, and clocks jump. Replicas move at the same time.
 
 use crate::history::History;
 use crate::world::{DiskCopy, Node, World};

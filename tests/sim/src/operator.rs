@@ -1,69 +1,142 @@
-//! Moves votes of the control group between nodes, during faults: an operator begins to remove a node that votes, and lets
-//! it stay once another node has its vote.
+//! An operator who keeps the control plane busy during faults, with the calls behind the commands of the CLI. The control
+//! leader decides what moves.
+//!
+//! The operator rebuilds every lost disk, and brings a removed node back with an empty one.
 
-use crate::members::Members;
-use crate::world::{World, controllers};
+use crate::world::World;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::{RebalanceRequest, TransferLeadershipRequest};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_state::{Command, node_of_lost_disk};
-use phoenixmldb_types::NodeName;
+use phoenixmldb_types::{NodeName, RaftId};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-/// Pause between two removals, in milliseconds.
-const PAUSE_MS: (u64, u64) = (1_000, 8_000);
+/// Pause between two commands, in milliseconds.
+const PAUSE_MS: (u64, u64) = (200, 3_000);
 
-/// Longest wait until the control group agrees that the node is to go, in milliseconds. It may refuse that.
-const BEGIN_MS: u64 = 2_000;
+/// Time after which a removal is canceled or a maintenance ends, in milliseconds. About half of the removals finish.
+const PATIENCE_MS: (u64, u64) = (100, 8_000);
 
-/// Longest wait for the vote to move, in milliseconds.
-const MOVE_MS: u64 = 15_000;
+/// Time for which the control plane must have nothing to do at the end, in milliseconds: several of its rounds.
+const SETTLED_MS: u64 = 2_500;
 
 /// Time between two looks, in milliseconds.
-const POLL_MS: u64 = 100;
+const POLL_MS: u64 = 250;
 
-fn votes(world: &World, node: &NodeName) -> bool {
-    world.map().nodes.iter().any(|known| known.name == *node && known.controller)
+pub(crate) struct Operator {
+    world: Arc<World>,
+    stop: Arc<AtomicBool>,
+    dice: Dice,
 }
 
-/// Moves votes until the members stop changing. Returns how many have moved.
-pub(crate) async fn move_votes(world: Arc<World>, members: Arc<Members>) -> u64 {
-    let (mut dice, mut moved) = (Dice::new(world.seed() ^ 0x70_7e), 0);
-    loop {
-        sleep(Duration::from_millis(dice.between(PAUSE_MS.0, PAUSE_MS.1))).await;
-        if members.is_stopping() {
-            return moved;
-        }
-        let _moving = world.moving.lock().await;
-        let map = world.map();
-        let voting: Vec<&NodeName> = map.nodes.iter().filter(|node| node.controller).map(|node| &node.name).collect();
-        let node = voting[dice.between(0, voting.len() as u64 - 1) as usize];
-        let is_lost_disk = node_of_lost_disk(node).is_some();
-        // Who removes a voter that nobody can follow asks for two votes, and gets them.
-        if !is_lost_disk && map.nodes.iter().all(|other| other.controller || world.is_lost(other.raft_id.0)) {
-            continue;
-        }
-        world.history.note(&format!("{node} is to go"));
-        let drain = Command::Drain { node: node.clone(), now_ms: 0 };
-        let begun = controllers::propose_until(&world, &drain, |state| {
-            state.nodes.get(node).is_some_and(|known| known.draining)
-        });
-        if timeout(Duration::from_millis(BEGIN_MS), begun).await.is_ok() {
-            let gone = async {
-                while votes(&world, node) {
-                    sleep(Duration::from_millis(POLL_MS)).await;
+impl Operator {
+    pub(crate) fn new(world: Arc<World>, stop: Arc<AtomicBool>) -> Self {
+        Self { dice: Dice::new(world.seed() ^ 0x70_7e), world, stop }
+    }
+
+    /// Gives commands until `stop` is set, and then waits until the control plane has nothing left to do.
+    pub(crate) async fn run(mut self) {
+        while !self.stop.load(Ordering::Relaxed) {
+            self.wait(PAUSE_MS).await;
+            let at = self.world.any_place(&mut self.dice);
+            let name = self.world.nodes[at].name.clone();
+            match self.dice.between(0, 7) {
+                0..=3 => self.remove(at).await,
+                4 => self.maintain(&name).await,
+                5 => self.command("rebalance", self.world.operator.rebalance(&RebalanceRequest::default())).await,
+                kind => {
+                    let to = name.to_string();
+                    let request = TransferLeadershipRequest {
+                        to,
+                        all_shards: kind == 6,
+                        pin_ms: Some(2_000),
+                        shards: Vec::new(),
+                    };
+                    self.command(&format!("transfer to {name}"), self.world.operator.transfer(request)).await;
                 }
+            }
+        }
+        let mut busy_at = Instant::now();
+        while busy_at.elapsed() < Duration::from_millis(SETTLED_MS) {
+            self.look_after_disks().await;
+            if !self.world.is_settled() || !self.world.has_all_nodes() {
+                busy_at = Instant::now();
+            }
+        }
+    }
+
+    /// Commands wait while a disk is being rolled back.
+    async fn command<T>(&self, what: &str, call: impl Future<Output = Result<T, PublicError>>) {
+        self.is_accepted(what, call).await;
+    }
+
+    async fn is_accepted<T>(&self, what: &str, call: impl Future<Output = Result<T, PublicError>>) -> bool {
+        drop(self.world.moving.lock().await);
+        let answer = call.await;
+        let outcome = answer.as_ref().map_or_else(|error| &*error.message, |_| "accepted");
+        self.world.history.note(&format!("operator: {what}: {outcome}"));
+        answer.is_ok()
+    }
+
+    async fn wait(&mut self, (least_ms, most_ms): (u64, u64)) {
+        let until = Instant::now() + Duration::from_millis(self.dice.between(least_ms, most_ms));
+        while Instant::now() < until && !self.stop.load(Ordering::Relaxed) {
+            self.look_after_disks().await;
+        }
+    }
+
+    /// Takes one look, after a pause.
+    async fn look_after_disks(&self) {
+        sleep(Duration::from_millis(POLL_MS)).await;
+        let map = self.world.map();
+        for at in self.world.places() {
+            if map.removed.contains(&RaftId(self.world.nodes[at].id)) {
+                self.world.history.note(&format!("{} is removed, and joins again", self.world.nodes[at].name));
+                self.world.empty_disk(at).await;
+            }
+        }
+        for node in self.world.lost().filter(|node| self.world.is_member(node)) {
+            let name = node.name.as_str();
+            let is_down = |state: Arc<phoenixmldb_state::ClusterState>| {
+                state.nodes.get(&node.name).is_some_and(|known| known.state == phoenixmldb_state::NodeState::Down)
             };
-            moved += u64::from(timeout(Duration::from_millis(MOVE_MS), gone).await.is_ok());
+            if self.world.control_state().is_some_and(is_down) {
+                self.command(&format!("rebuild {name}"), self.world.operator.replace_disk(name)).await;
+            }
         }
-        // The control leader refuses to let it stay.
-        if is_lost_disk {
-            continue;
+    }
+
+    async fn remove(&mut self, at: usize) {
+        let world = self.world.clone();
+        if !world.has_spare_disk(at) || !world.has_all_nodes() {
+            return;
         }
-        // Also if nobody has answered: the command may have been carried out.
-        let stay = Command::SetDraining { node: node.clone(), draining: false, now_ms: 0 };
-        controllers::propose_until(&world, &stay, |state| state.nodes.get(node).is_none_or(|known| !known.draining))
-            .await;
-        world.history.note(&format!("{node} stays"));
+        let node = &world.nodes[at];
+        let name = node.name.as_str();
+        if self.is_accepted(&format!("remove {name}"), world.operator.remove(name, false)).await {
+            self.wait(PATIENCE_MS).await;
+        }
+        // Also after an error, because the command may have been carried out.
+        while world.is_member(node)
+            && !self.is_accepted(&format!("keep {name}"), world.operator.remove(name, true)).await
+        {
+            self.look_after_disks().await;
+        }
+    }
+
+    async fn maintain(&mut self, name: &NodeName) {
+        let world = self.world.clone();
+        let nodes = [name.to_string()];
+        if self.is_accepted(&format!("drain {name}"), world.operator.set_maintenance(&nodes, true)).await {
+            self.wait(PATIENCE_MS).await;
+        }
+        let is_known = || world.map().node(name).is_some();
+        while is_known()
+            && !self.is_accepted(&format!("resume {name}"), world.operator.set_maintenance(&nodes, false)).await
+        {
+            self.look_after_disks().await;
+        }
     }
 }

@@ -12,7 +12,7 @@ use crate::invariants::{collected, copies};
 use crate::members::{self, Members};
 use crate::monitor::monitor;
 use crate::nemesis;
-use crate::operator::move_votes;
+use crate::operator::Operator;
 use crate::panics;
 use crate::world::{CONTAINER, ClusterConfig, World};
 use phoenixmldb_checker::Recorder;
@@ -29,6 +29,9 @@ const RUN_S_MAX: u64 = 3_600;
 
 /// Longest time until a repaired cluster has to serve every document, in simulated milliseconds.
 const RECOVERY_MS_MAX: u64 = 30_000;
+
+/// Longest time until all replicas and votes have moved, in simulated milliseconds: a rebuild, and then a rebalance.
+const SETTLING_MS_MAX: u64 = 90_000;
 
 /// How many clients of each kind there are.
 const WRITERS: u64 = 3;
@@ -51,12 +54,12 @@ pub struct Report {
     pub transactions: u64,
     /// Leaderships, over all groups.
     pub leaderships: usize,
-    /// Changes of the nodes that hold copies of a group.
+    /// Replicas that have left a node.
     pub changes: u64,
     /// Snapshots that replicas have installed.
     pub snapshots: u64,
     /// Disks that were lost for good. Their copies were made again from the others.
-    pub lost_disks: usize,
+    pub lost_disks: u64,
     /// Votes of the control group that have moved to another node.
     pub moved_votes: u64,
     /// Write-ahead logs that were deleted or cut short.
@@ -138,14 +141,13 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         }
         disturbed
     };
-    let Disturbances { faults, changes, moved_votes } =
-        match tokio::time::timeout(Duration::from_secs(RUN_S_MAX), all).await {
-            Ok(disturbed) => disturbed,
-            Err(_) => {
-                history.violation("recovery", format!("the run did not end within {RUN_S_MAX} s"));
-                Disturbances::default()
-            }
-        };
+    let faults = match tokio::time::timeout(Duration::from_secs(RUN_S_MAX), all).await {
+        Ok(disturbed) => disturbed,
+        Err(_) => {
+            history.violation("recovery", format!("the run did not end within {RUN_S_MAX} s"));
+            0
+        }
+    };
     watched.store(true, Ordering::Relaxed);
     // If this task has panicked, the panic is reported below.
     let leaderships = watching.await.unwrap_or_default();
@@ -174,10 +176,10 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         answered,
         transactions: clients.transactions.committed(),
         leaderships,
-        changes,
+        changes: world.moved_replicas.load(Ordering::Relaxed),
         snapshots: world.snapshots_installed(),
-        lost_disks: world.lost().count(),
-        moved_votes,
+        lost_disks: world.lost_disks.load(Ordering::Relaxed),
+        moved_votes: world.moved_votes.load(Ordering::Relaxed),
         lost_logs: world.lost_logs.load(Ordering::Relaxed),
         generation,
         violations,
@@ -185,16 +187,8 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
     }
 }
 
-#[derive(Default)]
-struct Disturbances {
-    faults: u64,
-    /// Changes of the nodes that hold copies.
-    changes: u64,
-    moved_votes: u64,
-}
-
-/// Runs the clients while faults happen and copies move.
-async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
+/// Runs the clients while faults happen and replicas move. Returns the number of faults.
+async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     let mut running = Vec::new();
     for writer in 0..WRITERS {
         running.push(tokio::spawn(clients.clone().writer(writer)));
@@ -213,12 +207,12 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
         running.push(tokio::spawn(clients.clone().teller(client + 1)));
     }
     running.push(tokio::spawn(clients.clone().auditor(1)));
-    let members = Arc::new(Members::new(clients.world.clone()));
-    let changing = tokio::spawn(members.clone().run());
-    let voting = clients.world.config.controllers.then(|| {
-        let (world, members) = (clients.world.clone(), members.clone());
-        tokio::spawn(move_votes(world, members))
-    });
+    let stop_changing = Arc::new(AtomicBool::new(false));
+    let changing = if clients.world.config.controllers {
+        tokio::spawn(Operator::new(clients.world.clone(), stop_changing.clone()).run())
+    } else {
+        tokio::spawn(Members::new(clients.world.clone(), stop_changing.clone()).run())
+    };
     for client in 0..MOVERS {
         running.push(tokio::spawn(clients.clone().mover(client + 1)));
     }
@@ -231,23 +225,19 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
     running.push(tokio::spawn(clients.clone().totaller()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
-    members.stop();
+    stop_changing.store(true, Ordering::Relaxed);
     // Clients go on for a while in the repaired cluster, and the current move of a copy ends.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let limit = Duration::from_millis(RECOVERY_MS_MAX);
-    let late = |what: &str| clients.history.violation("members", format!("{what} in {RECOVERY_MS_MAX} ms"));
-    let mut moved_votes = 0;
-    if let Some(voting) = voting {
-        match tokio::time::timeout(limit, voting).await {
-            Ok(Ok(moved)) => moved_votes = moved,
-            Ok(Err(error)) => clients.history.violation("members", error),
-            Err(_) => late("no vote moves"),
-        }
-    }
-    match tokio::time::timeout(limit, changing).await {
+    match tokio::time::timeout(Duration::from_millis(SETTLING_MS_MAX), changing).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => clients.history.violation("members", error),
-        Err(_) => late("no change of them ends"),
+        Err(_) => {
+            let view = clients.world.operator.snapshot(Duration::from_secs(1)).await;
+            let operations = view.map(|view| view.operations).unwrap_or_default();
+            clients
+                .history
+                .violation("members", format!("replicas still move after {SETTLING_MS_MAX} ms: {operations:?}"));
+        }
     }
     clients.stop.store(true, Ordering::Relaxed);
     for client in running {
@@ -256,7 +246,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> Disturbances {
         }
     }
     drop(calm.await);
-    Disturbances { faults, changes: members.changes(), moved_votes }
+    faults
 }
 
 /// Checks the final state, when no faults are left: every acknowledged write is there, on all copies.

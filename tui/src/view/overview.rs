@@ -4,11 +4,13 @@
 use super::layout::{Class, halves, put};
 use super::panel::{Panel, first_row, inner_columns, part};
 use super::shards;
-use crate::attention::{Item, Severity};
+use crate::attention::Item;
 use crate::format::{self, UNKNOWN, bytes, cell, latency, percent, plural, rate, short, span, spark, time, width};
 use crate::model::{self, Model};
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, OperationView};
+use phoenixmldb_client::states::{ControlRole, NodeStatus, OperationStatus};
+use phoenixmldb_status::attention::Severity;
 use phoenixmldb_status::facts;
 use phoenixmldb_status::operations;
 use ratatui::buffer::Buffer;
@@ -113,8 +115,8 @@ fn paint(model: &Model, ink: Ink) -> ratatui::style::Style {
 
 fn severity_ink(severity: Severity) -> Ink {
     match severity {
-        Severity::Warn => Ink::Warn,
-        Severity::Bad => Ink::Bad,
+        Severity::Warning => Ink::Warn,
+        Severity::Critical => Ink::Bad,
     }
 }
 
@@ -125,7 +127,7 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
             let more = if items.len() > 1 { format!(" (+{})", items.len() - 1) } else { String::new() };
             let room = usize::from(area.width).saturating_sub(3 + width(&more));
             Line::from(vec![
-                Span::styled(format!(" {} ", item.severity.mark()), paint(model, severity_ink(item.severity))),
+                Span::styled(format!(" {} ", item.mark()), paint(model, severity_ink(item.severity))),
                 Span::raw(format::cut(&item.text, room)),
                 Span::styled(more, paint(model, Ink::Dim)),
             ])
@@ -146,7 +148,7 @@ fn one_line(model: &Model, cluster: &ClusterSnapshot, items: &[Item], area: Rect
 fn attention(model: &Model, items: &[Item], area: Rect, buffer: &mut Buffer) {
     let focused = model.panel == model::Panel::Attention && model.interactive;
     let columns = inner_columns(area);
-    let command = |item: &Item| item.command.map(|words| format!("phoenixmldb-cluster {words}")).unwrap_or_default();
+    let command = |item: &Item| format!("phoenixmldb-cluster {}", item.command);
     let widest = items.iter().map(|item| width(&command(item))).max().unwrap_or(0);
     // A wide screen has a column for the commands. Otherwise the title of the panel shows the command under the cursor.
     let text_columns = columns.saturating_sub(2 + widest + 2);
@@ -156,7 +158,7 @@ fn attention(model: &Model, items: &[Item], area: Rect, buffer: &mut Buffer) {
         .enumerate()
         .map(|(index, item)| {
             let ink = severity_ink(item.severity);
-            let mut spans = vec![Span::styled(format!("{} ", item.severity.mark()), paint(model, ink))];
+            let mut spans = vec![Span::styled(format!("{} ", item.mark()), paint(model, ink))];
             if aside {
                 spans.push(Span::raw(cell(&item.text, text_columns, false)));
                 spans.push(Span::styled(format!("  {}", command(item)), paint(model, Ink::Accent)));
@@ -178,7 +180,7 @@ fn attention(model: &Model, items: &[Item], area: Rect, buffer: &mut Buffer) {
 /// What operators have begun: how far it is, and why it waits.
 fn operations(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {
     let line = |operation: &OperationView| {
-        let is_waiting = operation.state == "waiting";
+        let is_waiting = operation.state() == OperationStatus::Waiting;
         let (mark, ink) = if is_waiting { ("~ ", Ink::Warn) } else { ("  ", Ink::Plain) };
         let text = operations::line(operation, cluster.taken_ms);
         Line::from(vec![Span::styled(mark, paint(model, ink)), Span::raw(text)])
@@ -238,11 +240,12 @@ fn work(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffe
 }
 
 fn control(model: &Model, cluster: &ClusterSnapshot, area: Rect, buffer: &mut Buffer) {
-    let voters = cluster.nodes.iter().filter(|node| matches!(node.control_role.as_str(), "leader" | "follower"));
+    let voters =
+        cluster.nodes.iter().filter(|node| matches!(node.control_role(), ControlRole::Leader | ControlRole::Follower));
     let (mut all, mut up) = (0, 0);
     for voter in voters {
         all += 1;
-        up += usize::from(voter.state != "down");
+        up += usize::from(voter.state() != NodeStatus::Down);
     }
     let leader = if cluster.leader.is_empty() {
         Span::styled(format!("none for {}", span(cluster.leaderless_ms)), paint(model, Ink::Bad))
@@ -401,14 +404,15 @@ fn mark(node: &NodeView) -> (&'static str, Ink) {
 }
 
 fn value(model: &Model, node: &NodeView, column: Column) -> (String, Ink) {
-    let down = node.state == "down";
+    let down = node.state() == NodeStatus::Down;
     let or_unknown = |value: Option<String>| (value.unwrap_or_else(|| UNKNOWN.to_owned()), Ink::Plain);
     match column {
         Column::Node => (node.name.clone(), Ink::Plain),
         Column::State => state(model, node),
-        Column::Role => {
-            (node.control_role.clone(), if node.control_role == "leader" { Ink::Accent } else { Ink::Plain })
-        }
+        Column::Role => (
+            node.control_role.clone(),
+            if node.control_role() == ControlRole::Leader { Ink::Accent } else { Ink::Plain },
+        ),
         Column::Zone => or_unknown((!node.zone.is_empty()).then(|| node.zone.clone())),
         Column::Leaders if !node.data => (UNKNOWN.to_owned(), Ink::Dim),
         Column::Copies if !node.data => (UNKNOWN.to_owned(), Ink::Dim),
@@ -437,11 +441,11 @@ fn value(model: &Model, node: &NodeView, column: Column) -> (String, Ink) {
 
 fn state(model: &Model, node: &NodeView) -> (String, Ink) {
     let taken_ms = model.cluster().map_or(0, |cluster| cluster.taken_ms);
-    match node.state.as_str() {
-        "healthy" => ("healthy".to_owned(), Ink::Good),
-        "down" => (format!("DOWN {}", span(taken_ms.saturating_sub(node.since_ms))), Ink::Bad),
-        "suspect" => (format!("suspect {}", span(node.last_seen_ms)), Ink::Warn),
-        other => (other.to_owned(), Ink::Warn),
+    match node.state() {
+        NodeStatus::Healthy => ("healthy".to_owned(), Ink::Good),
+        NodeStatus::Down => (format!("DOWN {}", span(taken_ms.saturating_sub(node.since_ms))), Ink::Bad),
+        NodeStatus::Suspect => (format!("suspect {}", span(node.last_seen_ms)), Ink::Warn),
+        _ => (node.state.clone(), Ink::Warn),
     }
 }
 

@@ -5,6 +5,7 @@ use crate::format::{cell, cut, latency, width};
 use crate::model::Model;
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
+use phoenixmldb_client::states::NodeStatus;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
@@ -17,7 +18,7 @@ const NAME_COLUMNS_MAX: usize = 20;
 
 /// The nodes with current measurements. Those of a node that is down are left over from its last heartbeat.
 fn measuring(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
-    cluster.nodes.iter().filter(|node| node.state != "down" && !node.round_trips.is_empty())
+    cluster.nodes.iter().filter(|node| node.state() != NodeStatus::Down && !node.round_trips.is_empty())
 }
 
 /// The height of the panel if `room` lines are free; 0 if it is empty or does not fit.

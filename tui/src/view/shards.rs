@@ -7,6 +7,7 @@ use crate::format::{UNKNOWN, bar, bytes, cell, count, percent, short, shorter, w
 use crate::model::Model;
 use crate::theme::{Ink, style};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ReplicaView, ShardView};
+use phoenixmldb_client::states::{NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use phoenixmldb_status::facts::{self, Heat};
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -141,7 +142,7 @@ fn map(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, area: Rect, bu
             let under = row == model.node_at && model.interactive;
             let mut spans = vec![Span::styled(
                 cell(name, layout.names, false),
-                paint(model, if node.state == "down" { Ink::Bad } else { Ink::Plain }),
+                paint(model, if node.state() == NodeStatus::Down { Ink::Bad } else { Ink::Plain }),
             )];
             for (offset, shard) in piece.iter().enumerate() {
                 let marked = under && first + index * layout.in_line + offset == at;
@@ -193,10 +194,10 @@ fn titles(model: &Model, layout: &Layout, page: &[&ShardView], first: usize, at:
     for (index, shard) in page.iter().enumerate() {
         let number = format!("{:02}", shard.id);
         let marked = first + index == at && model.interactive;
-        let ink = match shard.state.as_str() {
+        let ink = match shard.state() {
             _ if marked => Ink::Selected,
-            "ok" | "moving" => Ink::Dim,
-            "unavailable" | "inconsistent" => Ink::Bad,
+            ShardStatus::Ok | ShardStatus::Moving => Ink::Dim,
+            ShardStatus::Unavailable | ShardStatus::Inconsistent => Ink::Bad,
             _ => Ink::Warn,
         };
         let padding = layout.cell.saturating_sub(number.len());
@@ -243,16 +244,16 @@ fn grid_cell(
     let (role, mark, heat) = match copy {
         None => ("·", if moving { ">" } else { " " }, 0),
         Some(copy) => {
-            let role = match copy.role.as_str() {
-                "leader" => "L",
-                "learner" => "l",
+            let role = match copy.role() {
+                ReplicaRole::Leader => "L",
+                ReplicaRole::Learner => "l",
                 _ => "f",
             };
-            let mark = match copy.state.as_str() {
-                "down" => "x",
-                "unknown" => "?",
+            let mark = match copy.state() {
+                ReplicaStatus::Down => "x",
+                ReplicaStatus::Unknown => "?",
                 _ if moving => ">",
-                "lagging" => "~",
+                ReplicaStatus::Lagging => "~",
                 _ => " ",
             };
             (role, mark, shade(model.heat, cluster, shard, copy, hottest))
@@ -291,8 +292,8 @@ fn copies_line(model: &Model, cluster: &ClusterSnapshot, layout: &Layout, page: 
     let mut spans = vec![Span::raw(cell("live", layout.names, false))];
     for shard in page {
         let alive = facts::alive(shard);
-        let (mark, ink) = match shard.state.as_str() {
-            "unavailable" => ("x", Ink::Bad),
+        let (mark, ink) = match shard.state() {
+            ShardStatus::Unavailable => ("x", Ink::Bad),
             _ if alive < wanted => ("!", Ink::Warn),
             _ => (" ", Ink::Plain),
         };
@@ -385,12 +386,12 @@ fn shard(model: &Model, area: Rect, buffer: &mut Buffer) {
         paint(model, Ink::Dim),
     )];
     for copy in &shard.replicas {
-        let (word, ink) = match copy.state.as_str() {
-            "healthy" => (copy.role.as_str(), Ink::Plain),
-            "down" => ("DOWN", Ink::Bad),
-            other => (other, Ink::Warn),
+        let (word, ink) = match copy.state() {
+            ReplicaStatus::Healthy => (copy.role.as_str(), Ink::Plain),
+            ReplicaStatus::Down => ("DOWN", Ink::Bad),
+            _ => (copy.state.as_str(), Ink::Warn),
         };
-        let known = copy.state != "unknown" && copy.state != "down";
+        let known = copy.state() != ReplicaStatus::Unknown && copy.state() != ReplicaStatus::Down;
         let applied = if known { count(copy.applied_index) } else { UNKNOWN.to_owned() };
         let lag = if known && !copy.lag_unknown { short(copy.lag_entries) } else { UNKNOWN.to_owned() };
         lines.push(Line::from(vec![

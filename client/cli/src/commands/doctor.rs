@@ -11,6 +11,7 @@ use crate::global::Global;
 use crate::output::Out;
 use futures::future::join_all;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
+use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::{Finding, Known, NodePage, Survival, findings};
 use std::collections::BTreeMap;
@@ -83,7 +84,8 @@ async fn ask_all(client: &Client, cluster: &ClusterSnapshot) -> Vec<(String, Res
     // Not a whole number of heartbeats, so that each look comes at another moment between two of them.
     let pause = Duration::from_millis((heartbeat_ms * 3 / 5).clamp(1, LOOK_MS_MAX));
     let mut answers = Vec::new();
-    for node in cluster.nodes.iter().filter(|node| node.state != "down" && !node.client_address.is_empty()) {
+    for node in cluster.nodes.iter().filter(|node| node.state() != NodeStatus::Down && !node.client_address.is_empty())
+    {
         answers.push(async move { (node.name.clone(), ask(client, node, pause).await) });
     }
     join_all(answers).await

@@ -10,6 +10,7 @@ use crate::progress_line::ProgressLine;
 use crate::table::table;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequest};
+use phoenixmldb_client::states::{OperationKind, OperationStatus};
 use phoenixmldb_status::operations::{age, detail, line, progress, step};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -162,7 +163,7 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
     }
     if let Some(known) = cluster.operations.iter().find(|known| known.id == id) {
         let text = format!("{} holds no leadership and can be stopped", known.node);
-        return (known.state == "ready").then_some(End::Done(text));
+        return (known.state() == OperationStatus::Ready).then_some(End::Done(text));
     }
     let is_member = |name: &str| cluster.nodes.iter().any(|node| node.name == name && !node.raft_id.is_empty());
     Some(match id.split_once('-') {
@@ -232,29 +233,29 @@ async fn cancel(out: &Out, client: &Client, id: &str) -> Result<Exit, CliError> 
     };
     let node = known.node.as_str();
     let refuse = |why: String, next: String| Err(CliError::new(Exit::Refused, why).next(next));
-    match known.kind.as_str() {
-        "remove" => {
+    match known.kind() {
+        OperationKind::Remove => {
             client.keep_node(node).await?;
             tell(out, id, &format!("{node} remains a member and keeps its remaining replicas"))
         }
-        "maintenance" => {
+        OperationKind::Maintenance => {
             client.end_maintenance(vec![node.to_owned()]).await?;
             tell(out, id, &format!("{node} is back in service"))
         }
-        "rebalance" => {
+        OperationKind::Rebalance => {
             client.rebalance(RebalanceRequest { pause: true, ..RebalanceRequest::default() }).await?;
             tell(out, id, "rebalancing is paused; to resume: phoenixmldb-cluster rebalance --resume")
         }
-        "index" => {
+        OperationKind::Index => {
             let container = id.strip_prefix("index-").unwrap_or(id);
             client.cancel_index_build(container).await?;
             tell(out, id, &format!("canceled; to resume: phoenixmldb-cluster index rebuild {container}"))
         }
-        "rebuild" => refuse(
+        OperationKind::Rebuild => refuse(
             format!("the disk of {node} was declared lost, and its replicas are being rebuilt"),
             format!("start {node} with an empty data directory, then run: phoenixmldb-cluster ops wait {id}"),
         ),
-        "copies" => refuse(
+        OperationKind::Copies => refuse(
             "the operation results from the configured replication factor".to_owned(),
             "phoenixmldb-cluster config set sharding.replicationFactor=NUMBER".to_owned(),
         ),

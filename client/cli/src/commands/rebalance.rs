@@ -9,6 +9,7 @@ use crate::output::Out;
 use crate::progress_line::ProgressLine;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, RebalanceRequest};
+use phoenixmldb_client::states::BalanceStatus;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::{bytes, plural, span};
 use phoenixmldb_status::rebalancing::{MoveCount, estimated_ms, remaining_steps};
@@ -78,7 +79,7 @@ impl Command for Rebalance {
         if self.pause || self.resume {
             return tell(&out, &balance, if self.pause { "rebalancing is paused" } else { "rebalancing is resumed" });
         }
-        if !request.dry_run && balance.steps.is_empty() && balance.state != "running" {
+        if !request.dry_run && balance.steps.is_empty() && balance.state() != BalanceStatus::Running {
             return match balance.balanced {
                 true => tell(&out, &balance, "already balanced"),
                 false => Err(unfinished(&balance, Exit::Failed)),
@@ -141,9 +142,9 @@ fn tell(out: &Out, balance: &BalanceView, text: &str) -> Result<Exit, CliError> 
 
 fn plan(balance: &BalanceView, steps: &[BalanceStep], estimated_ms: u64) -> String {
     if steps.is_empty() {
-        return match (balance.balanced, balance.state.as_str()) {
+        return match (balance.balanced, balance.state()) {
             (true, _) => "already balanced",
-            (false, "running") => "all moves have been made; waiting for leaders to take over",
+            (false, BalanceStatus::Running) => "all moves have been made; waiting for leaders to take over",
             (false, _) => "no moves are currently possible",
         }
         .to_owned();
@@ -186,7 +187,7 @@ async fn follow(out: &Out, client: &Client, limit: Duration) -> Result<BalanceVi
     loop {
         let cluster = snapshot(client).await?;
         let balance = client.rebalance(plan).await?;
-        if balance.state != "running" && cluster.moves.is_empty() {
+        if balance.state() != BalanceStatus::Running && cluster.moves.is_empty() {
             return Ok(balance);
         }
         let summary = count.update(&cluster, &balance);

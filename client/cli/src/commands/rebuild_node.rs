@@ -10,6 +10,7 @@ use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
+use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::intent::{AWAITS_JOIN, STARTED_EMPTY, join_command, token_steps};
 use phoenixmldb_types::{NodeName, SecurityLevel};
@@ -136,8 +137,10 @@ pub(super) async fn wait_until_back(client: &Client, node: &str, limit: Duration
 
 /// The error for a node whose replicas have been rebuilt. `None`: the node is running.
 fn absence(cluster: &ClusterSnapshot, node: &str) -> Option<CliError> {
-    let state = cluster.nodes.iter().find(|known| known.name == node).map(|known| known.state.as_str());
-    if state.is_some_and(|state| !matches!(state, "joining" | "suspect" | "down" | "unknown")) {
+    let state = cluster.nodes.iter().find(|known| known.name == node).map(|known| known.state());
+    if state.is_some_and(|state| {
+        !matches!(state, NodeStatus::Joining | NodeStatus::Suspect | NodeStatus::Down | NodeStatus::Unknown)
+    }) {
         return None;
     }
     let step =

@@ -21,9 +21,6 @@ use crate::limits::{SEEN_PROCESSES_MAX, SILENT_MEMBERS_WAIT_MS};
 use phoenixmldb_types::RaftId;
 use std::collections::{BTreeSet, VecDeque};
 
-/// Field of a refused registration: the address of the other process with the same identity.
-pub const RUNS_AT: &str = "runs_at";
-
 /// What decides between two processes that have the same identity.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claim {

@@ -2,6 +2,7 @@
 
 use phoenixmldb_controller::problems::KINDS;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
+use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_types::exposition::Family;
 use std::collections::BTreeMap;
 
@@ -81,10 +82,14 @@ fn nodes(snapshot: &ClusterSnapshot) -> Vec<Family> {
     let imbalance = leaders().max().unwrap_or(0) - leaders().min().unwrap_or(0);
     vec![
         each("phoenixmldb_node_up", "1 while the node is sending heartbeats.", &|node| {
-            let is_there = match node.state.as_str() {
-                "healthy" | "lagging" | "draining" | "maintenance" | "read-only" => true,
+            let is_there = match node.state() {
+                NodeStatus::Healthy
+                | NodeStatus::Lagging
+                | NodeStatus::Draining
+                | NodeStatus::Maintenance
+                | NodeStatus::ReadOnly => true,
                 // Without a control leader a suspect node is one that does not answer this node.
-                "suspect" => snapshot.quorum,
+                NodeStatus::Suspect => snapshot.quorum,
                 _ => false,
             };
             f64::from(is_there)

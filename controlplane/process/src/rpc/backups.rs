@@ -1,15 +1,10 @@
-//! Who may record a backup or mark a restore, and the command that marks it.
+//! Who may record a backup or mark a restore.
 
 use crate::gate::denied;
 use phoenixmldb_access::{Call, Caller, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::internal::ControlMarkRestoreRequest;
-use phoenixmldb_state::Command;
-use phoenixmldb_types::{Code, ContainerName, UnfinishedRestore};
+use phoenixmldb_types::Code;
 use tonic::Request;
-
-/// Longest checksum or time of a backup, in bytes: a SHA-256 checksum in hexadecimal. Every node holds both in its map.
-const LABEL_BYTES_MAX: usize = 64;
 
 /// The call that the gate has admitted.
 pub(super) fn admitted<T>(request: &Request<T>) -> Result<&Call, PublicError> {
@@ -34,22 +29,6 @@ pub(super) fn check_may_mark(call: &Call, containers: &[String]) -> Result<(), P
     containers.iter().try_for_each(|container| {
         call.note(container);
         call.caller.check_container_right(container, call.needed).map_err(|error| denied(&error))
-    })
-}
-
-pub(super) fn mark_command(request: ControlMarkRestoreRequest, now_ms: u64) -> Result<Command, PublicError> {
-    let invalid = |message: String| PublicError::new(Code::InvalidArgument, message);
-    let ControlMarkRestoreRequest { containers, backup, backup_time, finished, .. } = request;
-    if backup.len().max(backup_time.len()) > LABEL_BYTES_MAX {
-        return Err(invalid(format!("backup and backup_time must not exceed {LABEL_BYTES_MAX} bytes")));
-    }
-    let containers: Result<Vec<_>, _> = containers.iter().map(|name| ContainerName::parse(name)).collect();
-    let containers = containers.map_err(|error| invalid(error.to_string()))?;
-    let restore = UnfinishedRestore { backup, backup_time };
-    Ok(if finished {
-        Command::EndRestore { containers, restore, now_ms }
-    } else {
-        Command::BeginRestore { containers, restore, now_ms }
     })
 }
 

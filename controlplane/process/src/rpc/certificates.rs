@@ -1,16 +1,16 @@
 //! Certificates for members, and how closed the cluster is: the part of `ControlService` that controllers answer about
 //! security.
 
-use super::caller::proven;
-use super::control::ControlRpc;
-use crate::control_plane::client::hello;
+use super::identities::NodeIdentity;
 use crate::forming::greeting::hello_to_wire;
+use crate::greet::hello;
 use crate::security::signer::host;
 use crate::security::tls_names::tls_names;
 use phoenixmldb_controller::Controller;
+use phoenixmldb_controller::service::{CertificateAuthority, proven};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SecurityView;
-use phoenixmldb_proto::internal::CertifyRequest;
+use phoenixmldb_proto::internal::{CertifyRequest, SecureRequest};
 use phoenixmldb_state::{ClusterState, Command};
 use phoenixmldb_tls::{Certificate, Chain, fingerprint};
 use phoenixmldb_types::{Code, Connection, Identity, MapNode, NEWCOMER, NodeName, RaftId, SecurityLevel};
@@ -63,9 +63,9 @@ fn check_hosts(state: &ClusterState, chain: &str) -> Result<(), PublicError> {
     Err(PublicError::new(Code::InvalidArgument, message).help(help))
 }
 
-impl ControlRpc {
-    /// Signs a certificate for a member.
-    pub(super) async fn certify_member(
+#[tonic::async_trait]
+impl CertificateAuthority for NodeIdentity {
+    async fn certify_member(
         &self,
         controller: &Controller,
         by: Option<&Connection>,
@@ -100,23 +100,7 @@ impl ControlRpc {
         self.signer()?.sign((cluster, &state.security), &member, &names, &request.key, controller.now_ms())
     }
 
-    /// Asks a member at its address whether it wants a certificate for this key. Otherwise anybody could get one in its name.
-    async fn check_asks(&self, member: &MapNode, key: &[u8]) -> Result<(), PublicError> {
-        let greeting = hello_to_wire(&self.own_greeting());
-        let answer = hello(&member.peer_address, greeting).await;
-        let answer = answer.map_err(|unanswered| {
-            let why = unanswered.error.message;
-            PublicError::new(Code::ControlUnavailable, format!("{} is not responding: {why}", member.name))
-        })?;
-        let is_member = answer.sender.is_some_and(|sender| sender.raft_id == member.raft_id.0);
-        if is_member && !key.is_empty() && answer.wanted_key == key {
-            return Ok(());
-        }
-        Err(refused(format!("{} at {} did not request this certificate", member.name, member.peer_address)))
-    }
-
-    /// Signs a certificate for a user, for a node that proves to be a member.
-    pub(super) fn sign_user(
+    fn sign_user(
         &self,
         controller: &Controller,
         by: Option<&Connection>,
@@ -136,13 +120,7 @@ impl ControlRpc {
         self.signer()?.sign_user((cluster, &state.security), user, key, controller.now_ms())
     }
 
-    /// Makes a join token. It holds a key, so that it may travel only encrypted, or on this machine.
-    pub(super) fn invite_node(
-        &self,
-        controller: &Controller,
-        by: Option<&Connection>,
-        node: &str,
-    ) -> Result<String, PublicError> {
+    fn invite_node(&self, controller: &Controller, by: Option<&Connection>, node: &str) -> Result<String, PublicError> {
         let name = NodeName::parse(node).map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()))?;
         let state = controller.state().borrow().clone();
         if state.security.node_authorities.is_empty() {
@@ -157,8 +135,7 @@ impl ControlRpc {
         self.signer()?.invite((cluster, &state.security), &name, controller.now_ms())
     }
 
-    /// Gives the authorities to another controller.
-    pub(super) fn share(&self, controller: &Controller, by: Option<&Connection>) -> Result<Vec<u8>, PublicError> {
+    fn share(&self, controller: &Controller, by: Option<&Connection>) -> Result<Vec<u8>, PublicError> {
         let state = controller.state().borrow().clone();
         let caller = proven(by).and_then(|caller| state.by_raft_id(caller).cloned());
         if !caller.is_some_and(|caller| caller.controller) {
@@ -169,8 +146,33 @@ impl ControlRpc {
         self.signer()?.share(&state.security)
     }
 
+    async fn secure(&self, controller: &Controller, request: &SecureRequest) -> Result<SecurityView, PublicError> {
+        match &request.chain {
+            Some(chain) => self.set_chain(controller, chain).await,
+            None if request.new_authority => self.replace_authorities(controller).await,
+            None => self.change_security(controller, &request.level, request.force).await,
+        }
+    }
+}
+
+impl NodeIdentity {
+    /// Asks a member at its address whether it wants a certificate for this key. Otherwise anybody could get one in its name.
+    async fn check_asks(&self, member: &MapNode, key: &[u8]) -> Result<(), PublicError> {
+        let greeting = hello_to_wire(&self.own_greeting());
+        let answer = hello(&member.peer_address, greeting).await;
+        let answer = answer.map_err(|unanswered| {
+            let why = unanswered.error.message;
+            PublicError::new(Code::ControlUnavailable, format!("{} is not responding: {why}", member.name))
+        })?;
+        let is_member = answer.sender.is_some_and(|sender| sender.raft_id == member.raft_id.0);
+        if is_member && !key.is_empty() && answer.wanted_key == key {
+            return Ok(());
+        }
+        Err(refused(format!("{} at {} did not request this certificate", member.name, member.peer_address)))
+    }
+
     /// Changes the level if one is given. Returns how closed the cluster is then.
-    pub(super) async fn change_security(
+    async fn change_security(
         &self,
         controller: &Controller,
         level: &str,
@@ -196,7 +198,7 @@ impl ControlRpc {
     }
 
     /// Has nodes show what another authority says of that of the cluster, or nothing if the text is empty.
-    pub(super) async fn set_chain(&self, controller: &Controller, text: &str) -> Result<SecurityView, PublicError> {
+    async fn set_chain(&self, controller: &Controller, text: &str) -> Result<SecurityView, PublicError> {
         controller.confirm_leader().await?;
         let (newest, now_ms) =
             (controller.state().borrow().security.node_authorities.first().cloned(), controller.now_ms());
@@ -221,7 +223,7 @@ impl ControlRpc {
 
     /// Makes new authorities, which take the place of those that the cluster has. Nodes get certificates from them by
     /// themselves.
-    pub(super) async fn replace_authorities(&self, controller: &Controller) -> Result<SecurityView, PublicError> {
+    async fn replace_authorities(&self, controller: &Controller) -> Result<SecurityView, PublicError> {
         controller.check_new_authorities().await?;
         let state = controller.state().borrow().clone();
         if !self.signer()?.is_ready(&state.security) {

@@ -2,8 +2,9 @@
 
 use crate::limits::CHECK_ATTEMPTS;
 use crate::view::View;
-use phoenixmldb_controller::peers::shard_service;
+use phoenixmldb_controller::peers::{Dialer, TcpDialer};
 use phoenixmldb_proto::admin::{ReplicaCheck, ShardCheck};
+use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{RequestContext, ShardFinding, ShardHashRequest};
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{ClusterMap, NodeName, ShardId};
@@ -52,7 +53,7 @@ impl View {
         let mut check = ReplicaCheck { node: node.to_string(), ..ReplicaCheck::default() };
         let ask = async {
             let node = map.node(node).ok_or_else(|| "it is not in the cluster map".to_owned())?;
-            let mut replicas = shard_service(&node.peer_address).await?;
+            let channel = TcpDialer::default().channel(&node.peer_address).map_err(|error| error.message)?;
             let context = RequestContext {
                 cluster_id: map.cluster_id.to_string(),
                 incarnation: map.incarnation.clone(),
@@ -60,7 +61,7 @@ impl View {
                 remaining_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
             };
             let request = ShardHashRequest { context: Some(context), shard: shard.0, applied_index };
-            let answer = replicas.hash(request).await;
+            let answer = ShardServiceClient::new(channel).hash(request).await;
             answer.map(Response::into_inner).map_err(|status| status.message().to_owned())
         };
         match tokio::time::timeout(limit, ask).await {

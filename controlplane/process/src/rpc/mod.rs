@@ -1,4 +1,4 @@
-//! The gRPC services that every node has: `ClusterService` for clients, and `ControlService` for other nodes.
+//! The gRPC services that every node has for clients, and the part of `ControlService` that is about identities.
 
 pub(crate) mod access;
 pub mod admin;
@@ -6,8 +6,8 @@ mod backups;
 mod caller;
 mod certificates;
 mod check_shards;
-pub mod control;
 mod exported_access;
+pub(crate) mod identities;
 pub(crate) mod node_metrics;
 mod registration;
 mod verbs;

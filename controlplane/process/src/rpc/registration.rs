@@ -12,15 +12,16 @@
 //! The caller learns nothing about other hosts: only the log of this node has the reason, and every refusal takes
 //! equally long.
 
-use super::control::ControlRpc;
-use crate::control_plane::client::{Unanswered, hello};
+use super::identities::NodeIdentity;
 use crate::error::StartError;
-use crate::forming::duplicate::RUNS_AT;
 use crate::forming::greeting::hello_to_wire;
+use crate::greet::{Unanswered, hello};
 use crate::limits::REACH_BACK_MS_MAX;
 use phoenixmldb_controller::Controller;
+use phoenixmldb_controller::link::RUNS_AT;
+use phoenixmldb_controller::service::{CertificateAuthority, Identities};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::internal::{Greeting, NodeDescription};
+use phoenixmldb_proto::internal::{Greeting, NodeDescription, RecallRequest, RecallResponse};
 use phoenixmldb_state::{Command, Level};
 use phoenixmldb_types::{Code, RaftId};
 use std::time::Duration;
@@ -90,13 +91,26 @@ async fn who_is_at(address: &str, greeting: Greeting) -> Occupant {
     }
 }
 
-impl ControlRpc {
-    /// Checks a node that registers, if this node leads the control group. Errors: see [`Obstacle`].
-    pub(super) async fn check_registration(
-        &self,
-        controller: &Controller,
-        node: &NodeDescription,
-    ) -> Result<(), Status> {
+#[tonic::async_trait]
+impl Identities for NodeIdentity {
+    fn check_cluster(&self, cluster_id: &str, incarnation: &str) -> Result<(), Status> {
+        self.check_own_cluster(cluster_id, incarnation)
+    }
+
+    fn hello(&self, greeting: Greeting) -> Result<Greeting, Status> {
+        self.answer_greeting(greeting)
+    }
+
+    fn recall(&self, request: RecallRequest) -> RecallResponse {
+        self.own.recall(request)
+    }
+
+    fn authority(&self) -> Result<&dyn CertificateAuthority, PublicError> {
+        Ok(self)
+    }
+
+    /// Only the control leader checks. Errors: see [`Obstacle`].
+    async fn check_registration(&self, controller: &Controller, node: &NodeDescription) -> Result<(), Status> {
         let own = self.own_greeting();
         if controller.group().leadership().is_none() {
             return Ok(());

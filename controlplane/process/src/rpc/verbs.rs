@@ -1,7 +1,7 @@
 //! What operators ask for becomes an event: who, what, and what came of it.
 
-use crate::control_plane::client::ControlClient;
 use phoenixmldb_access::Call;
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_proto::{OPERATOR, PublicError};
 use phoenixmldb_types::Code;
 use std::future::Future;

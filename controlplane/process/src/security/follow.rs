@@ -3,9 +3,9 @@
 
 use super::node_security::NodeSecurity;
 use super::signer::{Signer, hosts};
-use crate::control_plane::client::ControlClient;
 use crate::forming::greeting_state::GreetingState;
 use crate::limits::{CERTIFICATE_CLOCK_SLACK_MS, CERTIFICATE_LOOK_MS, CERTIFICATE_RENEW_MS, CERTIFICATE_RETRY_MS};
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::ClusterClock;
 use phoenixmldb_raft::encryption::plain_peers;

@@ -2,9 +2,9 @@
 //! already changes nothing. Logins are required as soon as there is an admin, so that the cluster never stays half open.
 
 use crate::config::GivenAccess;
-use crate::control_plane::client::ControlClient;
 use crate::gate::keys::random;
 use crate::limits::CERTIFICATE_RETRY_MS;
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_types::access::Hidden;
 use phoenixmldb_types::{ClusterMap, Code};

@@ -3,13 +3,13 @@
 //! The user is added after the last TLS level, so a founder that restarts midway still finds a cluster without users and
 //! continues. Once a user has existed, the flag has no effect, and never undoes what an administrator decided.
 
-use crate::control_plane::link::Link;
 use crate::error::StartError;
 use crate::gate::keys::random;
 use crate::limits::CERTIFICATE_RETRY_MS;
 use crate::readiness::{Milestone, Readiness};
 use phoenixmldb_access::{password, roles};
 use phoenixmldb_controller::durable_file::write_durably;
+use phoenixmldb_controller::link::Link;
 use phoenixmldb_controller::membership::{Member, Membership};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SetSecurityLevelRequest;

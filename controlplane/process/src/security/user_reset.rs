@@ -1,9 +1,9 @@
 //! Gives a user the password whose hash somebody has left in the folder of this node. Who may write there could also replace
 //! the programs of the node, so that the file gives nobody new powers.
 
-use crate::control_plane::client::ControlClient;
 use crate::limits::RESET_POLL_MS;
 use phoenixmldb_controller::durable_file::write_durably;
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_tls::check_private;
 use phoenixmldb_types::user_reset::{USER_RESET_FILE, UserReset};

@@ -2,14 +2,16 @@
 
 use super::cluster_log::{ClusterLog, Line};
 use super::without_leader::mark_silent_nodes;
-use crate::control_plane::client::{ControlClient, hello};
+use crate::greet::hello;
 use crate::limits::{GREETED_NODES_MAX, GREETING_TIMEOUT_MS, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN};
 use parking_lot::Mutex;
 use phoenixmldb_controller::cluster_view::settings_view;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Topology, TopologyNode, TopologyShard};
+use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Problem, Topology, TopologyNode, TopologyShard};
 use phoenixmldb_proto::internal::Greeting;
+use phoenixmldb_proto::states::{ControlRole, NodeStatus};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName};
@@ -153,6 +155,16 @@ impl View {
         snapshot.leader.clear();
         self.own.as_str().clone_into(&mut snapshot.view_from);
         snapshot.taken_ms = self.clock.wall_ms();
+        // The cluster may be well, and refuse this node because it was removed or replaced.
+        if error.code == Code::IdentityMismatch {
+            snapshot.problems.push(Problem {
+                kind: "identity".to_owned(),
+                level: "error".to_owned(),
+                subject: self.own.to_string(),
+                text: format!("refused by the cluster, so its view is out of date: {}", error.message),
+                next: format!("stop the server of {}, and connect to another node", self.own),
+            });
+        }
         snapshot.warnings.push(format!("no control leader is reachable: {}", error.message));
         snapshot
     }
@@ -164,8 +176,8 @@ impl View {
         };
         let node = |node: &MapNode| NodeView {
             name: node.name.to_string(),
-            state: "unknown".to_owned(),
-            control_role: if node.controller { "follower" } else { "data" }.to_owned(),
+            state: NodeStatus::Unknown.to_string(),
+            control_role: if node.controller { ControlRole::Follower } else { ControlRole::Data }.to_string(),
             controller: node.controller,
             data: node.data,
             zone: node.zone.clone(),
@@ -228,10 +240,28 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_controller::link::ClientConfig;
+    use phoenixmldb_controller::membership::Membership;
+    use phoenixmldb_controller::peers::TcpDialer;
+    use phoenixmldb_types::{CallId, ClusterId, RaftId};
 
     #[tokio::test(start_paused = true)]
     async fn callers_who_wait_share_one_observation() {
-        let client = Arc::new(ControlClient::new("c".into(), "life".into(), Vec::new(), Vec::new()));
+        let membership = Membership {
+            cluster_id: ClusterId::parse("c").unwrap(),
+            incarnation: "life".into(),
+            voters: Vec::new(),
+            founder: false,
+            wants_vote: false,
+            settings: None,
+        };
+        let client = Arc::new(ControlClient::new(ClientConfig {
+            membership: &membership,
+            own: RaftId(1),
+            given: Vec::new(),
+            dialer: Arc::new(TcpDialer::default()),
+            new_call_id: Box::new(|| CallId(1)),
+        }));
         let clock = Arc::new(phoenixmldb_types::clock::SystemClock);
         let view = View::new(NodeName::parse("node1").unwrap(), client, watch::Sender::new(None).subscribe(), clock);
         let begun = Instant::now();

@@ -3,6 +3,7 @@
 
 use phoenixmldb_controller::limits::LEADER_SEARCH_MS;
 use phoenixmldb_proto::admin::ClusterSnapshot;
+use phoenixmldb_proto::states::NodeStatus;
 use std::collections::BTreeSet;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,10 +29,10 @@ impl ClusterLog {
             lines.push(Line::Info(format!("{} leads the control group", cluster.leader)));
         }
         for node in &cluster.nodes {
-            if node.state == "down" && self.down.insert(node.name.clone()) {
+            if node.state() == NodeStatus::Down && self.down.insert(node.name.clone()) {
                 let cause = if node.cause.is_empty() { String::new() } else { format!("; {}", node.cause) };
                 lines.push(Line::Warning(format!("{} is down: {}{cause}", node.name, node.reason)));
-            } else if node.state != "down" && self.down.remove(&node.name) {
+            } else if node.state() != NodeStatus::Down && self.down.remove(&node.name) {
                 lines.push(Line::Info(format!("{} is back", node.name)));
             }
         }

@@ -1,7 +1,9 @@
 //! The cluster as a node shows it while it cannot reach a control leader: the last known view, corrected by which nodes
 //! answer this node. Pure.
 
-use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView};
+use phoenixmldb_proto::admin::{ClusterSnapshot, Problem, ShardView};
+use phoenixmldb_proto::states::{NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
+use phoenixmldb_types::GroupId;
 use std::collections::BTreeSet;
 
 /// Marks the nodes `silent`, which do not answer the node `own`, as suspect. They do not become down, because the fault
@@ -9,21 +11,41 @@ use std::collections::BTreeSet;
 pub(crate) fn mark_silent_nodes(cluster: &mut ClusterSnapshot, own: &str, silent: &BTreeSet<String>) {
     let lost_ms = cluster.taken_ms.saturating_sub(cluster.leaderless_ms);
     for node in &mut cluster.nodes {
-        let was_well = !matches!(node.state.as_str(), "down" | "suspect");
+        let was_well = !matches!(node.state(), NodeStatus::Down | NodeStatus::Suspect);
         if !silent.contains(&node.name) {
             // The node was down when the leader was lost, and answers now.
             if !was_well {
-                (node.state, node.reason) = ("unknown".to_owned(), String::new());
+                (node.state, node.reason) = (NodeStatus::Unknown.to_string(), String::new());
             }
             continue;
         }
         node.shard_leaders = 0;
-        if node.state != "down" {
-            (node.state, node.reason) = ("suspect".to_owned(), format!("not responding to {own}"));
+        if node.state() != NodeStatus::Down {
+            (node.state, node.reason) = (NodeStatus::Suspect.to_string(), format!("not responding to {own}"));
             node.since_ms = if was_well { lost_ms } else { node.since_ms };
         }
     }
     cluster.shards.iter_mut().for_each(|shard| remove_copies(shard, silent));
+    if let Some(lost) = lost_oracle(&cluster.clock_nodes, silent) {
+        cluster.problems.retain(|problem| problem.kind != lost.kind);
+        cluster.problems.push(lost);
+    }
+}
+
+/// The control leader reports this otherwise.
+fn lost_oracle(voters: &[String], silent: &BTreeSet<String>) -> Option<Problem> {
+    let gone: Vec<&str> = voters.iter().filter(|name| silent.contains(*name)).map(String::as_str).collect();
+    let left = voters.len() - gone.len();
+    (!gone.is_empty() && left * 2 <= voters.len()).then(|| Problem {
+        kind: "timestamps".to_owned(),
+        level: "error".to_owned(),
+        subject: GroupId::CLOCK.to_string(),
+        text: format!(
+            "timestamps missing, so writes are blocked: {left} of {} timestamp oracle replicas available",
+            voters.len()
+        ),
+        next: format!("start {}", gone.join(", ")),
+    })
 }
 
 /// Leaves these nodes out of a shard's copies. Its new leader, if they had the old one, is unknown.
@@ -34,19 +56,21 @@ fn remove_copies(shard: &mut ShardView, silent: &BTreeSet<String>) {
     let (mut there, mut voting) = (0, 0);
     for copy in &mut shard.replicas {
         if silent.contains(&copy.node) {
-            copy.state = "unknown".to_owned();
-            if copy.role == "leader" {
-                copy.role = "follower".to_owned();
+            copy.state = ReplicaStatus::Unknown.to_string();
+            if copy.role() == ReplicaRole::Leader {
+                copy.role = ReplicaRole::Follower.to_string();
             }
         }
-        let votes = copy.role != "learner";
+        let votes = copy.role() != ReplicaRole::Learner;
         voting += usize::from(votes);
-        there += usize::from(votes && matches!(copy.state.as_str(), "healthy" | "lagging") && copy.behind_ms == 0);
+        there += usize::from(
+            votes && matches!(copy.state(), ReplicaStatus::Healthy | ReplicaStatus::Lagging) && copy.behind_ms == 0,
+        );
     }
     if there * 2 <= voting {
-        shard.state = "unavailable".to_owned();
-    } else if there < voting && shard.state == "ok" {
-        shard.state = "under-replicated".to_owned();
+        shard.state = ShardStatus::Unavailable.to_string();
+    } else if there < voting && shard.state() == ShardStatus::Ok {
+        shard.state = ShardStatus::UnderReplicated.to_string();
     }
 }
 
@@ -105,6 +129,16 @@ mod tests {
             assert_eq!(states, after, "{before:?} without {silent:?}");
             let seen = &cluster.shards[0];
             assert_eq!((seen.state.as_str(), seen.leader.as_str()), (shard, leader), "{before:?} without {silent:?}");
+        }
+    }
+
+    #[test]
+    fn a_silent_majority_of_the_oracle_is_a_problem() {
+        for (silent, expected) in [(&["node1"][..], &[][..]), (&["node1", "node2"], &["start node1, node2"])] {
+            let mut cluster = last_known(["healthy"; 3]);
+            cluster.clock_nodes = cluster.nodes.iter().map(|node| node.name.clone()).collect();
+            mark_silent_nodes(&mut cluster, "node3", &silent.iter().map(ToString::to_string).collect());
+            assert_eq!(Vec::from_iter(cluster.problems.iter().map(|problem| problem.next.as_str())), expected);
         }
     }
 

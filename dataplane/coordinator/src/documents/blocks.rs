@@ -1,13 +1,13 @@
 //! Fetches the blocks that a document only refers to: those of a large one, and those that an update has left as they are.
 
-use crate::blocking::run_blocking;
 use crate::coordinator::Coordinator;
-use crate::documents::index_values::{ValueCollector, unreadable};
 use crate::documents::request::DocumentInfo;
-use crate::error::CoordinatorError;
 use crate::limits::{BLOCKS_PER_REQUEST_MAX, BLOCKS_WAIT_MS_MAX};
 use crate::shards::retry::ask_any;
-use crate::shards::transport::{BlocksRequest, TransportError};
+use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
+use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::BlockSource;
 use phoenixmldb_store::{EncodedDocument, content};
@@ -100,8 +100,11 @@ impl Coordinator {
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.
-    #[boxed]
-    pub async fn block_of_another_copy(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String> {
+    pub(crate) async fn block_of_another_copy(
+        &self,
+        shard: ShardId,
+        request: &BlocksRequest,
+    ) -> Result<Vec<u8>, String> {
         let mut tried = Vec::new();
         for node in self.router().candidates(shard).into_iter().filter(|node| node.name != *self.router().own()) {
             let answer =

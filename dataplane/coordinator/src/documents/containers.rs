@@ -2,10 +2,10 @@
 //! told about deletions.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
 use crate::shards::retry::RequestKind;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};

@@ -1,11 +1,11 @@
 //! Turns the text of a document into what shards store: parsed, bounded, indexed, and placed by its shard key.
 
-use crate::blocking::run_blocking;
 use crate::coordinator::Coordinator;
-use crate::documents::indexer::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::indexer::with_postings;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{
     DOCUMENT_BYTES_MAX, METADATA_BYTES_MAX, RESTORED_DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX,

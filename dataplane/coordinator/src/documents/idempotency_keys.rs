@@ -9,8 +9,8 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
-use crate::limits::CONFLICT_REPLAYED_MS;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::limits::CONFLICT_REPLAYED_MS;
 use phoenixmldb_shard::{Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::shard_map::session_hash;

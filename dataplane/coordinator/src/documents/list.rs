@@ -12,9 +12,9 @@ use crate::coordinator::Coordinator;
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::documents::request::DocumentInfo;
 use crate::documents::shard_pages::{self, merge_pages};
-use crate::error::CoordinatorError;
 use crate::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
-use crate::shards::transport::{PageRequest, ReadConsistency, Served, ShardPage};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{PageRequest, ReadConsistency, Served, ShardPage};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, ContainerName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
@@ -175,7 +175,7 @@ impl Coordinator {
     ) -> Result<MapContainer, CoordinatorError> {
         let found = self.find_container(name).await?;
         let Some(container) = expected.filter(|expected| *expected != found.id) else { return Ok(found) };
-        self.control().refresh().await;
+        self.confirm_map(name).await?;
         let found = self.router().container(name)?;
         if found.id == container { Ok(found) } else { Err(CoordinatorError::ContainerDropped { container }) }
     }

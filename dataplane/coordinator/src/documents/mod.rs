@@ -15,8 +15,7 @@
 //! | `blocks` | fetches the blocks that a document only refers to |
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
-//! | `index_values`, `shard_key` | the values in a document that its indexes and its shard need |
-//! | `indexer`, `index_marks`, `index_order` | postings, marks and covers of whole documents; which index gives an order |
+//! | `shard_key` | the value in a document that decides its shard |
 //! | `directory_repair` | repairs the name directory after shards have restarted empty |
 //! | `names` | which document a client means, and whether all nodes can store its name |
 //! | `request` | what clients ask of documents, and what they get |
@@ -27,11 +26,6 @@ pub(crate) mod containers;
 mod directory_repair;
 pub(crate) mod encode;
 mod idempotency_keys;
-pub(crate) mod index_marks;
-pub(crate) mod index_order;
-pub(crate) mod index_texts;
-pub(crate) mod index_values;
-pub(crate) mod indexer;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
@@ -52,7 +46,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::encode::{encode_binary, encode_document_with};
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp, boxed};
 use std::time::Duration;

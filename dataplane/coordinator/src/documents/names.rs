@@ -2,8 +2,8 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
-use crate::shards::transport::{ContentWanted, Read};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read};
 use phoenixmldb_types::{DocumentName, Feature, MapContainer};
 use tokio::time::Instant;
 

@@ -3,8 +3,8 @@
 use crate::coordinator::Coordinator;
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::write::SingleWrite;
-use crate::error::CoordinatorError;
-use crate::shards::transport::Stored;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_shard::{Change, Precondition};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::Timestamp;

@@ -9,8 +9,8 @@
 use crate::coordinator::Coordinator;
 use crate::documents::read_point::falls_back_to_stale;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
-use crate::error::CoordinatorError;
-use crate::shards::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
@@ -183,8 +183,10 @@ impl Coordinator {
 
     /// Why a directory entry has no document: the container is being dropped, or an invariant is broken.
     async fn error_of_dangling_entry(&self, document: DocumentRef<'_>) -> CoordinatorError {
-        self.control().refresh().await;
         let (container, name) = (document.container, document.name);
+        if let Err(error) = self.confirm_map(&container.name).await {
+            return error;
+        }
         match self.router().container(&container.name) {
             Ok(present) if present.id == container.id => CoordinatorError::Internal {
                 what: "reading a document",

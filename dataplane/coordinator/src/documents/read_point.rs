@@ -11,11 +11,11 @@
 //! not at all.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, LEADER_POLL_MS_MAX};
 use crate::shards::retry::{RequestKind, ask_any, lost_quorum};
-use crate::shards::transport::{Read, ReadConsistency, Served};
 use futures::StreamExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{Read, ReadConsistency, Served};
 use phoenixmldb_types::{ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use crate::change::DocumentKey;
 use crate::fingerprint::Fingerprint;
-use crate::shards::transport::{ReadConsistency, Served, Stored};
+use phoenixmldb_protocol::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::document_hash;

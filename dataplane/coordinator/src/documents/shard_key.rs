@@ -8,10 +8,11 @@
 //! are treated alike. The key is the node's string value as it is: not trimmed, and without a guessed type.
 
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::values::has_name;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::shard_map::key_hash;
-use phoenixmldb_types::{KeyName, ShardKeyPath, Timestamp};
+use phoenixmldb_types::{ShardKeyPath, Timestamp};
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
 /// Adds the hash of the shard key, if the container has a shard key path. A binary document is placed by its name.
@@ -79,10 +80,6 @@ impl<'a> KeyFinder<'a> {
     fn is_at_end(&self) -> bool {
         self.on_path == self.depth && self.depth == self.path.elements().len()
     }
-}
-
-pub(crate) fn has_name(name: &QName, wanted: &KeyName) -> bool {
-    *name.local == *wanted.local && *name.uri == *wanted.uri
 }
 
 impl EventSink for KeyFinder<'_> {

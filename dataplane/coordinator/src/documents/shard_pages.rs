@@ -5,8 +5,8 @@
 
 use crate::documents::request::DocumentInfo;
 use crate::limits::{FAN_OUT_MAX, PAGE_SHARE_DEVIATIONS};
-use crate::shards::transport::ShardPage;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::transport::ShardPage;
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, ShardId};
 
@@ -95,8 +95,8 @@ pub(super) fn merge_pages(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shards::transport::{Served, Stored};
     use futures::FutureExt;
+    use phoenixmldb_protocol::transport::{Served, Stored};
     use phoenixmldb_types::Timestamp;
     use proptest::prelude::*;
     use std::cell::Cell;

@@ -8,17 +8,17 @@
 //! Only that last write is seen, so the document appears as a whole or not at all. A short stream ends before any block is sent, and
 //! is an ordinary put.
 
-use crate::blocking::{catch_panic, run_at_process_priority};
 use crate::coordinator::Coordinator;
 use crate::documents::encode::bounded_metadata;
-use crate::documents::index_values::{ValueCollector, unreadable};
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::shard_key::{KeyFinder, placement_by_name};
-use crate::error::CoordinatorError;
 use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
@@ -89,7 +89,12 @@ impl Coordinator {
         let put =
             self.put_encoded(DocumentRef { container: &container, name: &name }, encoded, &request, deadline).await;
         // Also after a success, which may be that of an earlier attempt with blocks of its own. Not while the write may still happen.
-        let is_open = matches!(put, Err(CoordinatorError::ShardUnavailable { .. } | CoordinatorError::Deadline { .. }));
+        let is_open = matches!(
+            put,
+            Err(CoordinatorError::ShardUnavailable { .. }
+                | CoordinatorError::WriteInDoubt { .. }
+                | CoordinatorError::Deadline { .. })
+        );
         if let Some(begun) = begun.filter(|_| !is_open) {
             self.cancel_upload(begun).await;
         }

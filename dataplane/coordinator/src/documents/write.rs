@@ -15,9 +15,9 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
 use crate::limits::{CONFLICT_MS_MAX, CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN, CONFLICT_TIME_PERCENT};
-use crate::shards::retry::{MAY_STILL_HAPPEN, RequestKind};
+use crate::shards::retry::RequestKind;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
 use phoenixmldb_types::{ContainerId, Timestamp, TxnHandle};
 use std::time::Duration;
@@ -256,13 +256,12 @@ impl Coordinator {
         if matches!(error, CoordinatorError::ContainerDropped { .. } | CoordinatorError::ContainerNotFound { .. }) {
             return error;
         }
-        let said = match error {
-            CoordinatorError::ShardUnavailable { tried, .. } => tried,
+        let tried = match error {
+            CoordinatorError::ShardUnavailable { tried, .. } | CoordinatorError::WriteInDoubt { tried, .. } => tried,
             error => error.to_string(),
         };
-        let tried = if said.ends_with(MAY_STILL_HAPPEN) { said } else { format!("{said}; {MAY_STILL_HAPPEN}") };
         match self.router().locate_hash(hash) {
-            Ok(shard) => CoordinatorError::ShardUnavailable { shard: shard.id, tried },
+            Ok(shard) => CoordinatorError::WriteInDoubt { shard: shard.id, tried },
             Err(error) => error,
         }
     }

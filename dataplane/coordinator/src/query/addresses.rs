@@ -2,11 +2,11 @@
 
 use crate::change::DocumentKey;
 use crate::documents::request::{DocumentInfo, DocumentRef};
-use crate::error::CoordinatorError;
 use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
-use crate::shards::transport::ContentWanted;
 use phoenixmldb_access::{Permission, Permissions};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::ContentWanted;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerName, MapContainer};

@@ -2,8 +2,8 @@
 //! query that has made it.
 
 use crate::limits::{RESULT_ITEMS_PER_PIECE, RESULT_PIECE_BYTES};
-use crate::shards::items::{OutputForm, ResultItem};
-use crate::shards::transport::Served;
+use phoenixmldb_protocol::items::{OutputForm, ResultItem};
+use phoenixmldb_protocol::transport::Served;
 
 /// Items that follow each other, and have the same kind and document.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -4,7 +4,7 @@
 //! only its own documents, and reads no others of their container.
 
 use crate::change::DocumentKey;
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer};
 
 pub(crate) struct BatchScope {

@@ -1,13 +1,13 @@
 //! Binary documents in queries. They have no tree, so they are read as bytes, and listed apart from the collection.
 
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_MAX};
 use crate::query::reader::{ClusterReader, Fetched};
-use crate::query::trees::unreadable;
-use crate::query::uris::{document_uri, path_of};
-use crate::shards::transport::{ContentWanted, PageRequest};
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, PageRequest};
+use phoenixmldb_protocol::trees::unreadable;
+use phoenixmldb_protocol::uris::{document_uri, path_of};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, MediaType, ShardId};

@@ -1,8 +1,8 @@
 //! A query as this node has compiled it.
 
-use crate::error::{CoordinatorError, engine_error};
 use crate::limits::QUERY_BYTES_MAX;
 use crate::query::request::QueryRequest;
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_xquery::syntax::normalize_lines;
 use phoenixmldb_xquery::{Options, PlannedQuery, Resolver};

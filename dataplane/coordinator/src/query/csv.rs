@@ -3,10 +3,10 @@
 //! The header has to precede the rows but depends on them, so the first rows are held back while their columns are
 //! collected. Which rows those are depends only on the result, not on how it was divided into batches.
 
-use crate::error::CoordinatorError;
 use crate::limits::{CSV_HEADER_BYTES_MAX, CSV_HEADER_ROWS_MAX};
 use crate::query::batch::ItemBatch;
-use crate::shards::items::{CSV_ROW, OutputForm, ResultItem};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::items::{CSV_ROW, OutputForm, ResultItem};
 use phoenixmldb_xdm::Error;
 use phoenixmldb_xdm::serialize::csv::Table;
 use std::collections::VecDeque;
@@ -76,7 +76,7 @@ impl CsvRows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shards::items::serialize;
+    use phoenixmldb_protocol::items::serialize;
     use phoenixmldb_xdm::serialize::{Method, Parameters};
     use phoenixmldb_xdm::{Atomic, Function, Item, Map, Sequence};
 

@@ -6,11 +6,11 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentInfo;
-use crate::error::CoordinatorError;
 use crate::limits::OUTLINED_BLOCKS_PER_REQUEST_MAX;
-use crate::query::projecting::{Grafting, kept_of, wanted_names};
-use crate::query::trees::{builder, unreadable};
-use crate::shards::transport::{BlocksRequest, OLDER_RELEASE};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::projecting::{Grafting, kept_of, wanted_names};
+use phoenixmldb_protocol::transport::BlocksRequest;
+use phoenixmldb_protocol::trees::{builder, unreadable};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::projector::Projector;
@@ -48,7 +48,7 @@ impl Coordinator {
             let (name, version) = (stored.name.clone(), stored.version);
             let request = BlocksRequest { container, name, version, places, is_repair: false, wanted };
             let blocks = match self.ask_for_blocks(info.shard, &request, deadline).await {
-                Err(CoordinatorError::Internal { reason, .. }) if reason == OLDER_RELEASE => return Ok(None),
+                Err(CoordinatorError::OlderRelease) => return Ok(None),
                 blocks => blocks?,
             };
             next += blocks.len();

@@ -1,9 +1,9 @@
 //! The engine's work on this node: it may take long, fail, or panic, and none of that must harm other requests.
 
-use crate::blocking::{catch_panic, run_at_process_priority};
-use crate::error::CoordinatorError;
 use crate::query::request::QueryRequest;
-use crate::time::utc;
+use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::time::utc;
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{Item, QueryBudget, Sequence};
 use phoenixmldb_xquery::{DynamicContext, Resolver};

@@ -1,7 +1,6 @@
 //! Prints the operator tree of a query: with the estimates of the shards before it runs, or with what has happened.
 
 use crate::coordinator::Coordinator;
-use crate::error::{CoordinatorError, engine_error};
 use crate::limits::ESTIMATE_MS_MAX;
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{dynamic_context, run_engine};
@@ -10,8 +9,9 @@ use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::request::QueryRequest;
 use crate::query::requests::Target;
 use crate::query::statistics::OperatorStatistics;
-use crate::shards::transport::{FragmentSummary, Output, Read};
-use crate::time::utc;
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
+use phoenixmldb_protocol::time::utc;
+use phoenixmldb_protocol::transport::{FragmentSummary, Output, Read};
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
 use phoenixmldb_xquery::distribute::projection::Parts;

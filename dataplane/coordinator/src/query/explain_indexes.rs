@@ -7,8 +7,8 @@
 //!  order by @placed: uses index @placed
 //! ```
 
-use crate::documents::index_order::{has_values, ordering_index, why_no_index, why_not};
-use crate::documents::index_values::indexed_conditions;
+use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;

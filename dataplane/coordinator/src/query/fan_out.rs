@@ -3,12 +3,12 @@
 //! Each shard is retried on its own, as any other read. Only the first attempts share a request.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::query::previous_release;
-use crate::shards::transport::{FragmentRequest, FragmentStart, FragmentStream};
 use futures::FutureExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream};
 use phoenixmldb_types::{Feature, MapNode, NodeName, ShardId};
 use std::collections::BTreeMap;
 use std::sync::Arc;

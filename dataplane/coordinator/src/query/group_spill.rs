@@ -3,11 +3,11 @@
 //! Equal keys have equal hashes however they are spelled, so no group spans two partitions, and the query can finish one
 //! partition before it loads the next.
 
-use crate::error::CoordinatorError;
 use crate::limits::{FETCHED_BYTES_MAX, GROUP_PARTITIONS_MAX};
 use crate::query::partial_groups::{Partial, PartialColumn, check_size, folded};
 use crate::query::spill::{damaged, read_keys, write_keys};
 use crate::spill_space::SpillFile;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_xdm::atomic::Moment;
@@ -83,9 +83,9 @@ impl SpilledGroups {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shards::items::value_from_wire;
     use crate::spill_space::SpillSpace;
-    use crate::time::utc;
+    use phoenixmldb_protocol::items::value_from_wire;
+    use phoenixmldb_protocol::time::utc;
     use std::sync::Arc;
 
     #[test]

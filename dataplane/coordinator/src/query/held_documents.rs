@@ -5,10 +5,10 @@
 //! share of the query's memory, which lets a scan stream a container of any size.
 
 use crate::change::DocumentKey;
-use crate::error::CoordinatorError;
 use crate::limits::{FETCHED_BYTES_MAX, PINNED_DOCUMENTS_BYTES_MAX};
-use crate::memory_pool::MemoryReservation;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerId, ContainerName};
 use phoenixmldb_xdm::{Node, Tree};
@@ -141,8 +141,8 @@ impl HeldDocuments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory_pool::MemoryPool;
-    use crate::query::trees::without_content;
+    use phoenixmldb_protocol::memory_pool::MemoryPool;
+    use phoenixmldb_protocol::trees::without_content;
     use phoenixmldb_types::DocumentName;
 
     fn add(held: &HeldDocuments, name: &str, bytes: u64) -> Result<(DocumentKey, Node), CoordinatorError> {

@@ -11,8 +11,6 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
-use crate::error::{CoordinatorError, USE_BATCHES, engine_error};
-use crate::memory_pool::EvaluationMemory;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
 use crate::query::explain::profile;
@@ -24,10 +22,12 @@ use crate::query::resolver::{ClusterResolver, document_of};
 use crate::query::results::{Merge, ResultSender};
 use crate::query::shards::Handover;
 use crate::query::statistics::Work;
-use crate::shards::items::{ItemKind, OutputForm, Style, serialize};
-use crate::shards::transport::{FragmentRequest, Output};
-use crate::time::utc;
+use crate::query_memory::EvaluationMemory;
 use crate::transactions::active::{TransactionGuard, TransactionState};
+use phoenixmldb_protocol::error::{CoordinatorError, USE_BATCHES, engine_error};
+use phoenixmldb_protocol::items::{ItemKind, OutputForm, Style, serialize};
+use phoenixmldb_protocol::time::utc;
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::{Method, Parameters};

@@ -1,11 +1,11 @@
 //! Compiles a module without running it, for clients that store modules and endpoints.
 
 use crate::coordinator::Coordinator;
-use crate::error::{CoordinatorError, engine_error};
 use crate::limits::QUERY_BYTES_MAX;
 use crate::query::compiled::with_line_ends;
 use crate::query::evaluate::run_engine;
 use crate::query::request::QueryRequest;
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_types::boxed;
 use phoenixmldb_xquery::interface::Interface;
 use std::time::Duration;

@@ -15,13 +15,13 @@
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `deep_pages` | asks each shard for only its share of a page |
-//! | `document_parts`, `projecting` | fetches and keeps only what a query needs of a large document |
+//! | `document_parts` | fetches and keeps only what a query needs of a large document |
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
 //! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
 //! | `update_size` | rejects an update early if it cannot fit into a transaction |
 //! | `bulk`, `batch_scope` | runs an update in resumable batches; what such a batch may read and change |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
-//! | `trees`, `uris` | stored documents as the engine sees them, and the URIs by which queries name them |
+//! | `cluster_access` | what the shards of this node ask its coordinator for |
 //! | `interface` | compiles a module without running it |
 //! | `variables` | values of external variables |
 //! | `request`, `batch` | what clients ask, and what they get |
@@ -32,6 +32,7 @@ pub(crate) mod batch;
 mod batch_scope;
 mod binary;
 pub(crate) mod bulk;
+mod cluster_access;
 pub(crate) mod compiled;
 mod csv;
 mod deep_pages;
@@ -48,7 +49,6 @@ mod interface;
 pub(crate) mod modules;
 mod partial_groups;
 mod previous_release;
-pub(crate) mod projecting;
 mod pruning;
 mod pushdown;
 mod query_run;
@@ -64,8 +64,6 @@ mod shards;
 mod spill;
 pub(crate) mod start;
 mod statistics;
-pub mod trees;
 mod update_size;
 mod updates;
-pub(crate) mod uris;
 pub(crate) mod variables;

@@ -1,11 +1,11 @@
 //! Library modules that are stored in the cluster, and imported by their namespaces.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::query::compiled::ModuleVersion;
-use crate::query::uris::document_uri;
-use crate::shards::transport::ReadConsistency;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::ReadConsistency;
+use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Result, fail};

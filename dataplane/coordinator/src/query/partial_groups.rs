@@ -7,8 +7,8 @@
 //!
 //! Keys that are equal but spelled differently stay apart. The query groups them afterwards.
 
-use crate::error::CoordinatorError;
 use crate::limits::FETCHED_BYTES_MAX;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_xdm::atomic::{Identity, Moment};
 use phoenixmldb_xdm::budget::bytes_text;
 use phoenixmldb_xdm::{Atomic, size};
@@ -106,7 +106,7 @@ pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], curr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::utc;
+    use phoenixmldb_protocol::time::utc;
 
     #[test]
     fn groups_with_identical_keys_are_folded_in_document_order() {

@@ -4,12 +4,12 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::SCANNED_NAMES_BYTES_MAX;
-use crate::shards::items::Style;
-use crate::shards::transport::{
+use futures::{StreamExt, TryStreamExt, future, stream};
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::transport::{
     DocumentContent, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, Output, SelectedDocument,
     TransportError, Tuple,
 };
-use futures::{StreamExt, TryStreamExt, future, stream};
 use phoenixmldb_types::{DocumentName, MapNode, ShardId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,7 +160,7 @@ async fn documents(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shards::items::ResultItem;
+    use phoenixmldb_protocol::items::ResultItem;
 
     /// A part with so many items, and tuples that begin at these items.
     fn part(document: &str, items: usize, firsts: &[usize]) -> FragmentPart {

@@ -1,8 +1,8 @@
 //! Restricts a read to the shards of a shard key: the one that the client has given, or those that a fragment asks for.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::query::request::QueryRequest;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{DocumentName, KeyName, MapContainer, ShardId};
 use phoenixmldb_xdm::json_escapes::escaped;

@@ -1,8 +1,8 @@
 //! What clients ask of a query, and what they get.
 
 use crate::query::batch::ItemBatch;
-use crate::shards::items::Style;
-use crate::shards::transport::{FragmentSummary, ReadConsistency, Served};
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::transport::{FragmentSummary, ReadConsistency, Served};
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{QName, Sequence};

@@ -1,12 +1,12 @@
 //! Turns what an operator asks for into fragments on the right shards.
 
-use crate::error::{CoordinatorError, engine_error};
-use crate::limits::JOINED_BYTES_MAX;
 use crate::query::pruning::{key_path, required_keys};
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
-use crate::shards::items::Style;
-use crate::shards::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::facts::VERSION_KEY;

@@ -2,16 +2,15 @@
 //! of the runtime.
 
 use crate::coordinator::Coordinator;
-use crate::error::engine_error;
 use crate::query::binary::BinaryContent;
 use crate::query::held_documents::Origin;
 use crate::query::modules::StoredModules;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::shards::ClusterShards;
-use crate::query::uris::document_uri;
-use crate::shards::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use parking_lot::Mutex;
 use phoenixmldb_access::{Permission, Permissions};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
+use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::{ContainerName, MediaType};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::input::decode_text;
@@ -25,7 +24,6 @@ use phoenixmldb_xquery::shards::{ShardRequest, Shards};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use tokio::time::Instant;
 
 pub(crate) struct ClusterResolver {
     pub(crate) shards: ClusterShards,
@@ -214,7 +212,8 @@ impl Resolver for ClusterResolver {
         }
         // A container may just have been created through another node.
         if !reader.scope.read.is_stale() {
-            reader.runtime.block_on(reader.coordinator.control().refresh());
+            // Like the list of containers in the API, this one remains available without a control leader.
+            drop(reader.runtime.block_on(reader.coordinator.control().refresh()));
         }
         let map = reader.coordinator.needing(Permissions::of(&[])).visible_map();
         let map = map.map_err(|error| reader.query_error(error))?;
@@ -230,23 +229,5 @@ impl Resolver for ClusterResolver {
 
     fn accepts_updates(&self, updates: &PendingUpdates) -> Result<()> {
         self.reader().check_growing_update(updates)
-    }
-}
-
-/// All documents of a container, in the order of their names. They count as memory of a query until this is dropped.
-pub struct JoinedDocuments {
-    pub documents: Sequence,
-    _resolver: ClusterResolver,
-}
-
-impl Coordinator {
-    /// Fetches the documents of a container for a join on this node's shards. Blocks the thread, which must belong to the
-    /// runtime without being one of its workers.
-    pub fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Fetched<JoinedDocuments> {
-        let resolver = ClusterResolver::new(self.clone(), ReadScope::new(read, deadline));
-        match resolver.collection(Some(container)) {
-            Ok(documents) => Ok(JoinedDocuments { documents, _resolver: resolver }),
-            Err(error) => Err(resolver.reader().failure().unwrap_or_else(|| engine_error(&error, ""))),
-        }
     }
 }

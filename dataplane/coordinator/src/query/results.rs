@@ -10,12 +10,9 @@
 //! exceeds its share of memory spills to disk.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
-use crate::item_size;
 use crate::limits::{
     FETCHED_BYTES_MAX, QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN,
 };
-use crate::memory_pool::MemoryReservation;
 use crate::query::batch::ItemBatch;
 use crate::query::csv::{CsvRows, has_rows};
 use crate::query::evaluate::run_engine;
@@ -25,10 +22,13 @@ use crate::query::partial_groups::{Partial, check_size, folded, size_of_tuple, s
 use crate::query::request::{ResultPart, Summary};
 use crate::query::spill::{Order, Row, SpilledRows};
 use crate::running_queries::Sent;
-use crate::shards::items::{OutputForm, ResultItem};
-use crate::shards::transport::{FragmentPart, FragmentStream, TransportError, Tuple};
 use crate::spill_space::SpillSpace;
 use futures::StreamExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::item_size;
+use phoenixmldb_protocol::items::{OutputForm, ResultItem};
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_protocol::transport::{FragmentPart, FragmentStream, TransportError, Tuple};
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::atomic::{Identity, Moment};
@@ -286,8 +286,9 @@ impl Merge {
         output: &mut ResultSender,
     ) -> Result<(), CoordinatorError> {
         let sorting = sorting.clone();
-        let order: Order =
-            Arc::new(move |keys| sorting.order(keys, current).map_err(|error| crate::error::engine_error(&error, "")));
+        let order: Order = Arc::new(move |keys| {
+            sorting.order(keys, current).map_err(|error| phoenixmldb_protocol::error::engine_error(&error, ""))
+        });
         self.sort(order, coordinator.spill_space(), &coordinator.query_memory(), output).await
     }
 
@@ -451,8 +452,8 @@ async fn send_spilled(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory_pool::MemoryPool;
-    use crate::time::utc;
+    use phoenixmldb_protocol::memory_pool::MemoryPool;
+    use phoenixmldb_protocol::time::utc;
     use phoenixmldb_xquery::distribute::Combine;
 
     fn merge(mut parts: Vec<FragmentPart>) -> Merge {

@@ -1,10 +1,10 @@
 //! Runs a query at one timestamp for all shards, strong or stale.
 
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
-use crate::error::CoordinatorError;
 use crate::query::query_run::QueryRun;
 use crate::query::results::ResultSender;
-use crate::shards::transport::ReadConsistency;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::ReadConsistency;
 use tokio::time::Instant;
 
 impl QueryRun<'_> {
@@ -16,7 +16,7 @@ impl QueryRun<'_> {
             Err(CoordinatorError::ContainerDropped { .. })
                 if self.request.at.is_none() && output.summary.items == 0 =>
             {
-                self.coordinator.control().refresh().await;
+                self.coordinator.control().refresh().await?;
                 output.reset();
                 self.run_once(output).await
             }

@@ -1,10 +1,10 @@
 //! What operators do with running queries: list those of all nodes, and end one.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, QUERIES_ANSWER_MS_MAX};
-use crate::running_queries::{QueryId, QueryInfo};
 use futures::StreamExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_types::{MapNode, NodeName, boxed};
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -2,13 +2,13 @@
 
 use crate::change::DocumentKey;
 use crate::documents::request::{DocumentInfo, DocumentRef};
-use crate::error::CoordinatorError;
 use crate::limits::FAN_OUT_MAX;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::requests::Target;
 use crate::query::results::cut_off;
-use crate::shards::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};

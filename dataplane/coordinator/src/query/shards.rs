@@ -5,7 +5,6 @@
 //! aggregate, the evaluation is suspended and then replayed with the answer, which is cheap as long as it has done
 //! little else.
 
-use crate::error::CoordinatorError;
 use crate::limits::{GROUP_PARTITIONS_MAX, REPLAYED_STEPS_MAX, REPLAYS_MAX};
 use crate::query::group_spill::SpilledGroups;
 use crate::query::reader::{ClusterReader, Fetched};
@@ -14,6 +13,7 @@ use crate::query::results::Partials;
 use crate::query::selection::Selection;
 use crate::query::statistics::Work;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node};
 use phoenixmldb_xquery::Sources;

@@ -7,10 +7,10 @@
 //! Runs are sorted only after the last row has arrived, because `order by` converts the numbers of a key to the widest
 //! type among all rows, which can make different numbers equal.
 
-use crate::error::CoordinatorError;
 use crate::limits::SPILL_RECORD_BYTES;
-use crate::shards::items::{ResultItem, value_from_wire, value_to_wire};
 use crate::spill_space::SpillFile;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::items::{ResultItem, value_from_wire, value_to_wire};
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_xdm::Atomic;
@@ -275,7 +275,7 @@ impl SpilledRows {
 mod tests {
     use super::*;
     use crate::spill_space::SpillSpace;
-    use crate::time::utc;
+    use phoenixmldb_protocol::time::utc;
     use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction};
     use proptest::prelude::*;
 

@@ -3,9 +3,7 @@
 //! In a transaction a query reads at the transaction's start timestamp, and sees the transaction's own writes. It keeps the
 //! lock on the transaction while its plan is evaluated.
 
-use crate::blocking::catch_panic_async;
 use crate::coordinator::Coordinator;
-use crate::error::{CoordinatorError, engine_error};
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
 use crate::query::compiled::{CompiledQuery, plan, with_line_ends};
 use crate::query::evaluate::{RUNNING, run_engine};
@@ -16,10 +14,12 @@ use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
 use crate::running_queries::{Beginning, RunningQuery};
-use crate::shards::items::OutputForm;
-use crate::shards::transport::ReadConsistency;
 use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
+use phoenixmldb_protocol::blocking::catch_panic_async;
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
+use phoenixmldb_protocol::items::OutputForm;
+use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use phoenixmldb_types::{Feature, TxnHandle, boxed};

@@ -1,7 +1,7 @@
 //! What the shards have done for a query, by operator.
 
 use crate::query::request::Summary;
-use crate::shards::transport::FragmentSummary;
+use phoenixmldb_protocol::transport::FragmentSummary;
 use phoenixmldb_types::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -4,7 +4,6 @@
 //! largest eighth of the sample as empty. By the Dvoretzky-Kiefer-Wolfowitz inequality, it then exceeds the true size in
 //! about one of ten million cases, however skewed the sizes are. An update that passes is still checked exactly.
 
-use crate::error::CoordinatorError;
 use crate::limits::{
     UPDATE_GROWTH_FACTOR, UPDATE_SAMPLE_DOCUMENTS, UPDATE_SAMPLE_IGNORED_DOCUMENTS, UPDATE_SAMPLED_DOCUMENTS_MIN,
 };
@@ -12,6 +11,7 @@ use crate::query::addresses::Address;
 use crate::query::held_documents::Origin;
 use crate::query::reader::ClusterReader;
 use crate::query::updates::encode_node;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::Change;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::update::{PendingUpdates, Primitive, Update};

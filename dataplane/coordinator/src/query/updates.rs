@@ -5,17 +5,17 @@
 //! ```
 
 use crate::change::{DocumentKey, Write};
-use crate::documents::indexer::with_postings;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
-use crate::error::CoordinatorError;
 use crate::query::addresses::Address;
 use crate::query::document_updates::{DocumentUpdates, MetadataChange, Source};
 use crate::query::held_documents::{Charge, Origin};
 use crate::query::reader::{ClusterReader, Fetched};
-use crate::query::trees::unreadable;
-use crate::shards::transport::ContentWanted;
 use crate::transactions::work::check_version;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::indexer::with_postings;
+use phoenixmldb_protocol::transport::ContentWanted;
+use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;

@@ -5,12 +5,8 @@
 //! | `retry` | asks the replicas of a shard until one answers; the only place where a request is repeated |
 //! | `probes`, `shared_probe` | who leads a shard and whether a majority is reachable; one probe for all requests that ask |
 //! | `router` | which shard holds a document, and who leads that shard |
-//! | `transport` | what shards can be asked, and what they answer |
-//! | `items` | items of a result as text, and values as they travel between nodes |
 
-pub mod items;
 pub(crate) mod probes;
 pub(crate) mod retry;
 pub(crate) mod router;
 mod shared_probe;
-pub mod transport;

@@ -4,10 +4,10 @@
 
 use crate::limits::{CUT_OFF_PROBE_REUSE_FACTOR_MAX, LEADER_PROBE_MS_MAX, PING_MS_MAX};
 use crate::shards::router::Router;
-use crate::shards::transport::{LostContact, ShardTransport};
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use phoenixmldb_protocol::transport::{LostContact, ShardTransport};
 use phoenixmldb_types::{MapNode, NodeName, ShardId, Timestamp, TxnId, boxed};
 use std::collections::BTreeSet;
 use std::sync::Arc;

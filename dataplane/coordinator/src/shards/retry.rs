@@ -16,19 +16,16 @@
 //! A write that is sent into a partition therefore has an unknown outcome. So while a local replica misses heartbeats, the
 //! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
-use crate::error::CoordinatorError;
 use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, SILENT_LEADER_MS};
 use crate::shards::probes::{Prober, find_leader, silent_majority};
 use crate::shards::router::Router;
-use crate::shards::transport::{LostContact, TransportError};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_types::{MapNode, NodeName, ShardId};
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The end of the error message of a write that may still be carried out.
-pub(crate) const MAY_STILL_HAPPEN: &str = "the write may still be applied";
 
 /// Whether a request may be sent again after its answer was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -110,6 +107,7 @@ impl Round {
             TransportError::Failed(reason) => {
                 Err(CoordinatorError::Internal { what: "sending a request to a shard", reason })
             }
+            TransportError::OlderRelease => Err(CoordinatorError::OlderRelease),
             TransportError::Overloaded(what) => Err(CoordinatorError::Overloaded { what }),
             TransportError::ReadOnly(why) => Err(CoordinatorError::ReadOnly { why }),
             TransportError::ContainerDropped(container) => Err(CoordinatorError::ContainerDropped { container }),
@@ -308,8 +306,7 @@ async fn reason_to_leave(
 }
 
 fn may_still_happen(shard: ShardId, round: &Round) -> CoordinatorError {
-    let tried = format!("{}; {MAY_STILL_HAPPEN}", round.tried.join("; "));
-    CoordinatorError::ShardUnavailable { shard, tried }
+    CoordinatorError::WriteInDoubt { shard, tried: round.tried.join("; ") }
 }
 
 /// Asks the replicas of a shard, the one on this node first, until one serves a stale read. Asks each replica once:
@@ -539,7 +536,7 @@ mod tests {
             };
             let answer = ask_leader(&router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
             let (refused, took_ms) = (answer.unwrap_err().to_string(), started.elapsed().as_millis());
-            assert_eq!(refused.contains(MAY_STILL_HAPPEN), kind != RequestKind::Read, "{refused}");
+            assert_eq!(refused.ends_with("the write may still be applied"), kind != RequestKind::Read, "{refused}");
             assert!(
                 took_ms < most_ms && (took_ms >= 6_000) == (kind == RequestKind::PlainWrite),
                 "{kind:?}: {took_ms} ms"

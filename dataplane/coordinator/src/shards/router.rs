@@ -3,10 +3,10 @@
 //! The shard map comes from the control plane. The leaders come from the answers of the replicas, which know an
 //! election's result before the control plane does, and still know it while the control plane is down.
 
-use crate::error::CoordinatorError;
 use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS};
 use crate::shards::shared_probe::SharedProbe;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Shard, document_hash};
 use phoenixmldb_types::{

@@ -1,11 +1,11 @@
 //! One transaction on the node that coordinates it: its state, and the lock that lets its calls work one after another.
 
-use crate::error::CoordinatorError;
-use crate::memory_pool::MemoryPool;
-use crate::shards::transport::{Isolation, OpenTransaction};
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::MemoryPool;
+use phoenixmldb_protocol::transport::{Isolation, OpenTransaction};
 use phoenixmldb_shard::{Committed, SessionStamp};
 use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeSet;

@@ -1,10 +1,10 @@
 //! What an open transaction has done so far: its changes wait here for the commit, and what it has read is remembered.
 
 use crate::change::{DocumentKey, Write, Writes};
-use crate::error::CoordinatorError;
 use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
-use crate::memory_pool::{MemoryPool, MemoryReservation};
 use crate::transactions::calls::Calls;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::posting::Posting;

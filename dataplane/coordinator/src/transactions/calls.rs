@@ -9,7 +9,7 @@
 //! Calls may overlap, so a call says nothing about the calls with smaller numbers. Instead each call carries the number
 //! below which the client has all answers, as in the sessions of the shards.
 
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::SESSION_OUTCOMES_MAX;
 use phoenixmldb_types::SessionId;

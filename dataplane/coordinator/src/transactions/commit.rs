@@ -3,14 +3,13 @@
 use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::error::CoordinatorError;
 use crate::limits::{COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
-use crate::shards::retry::MAY_STILL_HAPPEN;
-use crate::shards::transport::{ContentWanted, Read, ReadRequest};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::two_phase::{CommitDriver, Findings};
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Change, Committed, Outcome, SessionStamp, Written};
@@ -316,7 +315,9 @@ impl Coordinator {
             CoordinatorError::TransactionAborted { reason, .. } => {
                 findings.failure.lock().take().unwrap_or_else(|| unavailable(reason))
             }
-            CoordinatorError::TransactionUnknown { reason, .. } => unavailable(format!("{reason}; {MAY_STILL_HAPPEN}")),
+            CoordinatorError::TransactionUnknown { reason, .. } => {
+                CoordinatorError::WriteInDoubt { shard: anchor, tried: reason }
+            }
             error => error,
         })
     }

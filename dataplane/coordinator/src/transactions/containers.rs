@@ -8,8 +8,8 @@
 //! A container that the node did not know when the transaction began is fixed when the transaction first uses it. It is
 //! newer than the transaction's snapshot, so the transaction finds it empty, and may write to it.
 
-use crate::error::CoordinatorError;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{ClusterMap, ContainerId, ContainerName, MapContainer};
 use std::collections::BTreeMap;
 use std::sync::Arc;

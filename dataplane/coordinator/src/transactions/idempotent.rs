@@ -9,11 +9,11 @@
 //! that has seen the effects of a commit always finds its answer, because both become visible in the same entry.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::fingerprint::Fingerprint;
 use crate::shards::retry::RequestKind;
-use crate::shards::transport::OpenTransaction;
 use crate::transactions::active::BeginRequest;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{Feature, ShardId, TxnHandle, boxed};

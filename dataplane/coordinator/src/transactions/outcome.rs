@@ -14,11 +14,11 @@
 //! shards.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{FAN_OUT_MAX, OUTCOME_POLL_MS};
-use crate::shards::transport::{OpenTransaction, Unfinished};
 use crate::transactions::active::TransactionState;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{OpenTransaction, Unfinished};
 use phoenixmldb_shard::Committed;
 use phoenixmldb_shard::limits::OUTCOME_LIFETIME_MS;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};

@@ -1,8 +1,8 @@
 //! Single steps of a transaction on one shard. Every step may be repeated.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::shards::retry::RequestKind;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_types::{ShardId, Timestamp, TxnId, boxed};

@@ -4,13 +4,13 @@
 //! When a transaction ends, its changes are dropped at once. Its handle and its result are remembered for a while, for
 //! clients that ask again. If there are too many of them, the oldest are forgotten first.
 
-use crate::error::CoordinatorError;
 use crate::limits::{BUFFERED_BYTES_MAX, ENDED_KEPT_MS, ENDED_TRANSACTIONS_MAX, OPEN_TRANSACTIONS_MAX};
-use crate::memory_pool::MemoryPool;
-use crate::shards::transport::OpenTransaction;
 use crate::transactions::active::{ActiveTransaction, BeginRequest};
 use crate::transactions::containers::Containers;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::MemoryPool;
+use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_types::{NodeName, TxnHandle};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -148,7 +148,7 @@ impl TransactionTable {
 mod tests {
     use super::*;
     use crate::change::{DocumentKey, Write};
-    use crate::shards::transport::Isolation;
+    use phoenixmldb_protocol::transport::Isolation;
     use phoenixmldb_shard::{Change, Committed};
     use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, Timestamp};
 

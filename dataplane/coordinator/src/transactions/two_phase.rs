@@ -8,12 +8,12 @@
 use crate::change::{DocumentKey, ShardChange, Writes};
 use crate::coordinator::Coordinator;
 use crate::crash_point::reach;
-use crate::error::CoordinatorError;
 use crate::shards::retry::RequestKind;
 use crate::transactions::steps::unexpected_outcome;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
 use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, ReadSet, TxnCommand, TxnStatus, Verdict};
 use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};

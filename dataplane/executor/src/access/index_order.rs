@@ -18,7 +18,7 @@ use crate::error::{Result, failed};
 use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
-use phoenixmldb_coordinator::exceptional_marks;
+use phoenixmldb_protocol::indexing::order::exceptional_marks;
 use phoenixmldb_store::posting::{self, Posting, Rank};
 use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace};
 use phoenixmldb_types::DocumentName;

@@ -4,7 +4,7 @@ use crate::error::{Result, failed};
 use crate::fragment::kept_names;
 use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
-use phoenixmldb_coordinator::{kept_of, wanted_names};
+use phoenixmldb_protocol::projecting::{kept_of, wanted_names};
 use phoenixmldb_store::cover::{Cover, KeptName, kept_in};
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::projector::{Kept, Projector};

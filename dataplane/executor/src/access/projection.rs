@@ -14,7 +14,7 @@ use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::plan::ProjectionState;
 use crate::replica::reader::{Document, Selection, View};
 use crate::shard_run::ShardRun;
-use phoenixmldb_coordinator::Grafting;
+use phoenixmldb_protocol::projecting::Grafting;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use std::collections::BTreeSet;

@@ -9,7 +9,7 @@ use crate::limits::{
 };
 use crate::replica::reader::{Content, Document, DocumentVersion, Selection};
 use crate::shard_run::ShardRun;
-use phoenixmldb_coordinator::trees;
+use phoenixmldb_protocol::trees;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{Node, Tree};
 use std::collections::HashMap;

@@ -7,7 +7,7 @@ use super::text_index::TextIndex;
 use crate::cache::word_positions::{Hit, subject_among};
 use crate::error::{Result, failed};
 use crate::shard_run::ShardRun;
-use phoenixmldb_coordinator::indexed_conditions;
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::words::manifest::Segment;
 use phoenixmldb_store::words::reader::{SegmentReader, StoredDocument};
 use phoenixmldb_store::words::texts::Texts;

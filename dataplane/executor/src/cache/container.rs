@@ -4,7 +4,7 @@
 //! the documents that have changed since.
 
 use crate::limits::{CONTAINER_CACHE_PERCENT_MAX, CONTAINER_ENTRY_BYTES};
-use phoenixmldb_coordinator::cache::Cache;
+use phoenixmldb_protocol::cache::Cache;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::hash::Hash;
 use std::sync::Arc;

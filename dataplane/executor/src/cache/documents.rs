@@ -4,7 +4,7 @@
 //! the replica's state, which changes when a snapshot replaces it. So writes need not invalidate anything.
 
 use crate::limits::{DECODED_DOCUMENT_BYTES, DECODED_NAME_BYTES, DECODED_SUMMARY_FACTOR, DECODED_USES_MAX};
-use phoenixmldb_coordinator::cache::{Cache, Equivalent};
+use phoenixmldb_protocol::cache::{Cache, Equivalent};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::Tree;
 use phoenixmldb_xdm::limits::SUMMARY_ROWS_MIN;

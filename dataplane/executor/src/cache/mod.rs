@@ -35,7 +35,7 @@ use counts::Counts;
 use documents::{CachedDocument, DocumentCache, DocumentRef};
 use outlines::Outlines;
 use path_summary::PathSummary;
-use phoenixmldb_coordinator::{KeptTree, KeptTrees};
+use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;

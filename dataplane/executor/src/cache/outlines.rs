@@ -5,7 +5,7 @@
 
 use crate::limits::OUTLINE_BYTES;
 use crate::metrics::{Counters, increment};
-use phoenixmldb_coordinator::cache::Cache;
+use phoenixmldb_protocol::cache::Cache;
 use phoenixmldb_store::Snapshot;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::keyspace;

@@ -6,7 +6,8 @@
 use super::segment_plan::{Effort, FULL_PPM, to_merge};
 use super::stored_postings::{IndexingError, postings_of, undecodable};
 use crate::limits::SEGMENT_DOCUMENTS_MAX;
-use phoenixmldb_coordinator::{Indexer, add_texts};
+use phoenixmldb_protocol::indexing::indexer::Indexer;
+use phoenixmldb_protocol::indexing::texts::add_texts;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;

@@ -1,7 +1,7 @@
 //! Finds the postings of a stored version.
 
 use crate::limits::INDEXED_WHOLE_BYTES_MAX;
-use phoenixmldb_coordinator::Indexer;
+use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::mvcc::VersionInfo;

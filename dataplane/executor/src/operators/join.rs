@@ -6,9 +6,10 @@ use crate::error::Result;
 use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::limits::JOINED_BYTES_MAX;
-use phoenixmldb_coordinator::transport::{Read, TransportError};
-use phoenixmldb_coordinator::{CoordinatorError, JoinedDocuments};
+use phoenixmldb_protocol::cluster_access::JoinedDocuments;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
+use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
@@ -66,7 +67,7 @@ struct JsonKey {
 impl JsonKey {
     /// `None` if the shard key cannot be a JSON number.
     fn of(run: &ShardRun<'_>) -> Option<Self> {
-        let map = run.reader.replica.coordinator.as_ref().and_then(|coordinator| coordinator.router().map().ok());
+        let map = run.reader.replica.coordinator.as_ref().and_then(|coordinator| coordinator.map());
         let mut containers = map.iter().flat_map(|map| &map.containers);
         let container = containers.find(|container| container.id == run.request().container);
         let Some(path) = container.and_then(|container| container.shard_key_path.as_ref()) else {

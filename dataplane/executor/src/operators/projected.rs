@@ -17,7 +17,7 @@ use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_RO
 use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use crate::tuples::{last_member, run_over, tuple};
-use phoenixmldb_coordinator::transport::{Output, TransportError};
+use phoenixmldb_protocol::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::json_values::JsonValue;

@@ -9,7 +9,7 @@ use crate::limits::{
 use crate::replica::reader::{Document, Selection};
 use crate::shard_run::ShardRun;
 use crate::tuples::run_over;
-use phoenixmldb_coordinator::transport::{DocumentContent, FragmentPart, Output, SelectedDocument};
+use phoenixmldb_protocol::transport::{DocumentContent, FragmentPart, Output, SelectedDocument};
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::Tree;

@@ -13,9 +13,10 @@ use crate::limits::{
     SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
-use phoenixmldb_coordinator::memory_pool::MemoryReservation;
-use phoenixmldb_coordinator::transport::{Stored, TransportError};
-use phoenixmldb_coordinator::{Coordinator, trees};
+use phoenixmldb_protocol::cluster_access::ClusterAccess;
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_protocol::transport::{Stored, TransportError};
+use phoenixmldb_protocol::trees;
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;
@@ -58,7 +59,7 @@ pub struct ReadyReplica {
     /// Taken before the replica was made ready.
     pub guard: InstallGuard,
     /// Reaches other replicas and other containers; `None` while the node starts.
-    pub coordinator: Option<Coordinator>,
+    pub coordinator: Option<Arc<dyn ClusterAccess>>,
 }
 
 /// The documents of a container in a [`ReadyReplica`].
@@ -139,7 +140,7 @@ pub(crate) enum Content {
 impl ShardReader {
     #[must_use]
     pub fn new(replica: ReadyReplica, container: ContainerId, caches: Arc<Caches>) -> Self {
-        let memory = replica.coordinator.as_ref().map(Coordinator::query_memory);
+        let memory = replica.coordinator.as_deref().map(ClusterAccess::reservation);
         Self { replica, container, folder: String::new(), caches, memory }
     }
 
@@ -432,7 +433,7 @@ impl Document<'_> {
                 kv: &*replica.kv,
                 guard: &replica.guard,
                 counters: &caches.counters,
-                coordinator: replica.coordinator.as_ref(),
+                coordinator: replica.coordinator.as_deref(),
                 shard: replica.shard,
                 container: *container,
                 name: self.name,

@@ -6,8 +6,9 @@
 use super::state::InstallGuard;
 use crate::error::failed;
 use crate::metrics::{Counters, increment};
-use phoenixmldb_coordinator::transport::{BlocksRequest, TransportError};
-use phoenixmldb_coordinator::{Coordinator, run_blocking};
+use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::cluster_access::ClusterAccess;
+use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::{Batch, Cf, Kv, KvError, Snapshot, keyspace};
@@ -19,7 +20,7 @@ pub struct StoredVersion<'a> {
     pub guard: &'a InstallGuard,
     pub counters: &'a Counters,
     /// The way to the other copies; `None`: they are not to be asked.
-    pub coordinator: Option<&'a Coordinator>,
+    pub coordinator: Option<&'a dyn ClusterAccess>,
     pub shard: ShardId,
     pub container: ContainerId,
     pub name: &'a DocumentName,
@@ -70,7 +71,7 @@ impl StoredVersion<'_> {
         let (container, name, version) = (self.container, self.name.clone(), self.info.commit_ts);
         let places = u32::try_from(damaged.place).into_iter().collect();
         let request = BlocksRequest { container, name, version, places, is_repair: true, wanted: None };
-        let block = coordinator.block_of_another_copy(self.shard, &request).await;
+        let block = coordinator.intact_block(self.shard, &request).await;
         let block = block.map_err(|tried| self.beyond_repair(damaged, &tried))?;
         let key = content::key(&self.document(), self.info, damaged.place).ok_or_else(|| failed(&damaged.error))?;
         // The answer may have taken a while. A block of a version that is gone would stay for ever.
@@ -90,7 +91,7 @@ impl StoredVersion<'_> {
     }
 
     fn describe(&self, DamagedBlock { place, error }: &DamagedBlock) -> String {
-        let map = self.coordinator.and_then(|coordinator| coordinator.router().map().ok());
+        let map = self.coordinator.and_then(ClusterAccess::map);
         let container = map.iter().flat_map(|map| &map.containers).find(|known| known.id == self.container.base());
         let container =
             container.map_or_else(|| format!("container {}", self.container.0), |known| known.name.to_string());

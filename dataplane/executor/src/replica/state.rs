@@ -3,7 +3,7 @@
 
 use super::recent_commits::RecentCommits;
 use crate::error::failed;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_shard::{containers, safe_point};
 use phoenixmldb_store::{Batch, Snapshot};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};

@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::limits::{FRAGMENTS_OPEN_MAX, FRAGMENTS_RUNNING_MAX};
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -4,7 +4,7 @@
 //! to the number of cores. Each request has its own workers, so a long query holds up no other.
 
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::run_at_process_priority;
+use phoenixmldb_protocol::blocking::run_at_process_priority;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;

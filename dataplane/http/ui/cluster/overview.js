@@ -69,16 +69,14 @@ export function tiles(cluster, rates) {
 
 /** @param {Cluster} cluster */
 export function problems(cluster) {
-  const warnings = cluster.warnings.filter((text) => !cluster.problems?.some((problem) => text.includes(problem.text)));
   const explanation =
     "Shards without a majority reject writes, and their reads may be stale. This view may be out of date.";
   return [
     !cluster.quorum &&
     notice("bad", `${cluster.viewFrom} cannot reach a majority of the cluster`, h("p", "", explanation)),
-    ...(cluster.problems ?? []).map(({ level, text, next }) =>
-      notice(level === "error" ? "bad" : level === "warn" ? "warn" : "info", text, h("p", "", capitalize(next)))
+    ...(cluster.attention ?? []).map(({ severity, what, next }) =>
+      notice(severity === "critical" ? "bad" : "warn", what, h("p", "", `Next: ${next}`))
     ),
-    warnings.length > 0 && notice("warn", plural(warnings.length, "warning"), warnings.map((text) => h("p", "", text))),
   ];
 }
 

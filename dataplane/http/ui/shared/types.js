@@ -30,8 +30,8 @@
  *   bytes: number, requestsPerS: number}} Shard
  * @typedef {{id: number, timeMs: number, level: string, subject: string, text: string}} ClusterEvent
  * @typedef {{health: string, shardsState: string, clusterId: string, quorum: boolean, viewFrom: string,
- *   nodes: ClusterNode[], shards: Shard[], events: ClusterEvent[], warnings: string[],
- *   problems?: {text: string, next: string, level: string}[],
+ *   nodes: ClusterNode[], shards: Shard[], events: ClusterEvent[],
+ *   attention?: {severity: string, what: string, next: string}[],
  *   moves: {shard: number, from: string, to: string, percent: number}[],
  *   settings: {replicationFactor: number} | null}} Cluster
  */

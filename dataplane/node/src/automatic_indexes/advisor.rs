@@ -224,7 +224,7 @@ pub(super) mod tests {
     /// The last condition of a path that starts at the documents.
     pub(in crate::automatic_indexes) fn condition(path: &str) -> Condition {
         let Ok(Atomic::DateTime(now, _)) =
-            phoenixmldb_coordinator::items::value_from_wire("dateTime", "2026-01-01T00:00:00Z")
+            phoenixmldb_protocol::items::value_from_wire("dateTime", "2026-01-01T00:00:00Z")
         else {
             panic!("a dateTime");
         };

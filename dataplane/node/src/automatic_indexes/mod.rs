@@ -15,8 +15,12 @@ use crate::limits::{
 use crate::replicas::Replicas;
 use advisor::{Advisor, Candidate, Purpose, definition_for, is_worthwhile};
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::{ControlPlane, has_marks, indexed_conditions, indexed_names, run_at_process_priority};
+use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_executor::{Access, AccessObserver};
+use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::indexing::indexer::indexed_names;
+use phoenixmldb_protocol::indexing::marks::has_marks;
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{ClusterMap, ContainerId, Feature, IndexChange, IndexDefinition, IndexKey, MapContainer};
 use phoenixmldb_xdm::ValueRange;
@@ -67,7 +71,7 @@ fn answering(container: &MapContainer, candidate: &Candidate) -> Vec<IndexKey> {
     // Unlike an order or a filter, the mere reading of values depends on neither the type nor the parents in a path.
     let is_only_read =
         |values: &&Condition| candidate.purpose == Purpose::Cover && values.values == [ValueRange::Texts(None, None)];
-    match candidate.examples.first().filter(is_only_read).map(phoenixmldb_coordinator::compared_name) {
+    match candidate.examples.first().filter(is_only_read).map(phoenixmldb_protocol::indexing::indexer::compared_name) {
         Some(name) => {
             indexes.iter().filter(|index| indexed_names([*index]).contains(&name)).map(|index| index.key).collect()
         }

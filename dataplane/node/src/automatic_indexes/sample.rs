@@ -2,8 +2,9 @@
 
 use super::advisor::{Estimate, Purpose};
 use crate::limits::{SAMPLED_BYTES_MAX, SAMPLED_DOCUMENTS_MAX};
-use phoenixmldb_coordinator::{Indexer, compared_name, indexed_conditions};
 use phoenixmldb_executor::postings_of;
+use phoenixmldb_protocol::indexing::indexer::{Indexer, compared_name};
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::cover::Cover;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{self, Posting};

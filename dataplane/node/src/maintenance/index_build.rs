@@ -10,10 +10,11 @@ use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENT
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_coordinator::{Indexer, catch_panic_async, run_at_process_priority};
 use phoenixmldb_executor::{IndexingError, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
+use phoenixmldb_protocol::blocking::{catch_panic_async, run_at_process_priority};
+use phoenixmldb_protocol::indexing::indexer::Indexer;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};

@@ -13,7 +13,7 @@ use crate::timestamps::Timestamps;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::Coordinator;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::txn::recovery::Requester;

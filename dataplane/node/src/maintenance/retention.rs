@@ -7,7 +7,7 @@ use crate::limits::{FORGET_INTERVAL_MS, FORGET_STEPS_MAX, SESSION_PAGES_MAX};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::{OUTCOME_KEPT_MS, SESSIONS_FORGOTTEN_MAX, UPLOAD_LIFETIME_MS};
 use phoenixmldb_shard::txn::{TxnCommand, record, unfinished};

@@ -13,7 +13,7 @@ use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
 use phoenixmldb_shard::{ShardCommand, meta};

@@ -7,8 +7,8 @@
 use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX};
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::run_at_process_priority;
 use phoenixmldb_executor::{Caches, InstallGuard};
+use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};

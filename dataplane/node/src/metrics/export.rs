@@ -50,6 +50,18 @@ fn add_seconds(family: &mut Family, labels: Labels<'_>, latencies: &Latencies) {
     family.add_buckets(labels, Buckets { bounds: &bounds, counts: &latencies.counts, sum });
 }
 
+impl Replicas {
+    /// The progress of a replica, for heartbeats.
+    #[must_use]
+    pub fn report(&self, shard: ShardId) -> GroupReport {
+        GroupReport {
+            index_builds: self.index_reports(shard),
+            resolved_timestamp: self.newest_resolved(shard).unwrap_or_default().0,
+            ..GroupReport::default()
+        }
+    }
+}
+
 impl NodeMetrics {
     #[must_use]
     pub fn new(
@@ -88,7 +100,6 @@ impl NodeMetrics {
         drop(samples);
         let mut reports = BTreeMap::new();
         for shard in self.replicas.hosted() {
-            let resolved = self.replicas.newest_resolved(shard);
             let counts = self.document_counts.of(shard).unwrap_or_default();
             let containers: Vec<ContainerCount> = counts
                 .iter()
@@ -101,10 +112,8 @@ impl NodeMetrics {
                 documents,
                 bytes,
                 containers,
-                index_builds: self.replicas.index_reports(shard),
-                resolved_timestamp: resolved.unwrap_or_default().0,
                 requests_per_s: rates.get(&shard).copied().unwrap_or(0.0),
-                ..GroupReport::default()
+                ..self.replicas.report(shard)
             };
             reports.insert(GroupId::shard(shard), report);
         }

@@ -8,7 +8,7 @@ use crate::error::failed;
 use crate::machine::clock_state;
 use crate::metrics::counters::increment;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::GroupError;
 use phoenixmldb_shard::clock::{Grant, TimestampAllocator};
 use phoenixmldb_types::{GroupId, Timestamp};

@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::limits::CUT_OFF_POLL_MS;
-use phoenixmldb_coordinator::transport::{LostContact, TransportError};
+use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{Peer, RaftGroup};
 use phoenixmldb_types::{GroupId, MapNode, ShardId};

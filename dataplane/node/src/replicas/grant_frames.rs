@@ -7,7 +7,7 @@
 use super::Replicas;
 use crate::limits::CLOCK_WAIT_MS;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::limits::GRANT_MAX;
 use phoenixmldb_types::{GroupId, MapNode, Timestamp};

@@ -46,9 +46,10 @@ use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::transport::TransportError;
-use phoenixmldb_coordinator::{Coordinator, KeptTrees};
+use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_executor::{Executor, StateChanges};
+use phoenixmldb_protocol::kept_trees::KeptTrees;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup};
 use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
@@ -103,7 +104,7 @@ pub struct Replicas {
     /// Gives out timestamps while this node leads the clock group, and the term in which it does.
     allocator: tokio::sync::Mutex<Option<(u64, TimestampAllocator)>>,
     /// Reaches other shards: the record of a transaction whose lock is here may be there.
-    coordinator: OnceLock<Coordinator>,
+    coordinator: OnceLock<Arc<Coordinator>>,
     maintenance: MaintenanceProgress,
     index_builds: IndexBuilds,
     /// For shards that this node leads in place of their preferred copy.
@@ -179,12 +180,15 @@ impl Replicas {
     /// Sets the coordinator through which other shards are reached. Call it once, before the node serves requests.
     pub fn set_coordinator(&self, coordinator: Coordinator) {
         // A second call would set the same coordinator.
-        drop(self.coordinator.set(coordinator));
+        drop(self.coordinator.set(Arc::new(coordinator)));
     }
 
     /// The coordinator through which other shards are reached. Error: the node is starting.
     pub(crate) fn coordinator(&self) -> Result<&Coordinator, TransportError> {
-        self.coordinator.get().ok_or_else(|| TransportError::Unreachable("the node is starting".to_owned()))
+        self.coordinator
+            .get()
+            .map(Arc::as_ref)
+            .ok_or_else(|| TransportError::Unreachable("the node is starting".to_owned()))
     }
 
     /// The incarnation of the cluster that the replicas belong to. Empty while there is no map; no replica is open

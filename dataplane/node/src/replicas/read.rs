@@ -12,11 +12,11 @@ use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
 use futures::FutureExt;
-use phoenixmldb_coordinator::transport::{
+use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
+use phoenixmldb_protocol::transport::{
     BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, PageRequest, Read, Served, ShardPage,
     Stored, TransportError,
 };
-use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -195,7 +195,8 @@ impl Replicas {
         (shard, container, name): (ShardId, ContainerId, &'a DocumentName),
         info: &'a VersionInfo,
     ) -> StoredVersion<'a> {
-        let (kv, counters, coordinator) = (&*self.kv, &self.executor.caches().counters, self.coordinator.get());
+        let (kv, counters) = (&*self.kv, &self.executor.caches().counters);
+        let coordinator = self.coordinator.get().map(|coordinator| &**coordinator as _);
         StoredVersion { kv, guard, counters, coordinator, shard, container, name, info }
     }
 
@@ -306,7 +307,7 @@ impl Replicas {
     }
 
     fn ready_replica(&self, shard: ShardId, ready: PreparedRead) -> ReadyReplica {
-        let coordinator = self.coordinator.get().cloned();
+        let coordinator = self.coordinator.get().map(|coordinator| coordinator.clone() as _);
         ReadyReplica { kv: self.kv.clone(), shard, read_ts: ready.at, guard: ready.guard, coordinator }
     }
 

@@ -9,7 +9,7 @@ use crate::error::failed;
 use crate::limits::RESOLVED_INTERVAL_MS;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark, position_index};
 use phoenixmldb_shard::txn::lock;

@@ -18,7 +18,7 @@ use crate::error::failed;
 use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, RECALLED_WRITE_BYTES_MIN, SUPERSEDED_ATTEMPTS_MAX};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::entry::Entry;

@@ -14,7 +14,6 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
-use phoenixmldb_coordinator::transport::Served;
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
 };
@@ -26,6 +25,7 @@ use phoenixmldb_proto::v1::{
     GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, ListDocumentsRequest, ListDocumentsResponse,
     PutDocumentPiece, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
 };
+use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, PIECE_BYTES};

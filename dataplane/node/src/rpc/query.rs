@@ -6,11 +6,10 @@ use super::wire::{consistency_from_wire, for_caller, invalid, note_query, peer_a
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
-use phoenixmldb_coordinator::items::Style;
 use phoenixmldb_coordinator::limits::VARIABLES_BYTES_MAX;
 use phoenixmldb_coordinator::{
-    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, QueryInfo, QueryRequest,
-    ResultPart, Summary, Value,
+    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, QueryRequest, ResultPart, Summary,
+    Value,
 };
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
@@ -22,6 +21,8 @@ use phoenixmldb_proto::v1::{
     PrepareBulkUpdateResponse, QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats,
     Variable,
 };
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_xdm::QName;

@@ -1,6 +1,7 @@
 //! `ShardService` on the peer port: coordinators of other nodes call the replicas of this node.
 
 use crate::error::failed;
+use crate::limits::MESSAGE_BYTES_MAX;
 use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_to_wire;
@@ -12,11 +13,10 @@ use crate::transport::{
 use crate::transport::{fragment_wire, multiplex, wanted_from_wire};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
-use phoenixmldb_coordinator::transport::{BlocksRequest, ContentWanted, FragmentStart, PageRequest};
-use phoenixmldb_coordinator::{Coordinator, TransportError, catch_panic_async};
+use phoenixmldb_coordinator::{Coordinator, TransportError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::fragments_request::Kind;
-use phoenixmldb_proto::internal::shard_service_server::ShardService;
+use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServiceServer};
 use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
@@ -27,6 +27,8 @@ use phoenixmldb_proto::internal::{
     ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest,
     TransactionsResponse, Voter,
 };
+use phoenixmldb_protocol::blocking::catch_panic_async;
+use phoenixmldb_protocol::transport::{BlocksRequest, ContentWanted, FragmentStart, PageRequest};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -37,6 +39,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status, Streaming};
 
 pub struct ShardRpc {
@@ -57,6 +60,11 @@ impl ShardRpc {
         coordinator: Coordinator,
     ) -> Self {
         Self { cluster_id, replicas, timestamps, counters, coordinator }
+    }
+
+    pub fn add_to(self, routes: &mut RoutesBuilder) {
+        let service = ShardServiceServer::new(self).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        routes.add_service(service.max_encoding_message_size(MESSAGE_BYTES_MAX));
     }
 
     /// Serves a request within the time that its caller has left. Refuses requests of other clusters.

@@ -15,7 +15,6 @@ use crate::metrics::counters::NodeCounters;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
-use phoenixmldb_coordinator::transport::Unfinished;
 use phoenixmldb_coordinator::{
     BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
     MetadataRequest, OpenTransaction, PutRequest, QueryRequest, TransactionOutcome,
@@ -29,6 +28,7 @@ use phoenixmldb_proto::v1::{
     TransactionInfo, TransactionPutRequest, TransactionPutResponse, TransactionSetMetadataRequest,
     TransactionSetMetadataResponse,
 };
+use phoenixmldb_protocol::transport::Unfinished;
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::idempotency::CommitResult;

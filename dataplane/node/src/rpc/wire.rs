@@ -3,10 +3,11 @@
 use crate::error::status;
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
-use phoenixmldb_coordinator::transport::Served;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency, run_blocking};
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::{self, Consistency, DocumentFormat, ReadInfo};
+use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::REPEATED_AFTER_MS_MAX;
 use phoenixmldb_store::DecodeError;

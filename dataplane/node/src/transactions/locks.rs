@@ -16,7 +16,7 @@ use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::CoordinatorError;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
 use phoenixmldb_shard::txn::lock::Locked;

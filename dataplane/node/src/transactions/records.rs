@@ -3,7 +3,7 @@
 use crate::error::failed;
 use crate::limits::UNFINISHED_SHOWN_MAX;
 use crate::replicas::Replicas;
-use phoenixmldb_coordinator::transport::{TransportError, Unfinished};
+use phoenixmldb_protocol::transport::{TransportError, Unfinished};
 use phoenixmldb_shard::txn::record;
 use phoenixmldb_shard::txn::unfinished::{self, UnfinishedTxn};
 use phoenixmldb_shard::txn::{TxnStatus, lock};

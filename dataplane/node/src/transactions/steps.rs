@@ -13,7 +13,7 @@ use crate::replicas::{Leading, Replicas};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::crash_point::reach;
-use phoenixmldb_coordinator::transport::TransportError;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};

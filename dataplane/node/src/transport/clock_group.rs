@@ -6,8 +6,8 @@ use crate::limits::CONNECT_TIMEOUT_MS;
 use crate::oracle_search::OracleMembers;
 use crate::replicas::Replicas;
 use async_trait::async_trait;
-use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{Feature, MapNode, NodeName, Timestamp};
 use std::sync::Arc;
 

@@ -2,13 +2,13 @@
 
 use super::wire::{read_from_wire, read_to_wire, stored_from_wire, stored_to_wire};
 use crate::error::failed;
-use phoenixmldb_coordinator::items::{JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
-use phoenixmldb_coordinator::transport::{
-    DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, SelectedDocument, TransportError, Tuple,
-};
 use phoenixmldb_proto::internal::{
     self as wire, AtomicValue, Binding, FragmentItem, FragmentOutput, FragmentResponse, FragmentsStart, RequestContext,
     SortKey, SortedTuple,
+};
+use phoenixmldb_protocol::items::{JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
+use phoenixmldb_protocol::transport::{
+    DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, SelectedDocument, TransportError, Tuple,
 };
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerId, ShardId};
@@ -197,7 +197,7 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_coordinator::transport::Stored;
+    use phoenixmldb_protocol::transport::Stored;
     use phoenixmldb_types::{DocumentName, Timestamp};
     use phoenixmldb_xdm::ParseOptions;
 

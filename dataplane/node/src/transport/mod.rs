@@ -33,16 +33,16 @@ use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
 use async_trait::async_trait;
 use futures::{FutureExt, StreamExt};
-use phoenixmldb_coordinator::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact,
-    OLDER_RELEASE, PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError,
-    Unfinished,
-};
-use phoenixmldb_coordinator::{Coordinator, OpenTransaction, QueryInfo};
+use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
     KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
     ShardGetRequest, ShardIndexCountsRequest, ShardListRequest, ShardRefreshRequest, ShardResolvedRequest,
     ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
+};
+use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::transport::{
+    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact,
+    PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -197,7 +197,7 @@ impl ShardTransport for NodeTransport {
         with_limit(limit, async move {
             match client.blocks(request).await {
                 Ok(answer) => Ok(answer.into_inner().blocks.into_iter().map(Vec::from).collect()),
-                Err(status) if status.code() == tonic::Code::Unimplemented => Err(failed(&OLDER_RELEASE)),
+                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
                 Err(status) => Err(error_from_wire(&status)),
             }
         })

@@ -15,12 +15,12 @@ use super::wire::{error_from_wire, error_to_wire};
 use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, future};
-use phoenixmldb_coordinator::transport::{FragmentStart, FragmentStream, TransportError};
 use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::fragments_response::Event;
 use phoenixmldb_proto::internal::{
     FragmentResponse, FragmentsRequest, FragmentsResponse, FragmentsStart, ShardConsumed, ShardFailure,
 };
+use phoenixmldb_protocol::transport::{FragmentStart, FragmentStream, TransportError};
 use prost::Message;
 use std::collections::HashMap;
 use tokio::sync::{mpsc, watch};
@@ -179,7 +179,7 @@ impl Drop for ShardReceiver {
 mod tests {
     use super::*;
     use futures::TryStreamExt;
-    use phoenixmldb_coordinator::transport::{FragmentPart, FragmentSummary};
+    use phoenixmldb_protocol::transport::{FragmentPart, FragmentSummary};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 

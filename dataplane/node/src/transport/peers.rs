@@ -11,9 +11,9 @@ use crate::limits::{
     QUERY_CONNECTIONS_MAX, STREAM_WINDOW_BYTES,
 };
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::transport::TransportError;
 use phoenixmldb_proto::internal::forward_service_client::ForwardServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_connection::connect_lazily;
 use std::collections::HashMap;

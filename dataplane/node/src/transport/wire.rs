@@ -5,13 +5,14 @@
 //! that. `fragment_wire.rs` does the same for fragments.
 
 use crate::error::failed;
-use phoenixmldb_coordinator::transport::{Read, Served, Stored, TransportError, Unfinished};
-use phoenixmldb_coordinator::{Isolation, OpenTransaction, QueryId, QueryInfo};
+use phoenixmldb_coordinator::{Isolation, OpenTransaction};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::{
     self, OpenTransactionInfo, RunningQueryInfo, ShardReadInfo, StoredInfo, UnfinishedInfo,
 };
+use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
+use phoenixmldb_protocol::transport::{Read, Served, Stored, TransportError, Unfinished};
 use phoenixmldb_shard::Outcome;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_types::{Code, ContainerId, DocumentName, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
@@ -40,6 +41,7 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
         TransportError::ReadOnly(why) => PublicError::new(Code::ReadOnly, why),
         TransportError::Unreachable(reason) => PublicError::new(Code::ShardUnavailable, reason),
         TransportError::Lost(reason) => PublicError::new(Code::ShardUnavailable, reason).with("lost", true),
+        TransportError::OlderRelease => PublicError::new(Code::Internal, message),
         TransportError::Failed(reason) => PublicError::new(Code::Internal, reason),
         TransportError::Query { code, message, offset } => {
             let error = PublicError::new(Code::QueryDynamic, message).with("xquery_code", code);

@@ -255,11 +255,6 @@ impl CallContext<'_> {
         Ok(&self.focus()?.item)
     }
 
-    /// The context item as a node. Errors: XPDY0002, XPTY0004.
-    pub fn context_node(&self) -> Result<&Node> {
-        self.context_item()?.as_node().ok_or_else(|| fail("XPTY0004", "the context item is not a node"))
-    }
-
     /// Calls a function item that is an argument. Errors: those of the function.
     pub fn call(&mut self, function: &Function, args: Vec<Sequence>) -> Result<Sequence> {
         self.evaluator.call(function, args)

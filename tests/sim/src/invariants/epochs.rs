@@ -1,8 +1,5 @@
 //! What a node knows of the cluster never becomes older: the version of its map, the epoch of the map, and the epoch of
 //! each shard in it. This also holds after a restart.
-//!
-//! Simulated nodes take maps by production's rule, [`phoenixmldb_types::ClusterMap::is_newer_than`], and never lose
-//! one. The tests of the control plane's client check that production stores a map before using it.
 
 use std::collections::BTreeMap;
 

@@ -13,6 +13,7 @@ pub mod log;
 pub mod postings;
 pub mod register;
 pub mod snapshot;
+pub mod voters;
 pub mod votes;
 
 /// A broken rule: its name, and how it was broken.

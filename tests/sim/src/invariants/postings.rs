@@ -2,7 +2,7 @@
 //!
 //! Clients would seldom notice a missing posting, because the next write of the document, or the next rebuild, adds it again.
 
-use phoenixmldb_coordinator::ValueCollector;
+use phoenixmldb_protocol::indexing::values::ValueCollector;
 use phoenixmldb_store::posting::Posting;
 use phoenixmldb_store::{Cf, DecodeError, Snapshot, index_state, keyspace, mvcc};
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId, Timestamp};

@@ -3,7 +3,7 @@
 use super::steps::{LIMIT, coordinator, eventually, propose, put, replica, store_on, timestamp};
 use crate::world::{CONTAINER, World};
 use phoenixmldb_coordinator::Read;
-use phoenixmldb_coordinator::transport::ContentWanted;
+use phoenixmldb_protocol::transport::ContentWanted;
 use phoenixmldb_raft::limits::PROMISE_MS;
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};

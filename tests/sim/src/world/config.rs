@@ -35,6 +35,10 @@ pub struct ClusterConfig {
     /// Whether there is a control plane. Without it, shards are placed from the start, and the simulation itself
     /// changes the map.
     pub controllers: bool,
+    /// Further nodes that a scenario can let join.
+    pub spare_nodes: u64,
+    /// Changes the settings with which the cluster forms.
+    pub settings: fn(&mut Settings),
 }
 
 impl Default for ClusterConfig {
@@ -48,16 +52,59 @@ impl Default for ClusterConfig {
             max_log_entries: 120,
             purge_margin_entries: 40,
             controllers: false,
+            spare_nodes: 0,
+            settings: |_| {},
             history_ms: 4_000,
         }
     }
+}
+
+/// Log entries that are kept behind a snapshot in half of the seeds.
+const LOG_MARGIN_MIN: u64 = 5;
+
+/// Silence after which a node counts as lost in some seeds, in milliseconds: shorter than many faults last.
+const QUICK_REPAIR_MS: u64 = 5_000;
+
+impl ClusterConfig {
+    /// Half of the seeds have the shortest possible logs, which shows sooner if entries are purged too early.
+    pub(super) const fn for_seed(self, seed: u64) -> Self {
+        if seed.is_multiple_of(2) {
+            Self {
+                max_log_entries: self.snapshot_threshold + LOG_MARGIN_MIN,
+                purge_margin_entries: LOG_MARGIN_MIN,
+                ..self
+            }
+        } else {
+            self
+        }
+    }
+
+    pub(super) fn cluster_settings(self, seed: u64) -> Settings {
+        let mut settings = Settings {
+            shard_count: self.shards,
+            replication_factor: self.copies as u32,
+            snapshot_threshold: self.snapshot_threshold,
+            max_log_entries: self.max_log_entries,
+            expect_data_nodes: self.nodes as u32,
+            ..Settings::default()
+        };
+        if seed % 5 >= 3 {
+            settings.repair_after_ms = QUICK_REPAIR_MS;
+        }
+        (self.settings)(&mut settings);
+        settings
+    }
+}
+
+pub(super) fn cluster_id() -> ClusterId {
+    ClusterId::parse("sim").expect("a checked name")
 }
 
 pub(super) fn node_name(id: u64) -> NodeName {
     NodeName::parse(&format!("node{id}")).expect("a checked name")
 }
 
-pub(super) fn map_node(name: NodeName, id: u64) -> MapNode {
+fn map_node(name: NodeName, id: u64) -> MapNode {
     MapNode {
         raft_id: RaftId(id),
         client_address: format!("{name}:5432"),
@@ -88,7 +135,7 @@ pub(crate) fn containers() -> [(ContainerName, Option<ShardKeyPath>); 3] {
 }
 
 /// The first map of a cluster without a control plane.
-pub(super) fn cluster_map(config: ClusterConfig) -> ClusterMap {
+pub(super) fn cluster_map(config: ClusterConfig, settings: Settings) -> ClusterMap {
     let replica = |id: u64| Replica { node: node_name(id), raft_id: RaftId(id) };
     let place = |first: u64| -> Vec<Replica> {
         (0..config.copies as u64).map(|next| replica((first + next) % config.nodes + 1)).collect()
@@ -101,7 +148,7 @@ pub(super) fn cluster_map(config: ClusterConfig) -> ClusterMap {
     });
     let containers: Vec<_> = (1..).zip(containers()).map(|(id, (name, path))| container(id, name, path)).collect();
     ClusterMap {
-        cluster_id: ClusterId::parse("sim").expect("a checked name"),
+        cluster_id: cluster_id(),
         incarnation: "sim".to_owned(),
         version: 1,
         shards: ShardMap { epoch: Epoch(1), shards: shards.collect(), clock: place(1), ..ShardMap::default() },
@@ -109,7 +156,7 @@ pub(super) fn cluster_map(config: ClusterConfig) -> ClusterMap {
         next_container: containers.len() as u64 + 1,
         removed: [].into(),
         containers,
-        settings: Settings::default(),
+        settings,
         security: Default::default(),
         access: std::sync::Arc::default(),
         restores: Default::default(),

@@ -1,40 +1,94 @@
-//! Connects the coordinators with the control plane.
+//! Connects the coordinators with the control plane, or with the simulation's own map if there is none.
 
-use super::{World, controllers};
+use super::World;
+use phoenixmldb_controller::link::Link;
 use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
-use phoenixmldb_types::{CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_types::{CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer};
 use std::sync::{Arc, Weak};
 
-/// A coordinator's access to the control plane. With a control plane, the newest map comes over the network. All other
-/// calls always succeed: maps that arrive late test what happens to a node that is cut off.
-pub(super) struct ControlPlaneLink {
-    world: Weak<World>,
-    at: usize,
+pub(super) struct Linked(pub(super) Link);
+
+fn refused(error: PublicError) -> CoordinatorError {
+    CoordinatorError::Control { code: error.code, message: error.message, help: error.help }
 }
 
-impl ControlPlaneLink {
-    pub(super) fn new(world: &Arc<World>, at: usize) -> Self {
-        Self { world: Arc::downgrade(world), at }
+#[async_trait::async_trait]
+impl ControlPlane for Linked {
+    async fn create_container(
+        &self,
+        name: &ContainerName,
+        options: &ContainerOptions,
+        if_not_exists: bool,
+        call_id: Option<CallId>,
+    ) -> Result<(MapContainer, bool), CoordinatorError> {
+        let created = self.0.client().create_container(name, options, if_not_exists, call_id);
+        self.0.then_fetch_map(created).await.map_err(refused)
     }
 
-    fn world(&self) -> Result<Arc<World>, CoordinatorError> {
+    async fn delete_container(
+        &self,
+        name: &ContainerName,
+        if_exists: bool,
+        call_id: Option<CallId>,
+    ) -> Result<Option<ContainerId>, CoordinatorError> {
+        self.0.then_fetch_map(self.0.client().delete_container(name, if_exists, call_id)).await.map_err(refused)
+    }
+
+    async fn rename_container(
+        &self,
+        name: &ContainerName,
+        new_name: &ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
+    }
+
+    async fn change_indexes(
+        &self,
+        name: &ContainerName,
+        change: &IndexChange,
+        call_id: Option<CallId>,
+    ) -> Result<(MapContainer, bool), CoordinatorError> {
+        self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
+    }
+
+    async fn refresh(&self) -> Result<(), CoordinatorError> {
+        self.0.fetch_map().await.map_err(refused)
+    }
+}
+
+/// Without a control plane all calls succeed, and the other nodes learn of each change after a random delay.
+pub(super) struct Scripted {
+    pub(super) world: Weak<World>,
+    pub(super) at: usize,
+}
+
+fn not_simulated(what: &'static str) -> CoordinatorError {
+    CoordinatorError::Internal { what, reason: "that needs a simulation with a control plane".to_owned() }
+}
+
+impl Scripted {
+    /// Returns the map that this node has afterwards.
+    fn change(&self, change: impl FnOnce(&Arc<World>)) -> Result<Arc<ClusterMap>, CoordinatorError> {
         let (what, reason) = ("asking the control plane", "the simulation is over".to_owned());
-        self.world.upgrade().ok_or(CoordinatorError::Internal { what, reason })
+        let world = self.world.upgrade().ok_or(CoordinatorError::Internal { what, reason })?;
+        change(&world);
+        world.nodes[self.at].offer_map(&world.map());
+        Ok(world.map())
     }
 }
 
 #[async_trait::async_trait]
-impl ControlPlane for ControlPlaneLink {
+impl ControlPlane for Scripted {
     async fn create_container(
         &self,
         name: &ContainerName,
         _: &ContainerOptions,
         _: bool,
-        call_id: Option<CallId>,
+        _: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let map = self.world()?.change_container(name, true, call_id).await;
-        self.refresh().await;
-        let there = map.container(name).cloned();
+        let there = self.change(|world| world.change_container(name, true))?.container(name).cloned();
         Ok((there.ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?, true))
     }
 
@@ -42,12 +96,13 @@ impl ControlPlane for ControlPlaneLink {
         &self,
         name: &ContainerName,
         _: bool,
-        call_id: Option<CallId>,
+        _: Option<CallId>,
     ) -> Result<Option<ContainerId>, CoordinatorError> {
-        let world = self.world()?;
-        let deleted = world.map().container(name).map(|known| known.id);
-        world.change_container(name, false, call_id).await;
-        self.refresh().await;
+        let mut deleted = None;
+        self.change(|world| {
+            deleted = world.map().container(name).map(|known| known.id);
+            world.change_container(name, false);
+        })?;
         Ok(deleted)
     }
 
@@ -57,26 +112,19 @@ impl ControlPlane for ControlPlaneLink {
         _: &ContainerName,
         _: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError> {
-        Err(CoordinatorError::Internal { what: "renaming a container", reason: "no workload does that".to_owned() })
+        Err(not_simulated("renaming a container"))
     }
 
     async fn change_indexes(
         &self,
-        name: &ContainerName,
-        change: &IndexChange,
+        _: &ContainerName,
+        _: &IndexChange,
         _: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let map = self.world()?.change_indexes(name, change).await;
-        self.refresh().await;
-        let there = map.container(name).cloned();
-        Ok((there.ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?, true))
+        Err(not_simulated("changing indexes through a coordinator"))
     }
 
-    async fn refresh(&self) {
-        let Ok(world) = self.world() else { return };
-        if world.config.controllers {
-            return controllers::refresh(&world, self.at).await;
-        }
-        world.nodes[self.at].offer_map(&world.map());
+    async fn refresh(&self) -> Result<(), CoordinatorError> {
+        self.change(|_| {}).map(drop)
     }
 }

@@ -7,12 +7,13 @@
 //! A node with an older disk has forgotten votes and entries. That is harmless only if the other nodes have them, so
 //! the simulation waits for that. `raft/tests/disk_rollback.rs` shows what happens otherwise.
 
-use super::controllers::ControllerDisk;
 use super::{Node, World};
 use futures::future::join_all;
+use phoenixmldb_controller::machine::ControlMachine;
 use phoenixmldb_node::machine::CLOCK_PARTITION;
 use phoenixmldb_raft::testing::{SimImage, Weather};
-use phoenixmldb_raft::{GroupStatus, position_index};
+use phoenixmldb_raft::{GroupStatus, ReplicatedState, position_index};
+use phoenixmldb_state::{Balancing, ClusterState};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, Kv, MemoryKv};
 use phoenixmldb_types::GroupId;
@@ -33,28 +34,27 @@ const POLL_MS: u64 = 50;
 pub(crate) struct DiskCopy {
     log: SimImage,
     datadb: MemoryKv,
-    controller: ControllerDisk,
+    controller: Option<Vec<u8>>,
 }
 
 impl Node {
     /// Copies the disks while the node runs, as a snapshot of a virtual machine does.
     pub(crate) fn copy_disks(&self) -> DiskCopy {
-        let controller = ControllerDisk::default();
-        controller.lock().clone_from(&self.controller.lock());
+        let controller = self.controller.content.lock().clone();
         DiskCopy { log: self.log.image(), datadb: self.datadb.lock().after_crash(), controller }
     }
 
     fn restore_disks(&self, copy: &DiskCopy) {
         self.log.put_back(&copy.log);
         *self.datadb.lock() = Arc::new(copy.datadb.after_crash());
-        self.controller.lock().clone_from(&copy.controller.lock());
+        self.controller.content.lock().clone_from(&copy.controller);
     }
 
     /// The log index of a group's state on the disk.
     fn stored_index(&self, group: GroupId) -> u64 {
         if group == GroupId::CONTROL {
-            let kept = self.controller.lock();
-            return kept.as_ref().map_or(0, |(position, _)| position_index(position).unwrap_or(0));
+            let (mut kept, _) = ControlMachine::open(self.controller.clone()).expect("the file is written whole");
+            return kept.position().ok().flatten().map_or(0, |position| position_index(&position).unwrap_or(0));
         }
         let key = keyspace::meta(group.as_shard().unwrap_or(CLOCK_PARTITION), MetaTag::Position);
         let datadb = self.datadb.lock().clone();
@@ -82,6 +82,19 @@ impl World {
     fn groups(&self) -> Vec<GroupId> {
         let control = self.config.controllers.then_some(GroupId::CONTROL);
         self.map().shards.groups().map(|(group, _)| group).chain(control).collect()
+    }
+
+    /// Whether the control plane, if there is one, is moving neither replicas nor votes.
+    pub(crate) fn is_settled(&self) -> bool {
+        let is_idle = |state: Arc<ClusterState>| {
+            let is_rebalancing = matches!(state.balancing, Balancing::Running { .. });
+            let votes = state.nodes.values().filter(|record| record.node.controller).count();
+            state.moves.is_empty()
+                && !is_rebalancing
+                && !votes.is_multiple_of(2)
+                && state.nodes.values().all(|record| !record.draining)
+        };
+        !self.config.controllers || self.control_state().is_some_and(is_idle)
     }
 
     /// Waits until a group has a leader, and until all its voters but `but` have the entries that the leader had at
@@ -120,7 +133,12 @@ impl World {
         }
         let (node, limit) = (&self.nodes[at], Duration::from_millis(WHOLE_MS_MAX));
         let Ok(_moving) = timeout(limit, self.moving.lock()).await else { return false };
-        let whole = join_all(self.groups().into_iter().map(|group| self.wait_until_replicated(group, 0)));
+        let whole = async {
+            while !self.is_settled() {
+                sleep(Duration::from_millis(POLL_MS)).await;
+            }
+            join_all(self.groups().into_iter().map(|group| self.wait_until_replicated(group, 0))).await;
+        };
         if timeout(limit, whole).await.is_err() {
             return false;
         }
@@ -130,7 +148,7 @@ impl World {
         // A group of two cannot elect a leader without this node, and both of its copies have every committed entry.
         let others = had.iter().filter(|(_, status)| status.voters.contains_key(&node.id) && status.voters.len() > 2);
         let without = join_all(others.map(|(group, _)| self.wait_until_replicated(*group, node.id)));
-        if timeout(limit, without).await.is_err() {
+        if timeout(limit, without).await.is_err() || !self.is_settled() {
             self.boot(at).await;
             return false;
         }

@@ -7,15 +7,16 @@
 use super::{Running, World};
 use async_trait::async_trait;
 use futures::StreamExt;
-use phoenixmldb_coordinator::transport::{
-    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage,
-    Stored, Unfinished,
-};
-use phoenixmldb_coordinator::{OpenTransaction, QueryInfo, Read, ShardTransport, TransportError};
+use phoenixmldb_coordinator::{OpenTransaction, Read, ShardTransport, TransportError};
 use phoenixmldb_node::limits::CLOCK_WAIT_MS;
 use phoenixmldb_node::oracle_search::{OracleMembers, OracleSearch};
 use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
+use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::transport::{
+    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage,
+    Stored, Unfinished,
+};
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
@@ -303,7 +304,7 @@ impl ShardTransport for Links {
         Ok(self.there(&node.name)?.coordinator.kill_own_query(number))
     }
 
-    fn lost_contact(&self, shard: ShardId) -> Option<phoenixmldb_coordinator::transport::LostContact> {
+    fn lost_contact(&self, shard: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
         self.local.lost_contact(shard)
     }
 

@@ -5,12 +5,11 @@
 //!                                         └─► node3 again, with an empty disk and identity 8 ─► waits until the cluster takes it
 //! ```
 //!
-//! [`crate::rebuild`] does what operators do then.
+//! The operator then gives up the lost disk.
 
 use super::{Node, World};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_types::GroupId;
-use phoenixmldb_types::planted::{self, Bug};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -32,12 +31,22 @@ impl World {
     /// The nodes whose disks are lost, as they were.
     pub(crate) fn lost(&self) -> impl Iterator<Item = &Node> {
         let first = self.nodes.iter().take(self.config.nodes as usize);
-        // With the bug, nobody notices that a disk was lost.
-        first.filter(|node| !node.is_used() && !planted::on(Bug::KeepIdentity))
+        first.filter(|node| !node.is_used())
     }
 
-    pub(crate) fn is_lost(&self, id: u64) -> bool {
-        self.lost().any(|node| node.id == id)
+    /// Whether the map has this disk under the name of its node.
+    pub(crate) fn is_member(&self, node: &Node) -> bool {
+        self.map().node(&node.name).is_some_and(|known| known.raft_id.0 == node.id)
+    }
+
+    /// Whether the members are exactly the nodes with their current disks.
+    pub(crate) fn has_all_nodes(&self) -> bool {
+        let places = self.places();
+        places.len() == self.map().nodes.len() && places.into_iter().all(|at| self.is_member(&self.nodes[at]))
+    }
+
+    pub(crate) fn has_spare_disk(&self, at: usize) -> bool {
+        self.config.controllers && at < self.config.nodes as usize
     }
 
     /// Whether the cluster has recovered from every disk that was lost, rolled back, or lost its log.
@@ -54,9 +63,7 @@ impl World {
     fn bears_loss_of(&self, at: usize) -> bool {
         let map = self.map();
         let votes = map.nodes.iter().filter(|node| node.controller).count();
-        let is_first = at + (self.config.nodes as usize) < self.nodes.len();
-        is_first
-            && self.config.controllers
+        self.has_spare_disk(at)
             && self.are_disks_intact()
             && votes >= VOTES_MIN
             && map.shards.groups().all(|(_, copies)| copies.len() >= VOTES_MIN)
@@ -67,13 +74,27 @@ impl World {
         if !self.bears_loss_of(at) {
             return false;
         }
-        let (node, again) = (&self.nodes[at], at + self.config.nodes as usize);
-        self.history.note(&format!("the disk of {} is lost", node.name));
-        self.crash(at).await;
-        node.is_used.store(false, Ordering::Relaxed);
-        self.nodes[again].is_used.store(true, Ordering::Relaxed);
-        self.boot(again).await;
+        self.history.note(&format!("the disk of {} is lost", self.nodes[at].name));
+        self.lost_disks.fetch_add(1, Ordering::Relaxed);
+        self.empty_disk(at).await;
         true
+    }
+
+    /// Restarts one of the first nodes on an empty disk.
+    pub async fn empty_disk(self: &Arc<Self>, at: usize) {
+        let again = at + self.config.nodes as usize;
+        self.nodes[at].is_used.store(false, Ordering::Relaxed);
+        self.nodes[again].is_used.store(true, Ordering::Relaxed);
+        self.crash(at).await;
+        self.boot(again).await;
+    }
+
+    /// Starts the next spare node, which joins the cluster.
+    pub async fn join(self: &Arc<Self>) {
+        let spare = (2 * self.config.nodes as usize..self.nodes.len()).find(|at| !self.nodes[*at].is_used());
+        let at = spare.expect("the configuration has enough spare nodes");
+        self.nodes[at].is_used.store(true, Ordering::Relaxed);
+        self.boot(at).await;
     }
 
     /// Whether a group has told of this vote. `None`: it has no leader that could.

@@ -2,12 +2,13 @@
 
 use super::config::container;
 use super::index_builds::complete_indexes;
-use super::{MAP_DELAY_MS_MAX, Node, World, controllers};
+use super::{MAP_DELAY_MS_MAX, Node, World};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_state::{Command, CompleteIndexes, change_container};
+use phoenixmldb_state::{CompleteIndexes, change_container};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{CallId, ClusterMap, ContainerName, GroupId, IndexChange, NodeName, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerName, GroupId, IndexChange, MapNode, ShardId};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl Node {
@@ -24,24 +25,38 @@ impl Node {
 }
 
 impl World {
-    /// The newest map that a node knows.
-    #[must_use]
-    pub fn known_map(&self, name: &NodeName) -> Option<Arc<ClusterMap>> {
-        self.named(name)?.map.borrow().clone()
-    }
-
     /// The newest map. Nodes learn of it later.
     #[must_use]
     pub fn map(&self) -> Arc<ClusterMap> {
+        for controller in (0..self.nodes.len()).filter_map(|at| self.running(at)?.controller()) {
+            let state = controller.state().borrow().clone();
+            if self.agreed.lock().as_ref().is_none_or(|agreed| agreed.version < state.version)
+                && let Some(map) = state.map()
+            {
+                self.adopt_map(map);
+            }
+        }
         self.agreed.lock().clone().expect("the cluster is formed before anybody asks")
     }
 
     /// Makes this the newest map, if it is newer.
-    pub fn adopt_map(&self, map: ClusterMap) {
+    pub(super) fn adopt_map(&self, map: ClusterMap) {
         let mut agreed = self.agreed.lock();
-        if map.is_newer_than(agreed.as_deref()) {
-            *agreed = Some(Arc::new(map));
+        if !map.is_newer_than(agreed.as_deref()) {
+            return;
         }
+        if let Some(before) = &*agreed {
+            let has_left = |group: GroupId, replica: &Replica| {
+                map.shards.copies(group).iter().all(|kept| kept.raft_id != replica.raft_id)
+            };
+            let left =
+                before.shards.groups().flat_map(|(group, all)| all.iter().filter(move |one| has_left(group, one)));
+            self.moved_replicas.fetch_add(left.count() as u64, Ordering::Relaxed);
+            let votes = |node: &MapNode| map.nodes.iter().any(|now| now.raft_id == node.raft_id && now.controller);
+            let left = before.nodes.iter().filter(|node| node.controller && !votes(node));
+            self.moved_votes.fetch_add(left.count() as u64, Ordering::Relaxed);
+        }
+        *agreed = Some(Arc::new(map));
     }
 
     /// Without a control plane: moves the copies of a group under a new epoch. Each node learns of it after its own
@@ -71,17 +86,10 @@ impl World {
         self.spread_map(map, &mut || dice.between(0, MAP_DELAY_MS_MAX));
     }
 
-    /// Changes the indexes of a container. Returns the newest map.
-    pub(crate) async fn change_indexes(
-        self: &Arc<Self>,
-        name: &ContainerName,
-        change: &IndexChange,
-    ) -> Arc<ClusterMap> {
+    /// Asks for a change of the indexes of a container, which may be refused.
+    pub(crate) async fn change_indexes(self: &Arc<Self>, name: &ContainerName, change: &IndexChange) {
         if self.config.controllers {
-            let (container, change) = (name.clone(), change.clone());
-            let command = Command::ChangeIndexes { container, change, call_id: None, now_ms: 0 };
-            controllers::propose_until(self, &command, |_| true).await;
-            return self.map();
+            return drop(self.operator.change_indexes(name, change, None).await);
         }
         let mut map = ClusterMap::clone(&self.map());
         map.version += 1;
@@ -90,15 +98,17 @@ impl World {
             drop(change_container(container, change, 0));
         }
         self.spread_at_random(map);
-        self.map()
     }
 
     /// Without a control plane: notes indexes in the map that all shards have completed.
     pub(crate) fn note_complete_indexes(self: &Arc<Self>) {
+        if self.config.controllers {
+            return;
+        }
         let mut map = ClusterMap::clone(&self.map());
         let shards: Vec<ShardId> = map.shards.shards.iter().map(|shard| shard.id).collect();
         let all = complete_indexes(self, &map.containers, &shards);
-        if self.config.controllers || all.is_empty() {
+        if all.is_empty() {
             return;
         }
         map.version += 1;
@@ -109,19 +119,10 @@ impl World {
         self.spread_at_random(map);
     }
 
-    /// Creates or deletes a container, unless that has been done already. Returns the newest map.
-    pub(crate) async fn change_container(
-        self: &Arc<Self>,
-        name: &ContainerName,
-        there: bool,
-        call_id: Option<CallId>,
-    ) -> Arc<ClusterMap> {
+    /// Without a control plane: creates or deletes a container, unless that has been done already.
+    pub(super) fn change_container(self: &Arc<Self>, name: &ContainerName, there: bool) {
         if self.map().container(name).is_some() == there {
-            return self.map();
-        }
-        if self.config.controllers {
-            controllers::change_container(self, name, there, call_id).await;
-            return self.map();
+            return;
         }
         let mut map = ClusterMap::clone(&self.map());
         map.version += 1;
@@ -132,6 +133,5 @@ impl World {
             map.containers.retain(|known| known.name != *name);
         }
         self.spread_at_random(map);
-        self.map()
     }
 }

@@ -1,19 +1,19 @@
-//! A simulated cluster in one process: real replicas, clock group and coordinators, on simulated networks, disks and
-//! clocks.
+//! A simulated cluster in one process: real replicas, clock group, coordinators and control plane, on simulated
+//! networks, disks and clocks.
 //!
 //! ```text
 //!  client ─► Coordinator ─► Links ──── SimNetwork ────► Replicas ─► RaftGroup ─► SimLog (raftdb), MemoryKv (datadb)
 //!            (any node)     delays, losses          (leader)      └── SimNetwork ──► other replicas
 //! ```
 //!
-//! Only the two databases and the two interfaces to the network are simulated. A crash is a power cut: it loses
+//! Only the disks and the interfaces to the network are simulated. A crash is a power cut: it loses
 //! everything that was not synced to the log or flushed to the state.
 //!
 //! | file | what |
 //! |---|---|
 //! | `config` | the configuration, and the map that a cluster begins with |
 //! | [`clock`] | clocks that can be wrong |
-//! | [`controllers`], `control_votes` | the control plane, and who votes in it |
+//! | [`controllers`], `peer_port` | starts the control plane on a node; carries its calls |
 //! | `control_plane` | the coordinators' access to it |
 //! | `disks` | checks of disks, and disks that go back in time |
 //! | `lost_disks` | disks that are lost for good |
@@ -25,7 +25,6 @@
 pub mod clock;
 mod config;
 mod control_plane;
-mod control_votes;
 pub mod controllers;
 mod disks;
 mod index_builds;
@@ -33,6 +32,7 @@ pub mod links;
 mod lost_disks;
 mod lost_logs;
 mod map;
+mod peer_port;
 mod process;
 
 pub use config::{CONTAINER, ClusterConfig};
@@ -42,24 +42,29 @@ pub(crate) use disks::DiskCopy;
 use crate::history::History;
 use crate::invariants::clock::Grants;
 use clock::SimClock;
-use config::{cluster_map, map_node, node_name};
-use controllers::{Controller, ControllerDisk};
+use config::{cluster_map, containers, indexes, node_name};
+use controllers::{ControlRole, SimStateFile};
 use parking_lot::Mutex;
+use peer_port::{Caller, SimDialer};
+use phoenixmldb_controller::Controller;
+use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_node::replicas::Replicas;
 use phoenixmldb_node::timestamps::Timestamps;
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::{SimLog, SimNetwork};
 use phoenixmldb_raft::{Groups, Peer, RaftGroup};
+use phoenixmldb_state::Command;
 use phoenixmldb_store::MemoryKv;
-use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{ClusterMap, GENERATION, GroupId, MapNode, NodeName, RaftId};
+use phoenixmldb_types::{ClusterMap, ContainerOptions, GENERATION, GroupId, NodeName, RaftId, Settings};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tonic::service::Routes;
 
 /// Longest time until a node learns of a new map, in milliseconds.
 pub const MAP_DELAY_MS_MAX: u64 = 1_500;
@@ -84,16 +89,22 @@ pub struct Running {
     pub replicas: Arc<Replicas>,
     pub timestamps: Timestamps,
     pub coordinator: Coordinator,
-    /// `None` while the node has no vote in the control group.
-    controller: Mutex<Option<Arc<Controller>>>,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    /// The map that the process uses.
+    pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    control: Option<ControlRole>,
+    /// What the control plane can call on the peer port.
+    services: Routes,
+    tasks: Vec<JoinHandle<()>>,
+    link_task: Option<JoinHandle<()>>,
     dying: Arc<AtomicBool>,
+    has_ended: watch::Sender<bool>,
 }
 
 impl Running {
+    /// `None` while the node has no vote in the control group.
     #[must_use]
     pub fn controller(&self) -> Option<Arc<Controller>> {
-        self.controller.lock().clone()
+        self.control.as_ref()?.controller.get()
     }
 }
 
@@ -106,9 +117,11 @@ pub struct Node {
     is_used: AtomicBool,
     pub clock: Arc<SimClock>,
     pub log: SimLog,
-    /// The newest cluster map that the node knows. It is on the node's disk.
+    /// The cluster map on the node's disk.
     pub map: watch::Sender<Option<Arc<ClusterMap>>>,
-    pub controller: ControllerDisk,
+    controller: Arc<SimStateFile>,
+    /// Why the control plane does not accept the node.
+    pub refusal: Mutex<Option<PublicError>>,
     pub(crate) datadb: Mutex<Arc<MemoryKv>>,
     running: Mutex<Option<Arc<Running>>>,
     /// Held while the process is started or stopped.
@@ -119,8 +132,17 @@ pub struct World {
     pub config: ClusterConfig,
     pub network: Arc<SimNetwork>,
     /// The id of a node is its index plus one. With a control plane, each node is there a second time, for the day on which it
-    /// loses its disk.
+    /// loses its disk. The spare nodes come last.
     pub nodes: Vec<Node>,
+    /// Calls the control plane, if there is one.
+    pub operator: ControlClient,
+    /// Processes that have been started.
+    boots: AtomicU64,
+    /// Replicas that have left a node.
+    pub(crate) moved_replicas: AtomicU64,
+    /// Votes in the control group that have left a node.
+    pub(crate) moved_votes: AtomicU64,
+    pub(crate) lost_disks: AtomicU64,
     /// Faults of groups and databases on nodes that were not killed.
     pub faults: Arc<Mutex<Vec<String>>>,
     pub history: Arc<History>,
@@ -130,7 +152,7 @@ pub struct World {
     late_requests_until: Mutex<Instant>,
     /// Snapshots that were installed by processes which have ended.
     installed: AtomicU64,
-    /// Held while copies or votes move, and while an old disk catches up. A node that has lost its vote and does not know it yet
+    /// Held while an old disk catches up, and without a control plane while replicas move. A node that has lost its vote and does not know it yet
     /// could elect a leader together with the old disk.
     pub(crate) moving: Arc<tokio::sync::Mutex<()>>,
     /// A node has lost its write-ahead log and has not caught up yet.
@@ -160,12 +182,6 @@ impl Node {
         Peer { raft_id: self.id, name: self.name.to_string(), address: format!("{}:5433", self.name) }
     }
 
-    /// The node as it registers with the control plane.
-    #[must_use]
-    pub fn registration(&self) -> MapNode {
-        map_node(self.name.clone(), self.id)
-    }
-
     /// The node as the holder of a copy.
     #[must_use]
     pub fn replica(&self) -> Replica {
@@ -177,7 +193,8 @@ impl World {
     /// Starts a cluster with all nodes. Needs a runtime with one thread and paused time.
     pub async fn start(seed: u64, config: ClusterConfig, history: Arc<History>) -> Arc<Self> {
         let network = SimNetwork::new(seed);
-        let map = (!config.controllers).then(|| Arc::new(cluster_map(config)));
+        let config = config.for_seed(seed);
+        let map = (!config.controllers).then(|| Arc::new(cluster_map(config, config.cluster_settings(seed))));
         // With a slow disk, a power cut loses more.
         let sync_ms = if seed.is_multiple_of(3) { (0, SLOW_SYNC_MS_MAX) } else { (0, 2) };
         let disk = |id: u64| {
@@ -186,23 +203,33 @@ impl World {
             drop(log.journal());
             log
         };
-        let node = |number: u64| Node {
-            name: node_name((number - 1) % config.nodes + 1),
-            // With the bug, a node whose disk was lost comes back with its old identity.
-            id: if planted::on(Bug::KeepIdentity) { (number - 1) % config.nodes + 1 } else { number },
-            is_used: AtomicBool::new(number <= config.nodes),
-            clock: Arc::default(),
-            log: disk(number),
-            map: watch::Sender::new(map.clone()),
-            controller: ControllerDisk::default(),
-            datadb: Mutex::default(),
-            running: Mutex::default(),
-            process_lock: tokio::sync::Mutex::default(),
+        let node = |id: u64| {
+            let log = disk(id);
+            Node {
+                name: node_name(if id > config.nodes { id - config.nodes } else { id }),
+                id,
+                is_used: AtomicBool::new(id <= config.nodes),
+                clock: Arc::default(),
+                controller: Arc::new(SimStateFile { content: Mutex::default(), disk: log.clone() }),
+                log,
+                map: watch::Sender::new(map.clone()),
+                refusal: Mutex::default(),
+                datadb: Mutex::default(),
+                running: Mutex::default(),
+                process_lock: tokio::sync::Mutex::default(),
+            }
         };
-        let world = Arc::new(Self {
+        let disks = if config.controllers { 2 * config.nodes + config.spare_nodes } else { config.nodes };
+        let nodes = (1..=disks).map(node).collect();
+        let world = Arc::new_cyclic(|world| Self {
             config,
             network,
-            nodes: (1..=if config.controllers { 2 * config.nodes } else { config.nodes }).map(node).collect(),
+            nodes,
+            operator: controllers::client(SimDialer { world: world.clone(), caller: Caller::Operator }, config, 0, 0),
+            boots: AtomicU64::new(0),
+            moved_replicas: AtomicU64::new(0),
+            moved_votes: AtomicU64::new(0),
+            lost_disks: AtomicU64::new(0),
             faults: Arc::default(),
             history,
             grants: Grants::default(),
@@ -224,14 +251,43 @@ impl World {
         for at in 0..world.nodes.len() {
             world.boot(at).await;
         }
-        let formed = |map: &Option<Arc<ClusterMap>>| map.as_ref().is_some_and(|map| map.shards.is_formed());
-        for node in world.nodes.iter().filter(|node| node.is_used()) {
-            let limit = Duration::from_millis(FORMING_MS_MAX);
-            if tokio::time::timeout(limit, node.map.subscribe().wait_for(formed)).await.is_err() {
-                world.history.violation("recovery", format!("no cluster is formed within {FORMING_MS_MAX} ms"));
-            }
+        if config.controllers
+            && tokio::time::timeout(Duration::from_millis(FORMING_MS_MAX), world.form()).await.is_err()
+        {
+            world.history.violation("recovery", format!("no cluster is formed within {FORMING_MS_MAX} ms"));
         }
         world
+    }
+
+    /// Waits until the control plane has placed the shards, and creates the containers.
+    async fn form(&self) {
+        let until_all_have = async |has: &(dyn Fn(&ClusterMap) -> bool + Sync)| {
+            for at in self.places() {
+                drop(self.nodes[at].map.subscribe().wait_for(|map| map.as_deref().is_some_and(has)).await);
+            }
+        };
+        until_all_have(&|map| map.shards.is_formed()).await;
+        let pause = || tokio::time::sleep(Duration::from_millis(100));
+        // This release raises the generation only to its own, so this is the proposal of an earlier leader.
+        while self.control_state().is_none_or(|state| state.cluster_generation() < self.generation_of_nodes()) {
+            let raise =
+                Command::CompleteIndexes { all: Vec::new(), known_by_all: self.generation_of_nodes(), now_ms: 0 };
+            if let Some(leader) = self.leading(GroupId::CONTROL).and_then(|running| running.controller()) {
+                drop(leader.propose(&raise).await);
+            }
+            pause().await;
+        }
+        for (name, shard_key_path) in containers() {
+            let options = ContainerOptions { strip_whitespace: false, shard_key_path, indexes: indexes() };
+            while self.operator.create_container(&name, &options, true, None).await.is_err() {
+                pause().await;
+            }
+        }
+        until_all_have(&|map| map.containers.len() == containers().len()).await;
+    }
+
+    fn settings(&self) -> Settings {
+        self.config.cluster_settings(self.seed)
     }
 
     #[must_use]
@@ -287,9 +343,14 @@ impl World {
         self.nodes.iter().find(|node| node.name == *name && node.is_used())
     }
 
-    /// Whether a process with this identity runs.
-    pub(crate) fn runs(&self, id: RaftId) -> bool {
-        self.nodes.iter().any(|node| node.id == id.0 && node.running.lock().is_some())
+    /// The place of the node that has this name now.
+    #[must_use]
+    pub fn place_of(&self, name: &str) -> Option<usize> {
+        self.nodes.iter().position(|node| node.name.as_str() == name && node.is_used())
+    }
+
+    fn place_of_address(&self, address: &str) -> Option<usize> {
+        self.place_of(address.split_once(':')?.0)
     }
 
     /// A request that nobody waits for will arrive after this time.

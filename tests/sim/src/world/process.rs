@@ -1,27 +1,29 @@
 //! Starts and ends the processes of nodes.
 
-use super::control_plane::ControlPlaneLink;
-use super::controllers;
+use super::control_plane::{Linked, Scripted};
+use super::controllers::{ControlRole, SimReporter};
 use super::links::Links;
-use super::{ClusterConfig, Running, World};
-use parking_lot::Mutex;
-use phoenixmldb_coordinator::{Coordinator, Router};
+use super::{Running, World};
+use phoenixmldb_controller::link::{follow_settings, tuning};
+use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
+use phoenixmldb_node::rpc::ShardRpc;
 use phoenixmldb_raft::testing::{Dice, SimLog};
-use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, Tuning};
+use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig};
 use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::{ClusterMap, Feature};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
+use tonic::service::RoutesBuilder;
 
 /// Time between the fault of a group and the end of its process, in milliseconds.
 const EXIT_MS: u64 = 50;
 
-/// Log entries that are kept behind a snapshot in half of the seeds.
-const LOG_MARGIN_MIN: u64 = 5;
+/// Longest time that a stopping node spends on transferring its leaderships.
+const RESIGN_LIMIT: Duration = Duration::from_secs(3);
 
 /// How fast the clocks of nodes run, in percent of simulated time: as far apart as leases allow.
 const CLOCK_RATES_PERCENT: [u32; 3] = [90, 100, 110];
@@ -53,12 +55,6 @@ fn installed(running: &Running) -> u64 {
     running.groups.all().iter().map(|group| group.metrics().snapshots_installed_total).sum()
 }
 
-async fn use_leases_when_supported(groups: Arc<Groups>, mut map: watch::Receiver<Option<Arc<ClusterMap>>>) {
-    if map.wait_for(|map| map.as_ref().is_some_and(|map| map.supports(Feature::Leases))).await.is_ok() {
-        groups.use_lease_heartbeats();
-    }
-}
-
 impl World {
     /// Starts a node that is down, with the data on its disks.
     pub async fn boot(self: &Arc<Self>, at: usize) {
@@ -88,12 +84,7 @@ impl World {
             });
         };
         let on_fatal = on_fault.clone();
-        // Half of the seeds have the shortest possible logs, which shows sooner if entries are purged too early.
-        let ClusterConfig { snapshot_threshold, max_log_entries, purge_margin_entries, .. } = self.config;
-        let (max_log_entries, purge_margin_entries) = match self.seed.is_multiple_of(2) {
-            true => (snapshot_threshold + LOG_MARGIN_MIN, LOG_MARGIN_MIN),
-            false => (max_log_entries, purge_margin_entries),
-        };
+        let settings = node.map.borrow().as_ref().map_or_else(|| self.settings(), |map| map.settings.clone());
         let rate_percent = CLOCK_RATES_PERCENT[(Dice::new(self.seed ^ node.id << 16).roll() % 3) as usize];
         let clock = node.clock.clone();
         let config = GroupsConfig {
@@ -102,27 +93,43 @@ impl World {
             lease_clock: Arc::new(move || clock.monotonic() * rate_percent / 100),
             own: node.peer(),
             cluster_id: "sim".to_owned(),
-            tuning: Tuning { snapshot_threshold, max_log_entries, ..Tuning::default() },
-            purge_margin_entries,
+            tuning: tuning(&settings),
+            purge_margin_entries: self.config.purge_margin_entries,
             log_bytes_max: phoenixmldb_raft::limits::LOG_BYTES_MAX,
             runtime: tokio::runtime::Handle::current(),
             on_fatal: Arc::new(move |group, reason| on_fatal(format!("group {group}: {reason}"))),
         };
         let groups = Groups::new(config, Arc::new(node.log.clone()), self.network.transport("sim", node.id));
-        let leases = tokio::spawn(use_leases_when_supported(groups.clone(), node.map.subscribe()));
         let cluster_clock = ClusterClock::new(node.clock.clone());
-        let comparing = tokio::spawn(groups.compare_clocks(cluster_clock.clone(), node.map.subscribe()));
+        let has_ended = watch::Sender::new(false);
+        let mut control = None;
+        if self.config.controllers {
+            match ControlRole::start(self, at, &groups, cluster_clock.clone(), has_ended.subscribe()).await {
+                Ok(started) => control = Some(started),
+                Err(fault) => {
+                    on_fault(fault.to_string());
+                    dying.store(true, Ordering::SeqCst);
+                    node.log.crash();
+                    return groups.shutdown().await;
+                }
+            }
+        }
+        let map = control.as_ref().map_or_else(|| node.map.subscribe(), |control| control.link.map());
+        let mut tasks = vec![
+            tokio::spawn(follow_settings(Arc::downgrade(&groups), map.clone())),
+            tokio::spawn(groups.compare_clocks(cluster_clock.clone(), map.clone())),
+        ];
         self.network.attach(&groups);
         let kv: Arc<dyn Kv> = Arc::new(SimKv { memory: node.datadb.lock().clone(), disk: node.log.clone() });
         let (counters, spool) = (Arc::default(), self.folder.path().join(node.name.as_str()));
-        let (clock, map, own) = (cluster_clock, node.map.subscribe(), node.name.clone());
+        let (clock, own) = (cluster_clock, node.name.clone());
         let (groups_here, history_ms) = (groups.clone(), self.config.history_ms);
         let config = ReplicasConfig {
             own,
             groups: groups_here,
             kv,
             clock,
-            map,
+            map: map.clone(),
             counters,
             spool,
             history_ms,
@@ -133,29 +140,55 @@ impl World {
         let replicas = Replicas::new(config);
         let links = Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone());
         let timestamps = links.start();
-        let router = Arc::new(Router::new(node.name.clone(), node.map.subscribe()));
-        let coordinator =
-            Coordinator::new(router, Arc::new(links), Arc::new(ControlPlaneLink::new(self, at))).pausing_for_engine();
+        let router = Arc::new(Router::new(node.name.clone(), map.clone()));
+        let control_plane: Arc<dyn ControlPlane> = match &control {
+            Some(control) => Arc::new(Linked(control.link.clone())),
+            None => Arc::new(Scripted { world: Arc::downgrade(self), at }),
+        };
+        let coordinator = Coordinator::new(router, Arc::new(links), control_plane).pausing_for_engine();
         replicas.set_coordinator(coordinator.clone());
-        let (tended, asked, fail) = (replicas.clone(), timestamps.clone(), on_fault.clone());
-        let tending = tokio::spawn(async move {
+        let (tended, asked) = (replicas.clone(), timestamps.clone());
+        tasks.push(tokio::spawn(async move {
             if let Err(fault) = tended.run(asked).await {
-                fail(fault.to_string());
-            }
-        });
-        let (controller, tasks) = (Mutex::default(), Mutex::new(vec![tending, comparing, leases]));
-        let running = Arc::new(Running { groups, replicas, timestamps, coordinator, controller, tasks, dying });
-        *node.running.lock() = Some(running.clone());
-        if !self.config.controllers {
-            return;
-        }
-        let world = Arc::downgrade(self);
-        let following = tokio::spawn(async move {
-            if let Err(fault) = controllers::follow(world, at).await {
                 on_fault(fault.to_string());
             }
+        }));
+        let mut services = RoutesBuilder::default();
+        let link_task = control.as_ref().map(|control| {
+            control.service().add_to(&mut services);
+            ShardRpc::new("sim".to_owned(), replicas.clone(), timestamps.clone(), Arc::default(), coordinator.clone())
+                .add_to(&mut services);
+            tasks.push(tokio::spawn(control.controller.clone().run(map.clone())));
+            let reporter =
+                SimReporter { world: Arc::downgrade(self), at, replicas: replicas.clone(), started: Instant::now() };
+            tokio::spawn(control.link.clone().run(groups.clone(), Box::new(reporter)))
         });
-        running.tasks.lock().push(following);
+        let services = services.routes().prepare();
+        let running = Running {
+            groups,
+            replicas,
+            timestamps,
+            coordinator,
+            map,
+            control,
+            services,
+            tasks,
+            link_task,
+            dying,
+            has_ended,
+        };
+        *node.running.lock() = Some(Arc::new(running));
+    }
+
+    /// Stops a node as a signal does: it transfers its leaderships, and tells the control leader.
+    pub async fn stop(&self, at: usize) {
+        let Some(running) = self.running(at) else { return };
+        running.groups.resign(RESIGN_LIMIT).await;
+        if let Some((control, link_task)) = running.control.as_ref().zip(running.link_task.as_ref()) {
+            link_task.abort();
+            control.link.send_last_heartbeat().await;
+        }
+        self.crash(at).await;
     }
 
     /// Snapshots that all groups have installed so far.
@@ -175,7 +208,8 @@ impl World {
         running.dying.store(true, Ordering::SeqCst);
         self.network.detach(node.id);
         node.log.crash();
-        for task in running.tasks.lock().drain(..) {
+        running.has_ended.send_replace(true);
+        for task in running.tasks.iter().chain(&running.link_task) {
             task.abort();
         }
         running.groups.shutdown().await;

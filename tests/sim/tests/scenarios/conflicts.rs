@@ -235,7 +235,7 @@ fn an_idempotency_key_can_be_retried_once_its_conflict_has_expired() {
         roll_back(&world, holder).await;
         assert_eq!(write(8, Instant::now()).await.unwrap_err().code(), Code::TxnConflict, "it may be a duplicate");
 
-        let replayed_ms = phoenixmldb_coordinator::limits::CONFLICT_REPLAYED_MS;
+        let replayed_ms = phoenixmldb_protocol::limits::CONFLICT_REPLAYED_MS;
         tokio::time::sleep(Duration::from_millis(replayed_ms + 1_000)).await;
         assert_eq!(write(8, first_sent).await.unwrap_err().code(), Code::TxnConflict, "it was under way all the time");
         let version = write(8, Instant::now()).await.unwrap().stored.version;

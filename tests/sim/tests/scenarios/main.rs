@@ -1,4 +1,4 @@
-//! Scenarios that random seeds reach seldom: real nodes on simulated time, without random faults.
+//! Scenarios of protocols and their time limits: real nodes on simulated time, without random faults.
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
@@ -6,11 +6,18 @@ mod clocks;
 mod conflicts;
 mod connectivity;
 mod containers;
+mod data_loss;
+mod failover;
 mod first_leader;
 mod idempotent_commits;
 mod locks;
+mod log_bound;
+mod operated;
 mod outcomes;
 mod planted;
+mod quorum_loss;
+mod rebalance;
+mod replica_moves;
 
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::scenarios::steps::*;

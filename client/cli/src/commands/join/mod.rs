@@ -17,6 +17,7 @@ use earlier::Earlier;
 use phoenixmldb_client::Code;
 use phoenixmldb_client::admin_v1::NodeView;
 use phoenixmldb_client::peer::{Peer, PeerError, announce, greet, look};
+use phoenixmldb_client::states::ControlRole;
 use phoenixmldb_types::intent::{
     BootstrapIntent, INTENT_FILE, INTENT_FORMAT, JOIN_TOKEN_FILE, PEER_PORT_DEFAULT, peer_address,
 };
@@ -122,7 +123,7 @@ impl Command for Join {
                 others.retain(|address| !address.is_empty());
             }
             use_context(&out, cluster, ports, others);
-            let votes = |node: &&NodeView| matches!(node.control_role.as_str(), "leader" | "follower");
+            let votes = |node: &&NodeView| matches!(node.control_role(), ControlRole::Leader | ControlRole::Follower);
             if intent.as_controller && !nodes.is_empty() {
                 warn_if_even(&out, nodes.iter().filter(votes).count() + 1, "controllers");
             }

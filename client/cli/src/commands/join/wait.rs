@@ -6,6 +6,9 @@ use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_client::admin_v1::{BalanceView, ClusterSnapshot, OperationView};
 use phoenixmldb_client::peer::{PeerError, greet, look};
+use phoenixmldb_client::states::{
+    BalanceStatus, ControlRole, NodeStatus, OperationKind, OperationStatus, ReplicaRole, ReplicaStatus,
+};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ClusterId, NodeName};
 use std::time::Duration;
@@ -49,19 +52,19 @@ struct Operation {
 /// Whether rebalancing is running, or will move replicas without an operator as soon as nothing is in the way.
 fn will_rebalance(balance: &BalanceView) -> bool {
     let is_uneven = balance.copies_percent.max(balance.bytes_percent) > balance.threshold_percent;
-    match balance.state.as_str() {
-        "running" => true,
-        "automatic" => !balance.balanced && (is_uneven || balance.waits_for.is_empty()),
+    match balance.state() {
+        BalanceStatus::Running => true,
+        BalanceStatus::Automatic => !balance.balanced && (is_uneven || balance.waits_for.is_empty()),
         _ => false,
     }
 }
 
 /// The operation that may still move replicas to a data node.
 fn pending(cluster: &ClusterSnapshot, name: &str) -> Option<Operation> {
-    let brings_replicas = |operation: &&OperationView| match operation.kind.as_str() {
-        "rebuild" if operation.node == name => true,
-        "rebuild" | "remove" | "copies" => {
-            operation.state == "running" || operation.steps.iter().any(|step| step.to == name)
+    let brings_replicas = |operation: &&OperationView| match operation.kind() {
+        OperationKind::Rebuild if operation.node == name => true,
+        OperationKind::Rebuild | OperationKind::Remove | OperationKind::Copies => {
+            operation.state() == OperationStatus::Running || operation.steps.iter().any(|step| step.to == name)
         }
         _ => false,
     };
@@ -85,11 +88,12 @@ fn progress(cluster: &ClusterSnapshot, name: &str) -> Progress {
         return at(Stage::Announced, "not started".to_owned());
     }
     let copies = || cluster.shards.iter().flat_map(|shard| &shard.replicas).filter(|copy| copy.node == name);
-    let learning = copies().filter(|copy| copy.role == "learner").count();
-    let received = copies().filter(|copy| copy.role != "learner" && copy.state == "healthy").count();
+    let learning = copies().filter(|copy| copy.role() == ReplicaRole::Learner).count();
+    let received =
+        copies().filter(|copy| copy.role() != ReplicaRole::Learner && copy.state() == ReplicaStatus::Healthy).count();
     let all = copies().count();
-    let role = match node.control_role.as_str() {
-        "leader" | "follower" => "voter",
+    let role = match node.control_role() {
+        ControlRole::Leader | ControlRole::Follower => "voter",
         _ => "non-voter",
     };
     let learning = if learning > 0 { format!(", {learning} catching up") } else { String::new() };
@@ -97,7 +101,7 @@ fn progress(cluster: &ClusterSnapshot, name: &str) -> Progress {
     let operation = pending(cluster, name).filter(|_| node.data);
     if !cluster.formed {
         at(Stage::Forming, format!("started ({role}); {}", cluster.formation))
-    } else if node.state == "healthy" && received == all && operation.is_none() {
+    } else if node.state() == NodeStatus::Healthy && received == all && operation.is_none() {
         at(Stage::Joined, format!("joined ({role}), {shards}"))
     } else {
         let more = if operation.is_some() && received == all { ", waiting for more" } else { "" };

@@ -1,10 +1,10 @@
 //! The names that a bulk update has selected and not yet processed, in name order. Long lists go to a temporary file.
 
-use crate::blocking::run_blocking;
-use crate::error::CoordinatorError;
 use crate::limits::BULK_NAMES_PAGE_BYTES;
-use crate::memory_pool::MemoryReservation;
 use crate::spill_space::{SpillFile, SpillSpace};
+use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{DocumentName, ShardId};
@@ -114,7 +114,7 @@ impl Candidates {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory_pool::MemoryPool;
+    use phoenixmldb_protocol::memory_pool::MemoryPool;
 
     #[test]
     fn names_come_back_in_order_from_a_file_or_from_memory() {

@@ -1,10 +1,8 @@
 //! A bulk update whose query is compiled, and has been found to be divisible into batches.
 
 use crate::coordinator::Coordinator;
-use crate::error::{CoordinatorError, engine_error};
 use crate::fingerprint::Fingerprint;
 use crate::limits::QUERY_BYTES_MAX;
-use crate::memory_pool::EvaluationMemory;
 use crate::query::batch_scope::reads_own_container;
 use crate::query::compiled::with_line_ends;
 use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
@@ -12,8 +10,10 @@ use crate::query::pruning::requested_key;
 use crate::query::reader::{ClusterReader, ReadScope};
 use crate::query::request::QueryRequest;
 use crate::query::resolver::ClusterResolver;
-use crate::shards::transport::{Read, ReadConsistency};
-use crate::time::utc;
+use crate::query_memory::EvaluationMemory;
+use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
+use phoenixmldb_protocol::time::utc;
+use phoenixmldb_protocol::transport::{Read, ReadConsistency};
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, Timestamp};
 use phoenixmldb_xquery::bulk_query::{BulkQuery, Obstacle, OtherSource};
 use phoenixmldb_xquery::{DynamicContext, Options};

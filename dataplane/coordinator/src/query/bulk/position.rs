@@ -1,6 +1,6 @@
 //! How far a bulk update has come. Each batch stores the position after it as the result of its commit.
 
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::Committed;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};

@@ -4,7 +4,6 @@
 //! and follows another run with the same token.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN};
 use crate::query::bulk::batch_size::BatchSize;
 use crate::query::bulk::candidates::Candidates;
@@ -15,6 +14,7 @@ use crate::query::bulk::token::Token;
 use crate::query::bulk::transaction::Batch;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Caller};
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{Code, Retry};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,15 +4,15 @@
 //! documents: each batch evaluates the whole query.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::query::bulk::candidates::{Candidate, Candidates};
 use crate::query::bulk::job::Job;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::requests::Target;
 use crate::query::resolver::ClusterResolver;
 use crate::query::results::cut_off;
-use crate::shards::transport::{FragmentStream, Output};
 use futures::StreamExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{FragmentStream, Output};
 use phoenixmldb_types::{DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::documents_variable;
 use std::cmp::Reverse;

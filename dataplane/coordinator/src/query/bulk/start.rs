@@ -3,9 +3,7 @@
 //! Preparing changes nothing, and running can be repeated. So a client that keeps the token in between can retry either call
 //! after any failure.
 
-use crate::blocking::catch_panic_async;
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::limits::{BULK_BATCH_DOCUMENTS_DEFAULT, BULK_BATCH_DOCUMENTS_MAX, BULK_PROGRESS_MS, RESULT_PIECES_BUFFERED};
 use crate::query::bulk::job::BulkRequest;
 use crate::query::bulk::position::Position;
@@ -13,6 +11,8 @@ use crate::query::bulk::run::{BulkLimits, BulkProgress, Run};
 use crate::query::bulk::token::Token;
 use crate::running_queries::Beginning;
 use parking_lot::Mutex;
+use phoenixmldb_protocol::blocking::catch_panic_async;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::BULK_UPDATE_LIFETIME_MS;
 use phoenixmldb_types::{ContainerName, boxed};
 use std::time::Duration;

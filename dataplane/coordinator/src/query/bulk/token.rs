@@ -1,7 +1,7 @@
 //! The token that identifies a bulk update. It never changes, and nothing is stored for it before the first batch commits.
 
-use crate::error::CoordinatorError;
 use crate::fingerprint::Fingerprint;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::BULK_UPDATE_LIFETIME_MS;
 use phoenixmldb_types::{SessionId, Timestamp};

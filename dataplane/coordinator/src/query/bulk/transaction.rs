@@ -2,7 +2,6 @@
 //! documents, and commits their changes together with the new position.
 
 use crate::coordinator::Coordinator;
-use crate::error::CoordinatorError;
 use crate::query::batch_scope::BatchScope;
 use crate::query::bulk::candidates::Candidate;
 use crate::query::bulk::job::Job;
@@ -10,8 +9,9 @@ use crate::query::bulk::position::Position;
 use crate::query::bulk::token::Token;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::resolver::ClusterResolver;
-use crate::shards::transport::{Isolation, SelectedDocument};
 use crate::transactions::active::{ActiveTransaction, BeginRequest, TransactionState};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{Isolation, SelectedDocument};
 use phoenixmldb_types::{MapContainer, ShardId};
 use phoenixmldb_xdm::{Item, Node, Sequence};
 use phoenixmldb_xquery::shards::RankedTuple;

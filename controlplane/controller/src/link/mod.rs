@@ -1,0 +1,25 @@
+//! The half of the control plane that runs on every node, whatever its roles.
+//!
+//! | file | what |
+//! |---|---|
+//! | `node_link` | registers the node, follows the cluster map and sends heartbeats |
+//! | `reporter` | what the link needs from its process, and what it tells it |
+//! | `client` | finds the control leader, and calls it |
+//! | `own_controller` | starts and stops the node's controller as the map says |
+//! | `recall` | the control leader calls silent members |
+//! | `hand_over` | a node in maintenance transfers its leaderships |
+//! | `raft_settings` | the Raft groups follow the cluster settings |
+
+mod client;
+mod hand_over;
+mod node_link;
+mod own_controller;
+mod raft_settings;
+mod recall;
+mod reporter;
+
+pub use client::{ClientConfig, ControlClient, unavailable};
+pub use node_link::{Link, LinkConfig, MapStore};
+pub use own_controller::{OwnController, votes};
+pub use raft_settings::{follow_settings, tuning};
+pub use reporter::{Incoming, NodeReport, RUNS_AT, Registration, Reporter};

@@ -1,0 +1,383 @@
+//! The link of a node, whatever its roles, to the control plane: it registers the node, follows the cluster map and
+//! sends heartbeats.
+
+use super::client::{ControlClient, decode_map};
+use super::hand_over::{Maintained, hand_over_in_maintenance};
+use super::reporter::{Incoming, NodeReport, RUNS_AT, Registration, Reporter};
+use crate::heartbeats::election_report;
+use crate::limits::{CALL_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, LAST_HEARTBEAT_MS_MAX};
+use parking_lot::Mutex;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
+use phoenixmldb_raft::{Addresses, Groups, Role};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ClusterMap, Code, MapNode, RaftId, boxed};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Makes a map durable, or says why it cannot.
+pub type MapStore = Arc<dyn Fn(&ClusterMap) -> Result<(), String> + Send + Sync>;
+
+pub struct LinkConfig {
+    pub client: ControlClient,
+    pub node: NodeDescription,
+    /// The node has the controller role, and can get a vote in the control group.
+    pub can_vote: bool,
+    pub stored_map: Option<ClusterMap>,
+    /// The map on the disk was lost, so only the control leader may supply the first one.
+    pub has_lost_map: bool,
+    pub store: MapStore,
+    /// Where Raft looks up the other nodes.
+    pub addresses: Addresses,
+}
+
+/// The link. Cheap to clone.
+#[derive(Clone)]
+pub struct Link {
+    client: Arc<ControlClient>,
+    node: NodeDescription,
+    can_vote: bool,
+    map: Arc<watch::Sender<Option<Arc<ClusterMap>>>>,
+    store: MapStore,
+    addresses: Addresses,
+    /// The nodes in maintenance, as the control leader last said. After a start nobody is, until the first heartbeat.
+    maintained: Arc<watch::Sender<Maintained>>,
+    /// Locked while a map is accepted, so that an older one never replaces a newer one on the disk. Holds the version
+    /// of the newest map received, including one that could not be stored.
+    accepting: Arc<Mutex<u64>>,
+    has_lost_map: bool,
+    incoming: Arc<watch::Sender<Incoming>>,
+    /// The heartbeat that was sent last.
+    sent: Arc<Mutex<Option<HeartbeatRequest>>>,
+}
+
+/// Gives the addresses of a newer map to Raft. Unchanged ones are left out, because a greeting may have brought a newer
+/// address since.
+fn redirect(addresses: &Addresses, known: Option<&ClusterMap>, newer: &ClusterMap) {
+    for node in &newer.nodes {
+        let before = known.and_then(|known| known.node(&node.name));
+        if before.is_none_or(|before| (before.raft_id, &before.peer_address) != (node.raft_id, &node.peer_address)) {
+            addresses.learn(node.raft_id.0, &node.peer_address);
+        }
+    }
+}
+
+/// Whether only an operator can help a node that is refused like this.
+fn is_final(code: Code) -> bool {
+    matches!(code, Code::IdentityMismatch | Code::WrongCluster | Code::Refused | Code::TlsRequired)
+}
+
+impl Link {
+    #[must_use]
+    pub fn new(config: LinkConfig) -> Self {
+        let LinkConfig { client, node, can_vote, stored_map, has_lost_map, store, addresses } = config;
+        if let Some(map) = &stored_map {
+            client.update(map);
+            redirect(&addresses, None, map);
+        }
+        Self {
+            client: Arc::new(client),
+            node,
+            can_vote,
+            map: Arc::new(watch::Sender::new(stored_map.map(Arc::new))),
+            store,
+            addresses,
+            maintained: Arc::default(),
+            accepting: Arc::default(),
+            has_lost_map,
+            incoming: Arc::default(),
+            sent: Arc::default(),
+        }
+    }
+
+    /// Whether this node has yet to receive replicas, as the control leader last said.
+    #[must_use]
+    pub fn incoming(&self) -> watch::Receiver<Incoming> {
+        self.incoming.subscribe()
+    }
+
+    /// The latest cluster map that this node knows.
+    #[must_use]
+    pub fn map(&self) -> watch::Receiver<Option<Arc<ClusterMap>>> {
+        self.map.subscribe()
+    }
+
+    #[must_use]
+    pub fn client(&self) -> &Arc<ControlClient> {
+        &self.client
+    }
+
+    /// Accepts a map if it is newer than the known one: first stores it, then publishes it.
+    fn accept_map(&self, map: ClusterMap) {
+        let mut newest_version = self.accepting.lock();
+        let known = self.map.borrow().clone();
+        let is_old = !map.is_newer_than(known.as_deref()) || map.version < *newest_version;
+        if is_old && !planted::on(Bug::AcceptOlderMap) {
+            return;
+        }
+        *newest_version = map.version;
+        if let Err(error) = (self.store)(&map)
+            && !planted::on(Bug::UseUnstoredMap)
+        {
+            // Without it on the disk, this node would have an older map after a restart, and delete copies that it got
+            // since. The next heartbeat fetches the map again.
+            tracing::warn!(%error, "cannot store the cluster map; continuing with the current map");
+            // Revoked credentials must stop working even on a full disk.
+            if let Some(known) = known.filter(|known| known.access != map.access) {
+                let access = map.access.clone();
+                self.map.send_replace(Some(Arc::new(ClusterMap { access, ..ClusterMap::clone(&known) })));
+            }
+            return;
+        }
+        self.client.update(&map);
+        redirect(&self.addresses, known.as_deref(), &map);
+        self.map.send_replace(Some(Arc::new(map)));
+    }
+
+    /// Registers the node, and accepts the latest map.
+    #[boxed]
+    pub async fn register(&self) -> Result<(), PublicError> {
+        self.accept_map(self.client.register(&self.node).await?);
+        Ok(())
+    }
+
+    /// Fetches the latest map. Error: no control leader has answered, or the map cannot be stored and is therefore not used.
+    #[boxed]
+    pub async fn fetch_map(&self) -> Result<(), PublicError> {
+        let map = self.client.register(&self.node).await?;
+        let version = map.version;
+        self.accept_map(map);
+        if self.map.borrow().as_ref().is_some_and(|known| known.version >= version) {
+            return Ok(());
+        }
+        let message = format!("{} cannot store the latest cluster map", self.node.name);
+        Err(PublicError::new(Code::ReadOnly, message).help("free disk space on that node"))
+    }
+
+    /// Awaits a change that this node has asked for, and fetches the map that has it.
+    pub async fn then_fetch_map<T>(&self, change: impl Future<Output = T>) -> T {
+        let answer = change.await;
+        if let Err(error) = self.fetch_map().await {
+            tracing::debug!(%error, "cannot fetch the latest cluster map");
+        }
+        answer
+    }
+
+    /// Registers, then follows the map, sends heartbeats and does what their answers say. Never returns.
+    #[boxed]
+    pub async fn run(self, groups: Arc<Groups>, mut reporter: Box<dyn Reporter>) {
+        let mut registered = self.try_to_register(&groups, &mut *reporter).await;
+        if !registered && !self.has_lost_map {
+            self.fetch_map_without_leader().await;
+        }
+        reporter.map_checked();
+        // A node that has a map serves from it, and registers later, together with its heartbeats.
+        while !registered && self.map.borrow().is_none() {
+            tokio::time::sleep(Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
+            registered = self.try_to_register(&groups, &mut *reporter).await;
+        }
+        tokio::join!(
+            self.watch_map(),
+            self.send_heartbeats(&groups, &mut *reporter, registered),
+            hand_over_in_maintenance(&groups, RaftId(self.node.raft_id), self.maintained.subscribe(), self.map()),
+        );
+    }
+
+    /// Tells the control leader that this process ends. Otherwise the node counts as healthy until heartbeats are missed, and a script
+    /// that restarts one node after the other does not wait for it. Call it when [`Self::run`] has been dropped.
+    #[boxed]
+    pub async fn send_last_heartbeat(&self) {
+        let Some(sent) = self.sent.lock().take() else { return };
+        let last = self.client.heartbeat(HeartbeatRequest { is_last: true, ..sent });
+        drop(tokio::time::timeout(Duration::from_millis(LAST_HEARTBEAT_MS_MAX), last).await);
+    }
+
+    /// Registers, and returns whether that has worked. If another process has the identity of this one, the groups of
+    /// this process stop.
+    async fn try_to_register(&self, groups: &Groups, reporter: &mut dyn Reporter) -> bool {
+        let Err(error) = self.register().await else {
+            reporter.registered(Registration::Accepted);
+            return true;
+        };
+        reporter.registered(if is_final(error.code) {
+            Registration::Refused(&error)
+        } else {
+            Registration::Pending(&error)
+        });
+        if let Some(address) = error.get(RUNS_AT) {
+            // The process ends anyway, even if the groups do not stop in time.
+            drop(tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), groups.shutdown()).await);
+            reporter.registered(Registration::Replaced { address });
+        }
+        false
+    }
+
+    /// Accepts the map of every controller that responds. A controller without a quorum may still know of changes that
+    /// this node missed while it was down.
+    async fn fetch_map_without_leader(&self) {
+        let fetches = self.client.addresses().into_iter().map(|address| async move {
+            let fetch = async {
+                // With the known version, a controller that has nothing newer would not respond.
+                let mut stream = self.client.watch(&address, 0).await.ok()?;
+                decode_map(&stream.message().await.ok()??.map).ok()
+            };
+            tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), fetch).await.ok().flatten()
+        });
+        for map in futures::future::join_all(fetches).await.into_iter().flatten() {
+            self.accept_map(map);
+        }
+    }
+
+    /// Follows the map through one controller after another.
+    async fn watch_map(&self) {
+        loop {
+            for address in self.client.addresses() {
+                let known = self.map.borrow().as_ref().map_or(0, |map| map.version);
+                let Ok(mut stream) = self.client.watch(&address, known).await else { continue };
+                while let Ok(Some(message)) = stream.message().await {
+                    match decode_map(&message.map) {
+                        Ok(map) => self.accept_map(map),
+                        Err(error) => tracing::warn!(%error, %address, "cannot decode a cluster map"),
+                    }
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(HEARTBEAT_INTERVAL_MS)).await;
+        }
+    }
+
+    fn heartbeat(&self, groups: &Groups, map: Option<&ClusterMap>, reporter: &mut dyn Reporter) -> HeartbeatRequest {
+        let NodeReport { heartbeat, groups: mut reports } = reporter.report(map);
+        let round_trips = groups.round_trips().into_iter();
+        HeartbeatRequest {
+            node: self.node.name.clone(),
+            raft_id: self.node.raft_id,
+            map_version: map.map_or(0, |map| map.version),
+            epoch: map.map_or(0, |map| map.shards.epoch.0),
+            boot_id: self.node.boot_id,
+            can_vote: self.can_vote,
+            round_trips_ms: round_trips.map(|(peer, time)| (peer, time.as_secs_f64() * 1e3)).collect(),
+            groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
+            ..heartbeat
+        }
+    }
+
+    async fn send_heartbeats(&self, groups: &Groups, reporter: &mut dyn Reporter, mut registered: bool) {
+        let mut pulse = tokio::time::interval(Duration::from_millis(HEARTBEAT_INTERVAL_MS));
+        pulse.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            pulse.tick().await;
+            let map = self.map.borrow().clone();
+            let request = self.heartbeat(groups, map.as_deref(), reporter);
+            let known = request.map_version;
+            // If the map has another address for this identity, the control leader took another process for this node. If the
+            // identity is missing there, the node was removed: registering again tells it so.
+            let is_here =
+                |node: &MapNode| node.raft_id.0 == self.node.raft_id && node.peer_address == self.node.peer_address;
+            registered &= map.is_none_or(|map| map.nodes.iter().any(is_here));
+            *self.sent.lock() = Some(request.clone());
+            match self.client.heartbeat(request).await {
+                Ok(answer) => {
+                    reporter.delivered();
+                    self.incoming.send_replace(Incoming::from_answer(&answer));
+                    self.maintained.send_replace(Arc::new(answer.maintenance.into_iter().collect()));
+                    // The watch may be connected to a controller that has lost its quorum.
+                    if answer.map_version > known || !registered {
+                        registered = self.try_to_register(groups, reporter).await;
+                    }
+                }
+                // Another disk has the name of this node now, or it has no certificate. Registering shows that to operators.
+                Err(error) if matches!(error.code, Code::IdentityMismatch | Code::TlsRequired) => {
+                    registered = self.try_to_register(groups, reporter).await
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "a heartbeat did not reach a control leader");
+                    // A node that has started without a control plane does not wait for it.
+                    if !registered && matches!(*self.incoming.borrow(), Incoming::Pending) {
+                        self.incoming.send_replace(Incoming::Unknown);
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn report(group: &phoenixmldb_raft::RaftGroup, known: Option<GroupReport>) -> GroupReport {
+    let status = group.status();
+    let leads = status.role == Role::Leader;
+    let joint = leads && status.is_changing_voters();
+    GroupReport {
+        group: group.id().0,
+        term: status.term,
+        role: status.role.name().to_owned(),
+        leader: status.leader.map(|peer| peer.name).unwrap_or_default(),
+        last_index: status.last_index,
+        committed: status.committed,
+        applied: status.applied,
+        matched: status.matched.into_iter().collect(),
+        quorum_age_ms: status.quorum_age_ms,
+        joint,
+        voters: if leads { status.agreed_voters.into_iter().collect() } else { Vec::new() },
+        election: group.election().filter(|_| leads).map(|election| election_report(&election)),
+        ..known.unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::link::client::tests::client;
+    use phoenixmldb_types::shard_map::ShardMap;
+    use phoenixmldb_types::{ClusterId, Settings};
+
+    fn map(version: u64) -> ClusterMap {
+        ClusterMap {
+            cluster_id: ClusterId::parse("c").unwrap(),
+            incarnation: "i".to_owned(),
+            version,
+            shards: ShardMap::default(),
+            nodes: Vec::new(),
+            containers: Vec::new(),
+            next_container: 1,
+            removed: [].into(),
+            settings: Settings::default(),
+            security: Default::default(),
+            access: Arc::default(),
+            restores: Default::default(),
+            generation: phoenixmldb_types::GENERATION,
+        }
+    }
+
+    fn link(store: MapStore) -> Link {
+        Link::new(LinkConfig {
+            client: client(&[], &[]),
+            node: NodeDescription::default(),
+            can_vote: false,
+            stored_map: Some(map(2)),
+            has_lost_map: false,
+            store,
+            addresses: Addresses::default(),
+        })
+    }
+
+    #[test]
+    fn access_rules_apply_even_if_the_map_cannot_be_stored() {
+        let link = link(Arc::new(|_| Err("the disk is full".to_owned())));
+        let access = Arc::new(phoenixmldb_types::Access { requires_login: true, ..Default::default() });
+        link.accept_map(ClusterMap { access, ..map(4) });
+        link.accept_map(map(3));
+        let published = link.map().borrow().clone().unwrap();
+        assert_eq!((published.version, published.access.requires_login), (2, true));
+    }
+
+    #[test]
+    fn only_newer_maps_are_accepted_and_stored() {
+        let (stored, versions) = std::sync::mpsc::channel();
+        let link = link(Arc::new(move |map| stored.send(map.version).map_err(|error| error.to_string())));
+        for (version, known) in [(1, 2), (3, 3), (2, 3)] {
+            link.accept_map(map(version));
+            assert_eq!(link.map().borrow().as_ref().unwrap().version, known);
+        }
+        assert_eq!(Vec::from_iter(versions.try_iter()), [3]);
+    }
+}

@@ -1,0 +1,90 @@
+//! The controller of this process. It starts when the cluster map gives the node a vote in the control group, and stops when
+//! the group has agreed to do without the node.
+
+use super::recall::recall_absentees;
+use crate::controller::{Controller, ControllerConfig};
+use parking_lot::Mutex;
+use phoenixmldb_raft::StateFault;
+use phoenixmldb_types::{ClusterMap, GroupId, RaftId, boxed};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The controller, while the node has one. Cheap to clone.
+#[derive(Clone)]
+pub struct OwnController {
+    config: Arc<ControllerConfig>,
+    running: Arc<Mutex<Option<Arc<Controller>>>>,
+}
+
+impl OwnController {
+    /// Starts the controller if the node votes or is to vote. `is_voter` is what its disk says about that, because votes
+    /// may have moved since it became a member. Error: the controller's state or log cannot be read.
+    #[boxed]
+    pub async fn open(config: ControllerConfig, is_voter: Option<bool>) -> Result<Self, StateFault> {
+        let membership = &config.membership;
+        let is_voter = is_voter.unwrap_or(membership.is_first_voter(config.disk) || membership.wants_vote);
+        let own = Self { config: Arc::new(config), running: Arc::default() };
+        if is_voter {
+            own.start().await?;
+        }
+        Ok(own)
+    }
+
+    #[must_use]
+    pub fn get(&self) -> Option<Arc<Controller>> {
+        self.running.lock().clone()
+    }
+
+    async fn start(&self) -> Result<(), StateFault> {
+        let controller = Controller::start(&self.config).await?;
+        *self.running.lock() = Some(controller);
+        Ok(())
+    }
+
+    /// Stops the controller, and deletes its replica of the control group.
+    async fn remove(&self) -> Result<(), StateFault> {
+        *self.running.lock() = None;
+        self.config.groups.remove(GroupId::CONTROL).await?;
+        self.config.file.remove().map_err(|error| StateFault::new("deleting the control group replica", error))
+    }
+
+    /// Does the work of the control leader whenever this node leads, and follows the map. Returns only if the replica of
+    /// the control group cannot be opened or deleted, which ends the process.
+    #[boxed]
+    pub async fn run(self, mut map: watch::Receiver<Option<Arc<ClusterMap>>>) {
+        loop {
+            let controller = self.get();
+            let is_running = controller.is_some();
+            let differs = |map: &Option<Arc<ClusterMap>>| {
+                map.as_ref().and_then(|map| votes(map, self.config.disk)) == Some(!is_running)
+            };
+            let work = async {
+                let Some(controller) = controller else { return std::future::pending().await };
+                tokio::join!(controller.run(), recall_absentees(&controller));
+            };
+            let has_changed = tokio::select! {
+                has_changed = async { map.wait_for(differs).await.is_ok() } => has_changed,
+                () = work => false,
+            };
+            if !has_changed {
+                return;
+            }
+            let changed = if is_running {
+                tracing::info!("this node is no longer a voter in the control group");
+                self.remove().await
+            } else {
+                tracing::info!("this node is becoming a voter in the control group");
+                self.start().await
+            };
+            if let Err(fault) = changed {
+                return (self.config.groups.config().on_fatal)(GroupId::CONTROL, fault.to_string());
+            }
+        }
+    }
+}
+
+/// Whether the node with this disk is to vote in the control group. `None`: the map does not have the node yet.
+#[must_use]
+pub fn votes(map: &ClusterMap, disk: RaftId) -> Option<bool> {
+    map.nodes.iter().find(|node| node.raft_id == disk).map(|node| node.controller)
+}

@@ -1,0 +1,36 @@
+//! The control leader calls the addresses of silent members, to find nodes that were started on an empty disk.
+//!
+//! [`crate::absentees`] decides whom to call, and `forming/recall.rs` in the process is the receiving end.
+
+use crate::absentees::Recall;
+use crate::controller::Controller;
+use crate::limits::{CALL_TIMEOUT_MS, RECALL_INTERVAL_MS};
+use crate::peers::Dialer;
+use phoenixmldb_proto::internal::RecallResponse;
+use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
+use std::time::Duration;
+
+/// Recalls silent members whenever this node leads the control group. Never returns.
+pub(super) async fn recall_absentees(controller: &Controller) {
+    loop {
+        let recalls = controller.recalls();
+        let answers = futures::future::join_all(recalls.iter().map(|recall| send(&*controller.dialer, recall))).await;
+        for (recall, answer) in recalls.iter().zip(answers) {
+            controller.record_recall(&recall.node, answer.unwrap_or_default());
+        }
+        tokio::time::sleep(Duration::from_millis(RECALL_INTERVAL_MS)).await;
+    }
+}
+
+/// Returns `None` if nothing answers at the address, or a release that does not know the call.
+async fn send(dialer: &dyn Dialer, recall: &Recall) -> Option<RecallResponse> {
+    // A node that has lost its disk has lost its certificate too, so a cluster that requires TLS can reach it only
+    // without. Such a call carries nothing that a greeting does not tell any caller, and it admits nobody.
+    let channel = match recall.request.needs_token {
+        true => dialer.plain_channel(&recall.address),
+        false => dialer.channel(&recall.address),
+    };
+    let mut client = ControlServiceClient::new(channel.ok()?);
+    let limit = Duration::from_millis(CALL_TIMEOUT_MS);
+    Some(tokio::time::timeout(limit, client.recall(recall.request.clone())).await.ok()?.ok()?.into_inner())
+}

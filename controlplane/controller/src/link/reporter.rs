@@ -1,0 +1,69 @@
+//! What the link needs from its process, and what it tells it.
+
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, HeartbeatResponse};
+use phoenixmldb_types::{ClusterMap, GroupId};
+use std::collections::BTreeMap;
+
+/// Field of a refused registration: the address of the other process with the same identity.
+pub const RUNS_AT: &str = "runs_at";
+
+/// The part of a heartbeat that the process contributes.
+#[derive(Default)]
+pub struct NodeReport {
+    /// The link fills in the node's identity, the version of its map and what Raft knows.
+    pub heartbeat: HeartbeatRequest,
+    /// What the data role knows about each group.
+    pub groups: BTreeMap<GroupId, GroupReport>,
+}
+
+/// How an attempt to register has ended.
+#[derive(Clone, Copy, Debug)]
+pub enum Registration<'a> {
+    Accepted,
+    /// No control leader has answered. The link tries again.
+    Pending(&'a PublicError),
+    /// Only an operator can help.
+    Refused(&'a PublicError),
+    /// The process at this address has the same identity. The Raft groups are stopped, and this process must end.
+    Replaced {
+        address: &'a str,
+    },
+}
+
+pub trait Reporter: Send {
+    /// Called for each heartbeat.
+    fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport;
+
+    /// The control leader has received the last report.
+    fn delivered(&mut self);
+
+    fn registered(&mut self, outcome: Registration<'_>);
+
+    /// After the start, the node has asked the controllers for a newer map, whether or not they answered.
+    fn map_checked(&mut self);
+}
+
+/// Whether the node has yet to receive replicas that the cluster map may not show.
+#[derive(Default)]
+pub enum Incoming {
+    /// The control leader has not answered yet.
+    #[default]
+    Pending,
+    /// There is no control leader, or it runs an earlier release.
+    Unknown,
+    /// What the node is waiting for.
+    Expected(String),
+    /// The map of this version has all replicas.
+    Complete { map_version: u64 },
+}
+
+impl Incoming {
+    pub(super) fn from_answer(answer: &HeartbeatResponse) -> Self {
+        match answer.incoming_replicas.as_deref() {
+            None => Self::Unknown,
+            Some("") => Self::Complete { map_version: answer.map_version },
+            Some(reason) => Self::Expected(reason.to_owned()),
+        }
+    }
+}

@@ -1,0 +1,481 @@
+//! Turns the calls of `ControlService` into those of the controller.
+
+use super::caller::check_sender;
+use super::identities::Identities;
+use super::restore_marks::mark_command;
+use crate::cluster_view::events;
+use crate::controller::Controller;
+use crate::heartbeats::Heartbeat;
+use crate::limits::EVENTS_PAGE_MAX;
+use crate::link::{ControlClient, OwnController};
+use bytes::Bytes;
+use futures::Stream;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest, RefusedCall};
+use phoenixmldb_proto::internal::control_service_server::{ControlService, ControlServiceServer};
+use phoenixmldb_proto::internal::{
+    AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
+    CertifyUserRequest, CertifyUserResponse, ChangeAccessRequest, ChangeAccessResponse, ControlAcceptDataLossRequest,
+    ControlAcceptDataLossResponse, ControlChangeIndexesRequest, ControlChangeIndexesResponse,
+    ControlChangeSettingsRequest, ControlChangeSettingsResponse, ControlCreateContainerRequest,
+    ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse,
+    ControlMarkRestoreRequest, ControlMarkRestoreResponse, ControlPostponeRebuildRequest,
+    ControlPostponeRebuildResponse, ControlRenameContainerRequest, ControlRenameContainerResponse, GetSnapshotRequest,
+    GetSnapshotResponse, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse,
+    ReadEventsRequest, ReadEventsResponse, RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse,
+    RecordCheckRequest, RecordCheckResponse, RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse,
+    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse,
+    SetMaintenanceRequest, SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse,
+    TransferControlRequest, TransferControlResponse, WatchMapRequest, WatchMapResponse,
+};
+use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
+use phoenixmldb_types::{CallId, Code, ContainerName, Epoch, Index, MapNode, NodeName, RaftId, ShardId, ShardKeyPath};
+use prost::Message;
+use std::pin::Pin;
+use std::sync::Arc;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::WatchStream;
+use tonic::service::RoutesBuilder;
+use tonic::{Request, Response, Status};
+
+pub struct ControlRpc {
+    identities: Arc<dyn Identities>,
+    /// `None` until the node belongs to a cluster. The client knows the addresses of the controllers.
+    member: Option<(OwnController, Arc<ControlClient>)>,
+}
+
+impl ControlRpc {
+    /// The service of a node without a cluster: it refuses everything but greetings.
+    #[must_use]
+    pub fn forming(identities: Arc<dyn Identities>) -> Self {
+        Self { identities, member: None }
+    }
+
+    /// The service of a member. While the node has no controller, it refuses everything but greetings, with the address of
+    /// a controller.
+    #[must_use]
+    pub fn new(identities: Arc<dyn Identities>, controller: OwnController, client: Arc<ControlClient>) -> Self {
+        Self { identities, member: Some((controller, client)) }
+    }
+
+    pub fn add_to(self, routes: &mut RoutesBuilder) {
+        routes.add_service(ControlServiceServer::new(self));
+    }
+
+    /// The controller, if the caller means this cluster and this incarnation of it.
+    fn controller(&self, cluster_id: &str, incarnation: &str) -> Result<Arc<Controller>, Status> {
+        self.identities.check_cluster(cluster_id, incarnation)?;
+        self.member.as_ref().and_then(|(controller, _)| controller.get()).ok_or_else(|| {
+            let error = PublicError::new(Code::NotLeader, "this node is not a controller");
+            let controllers = self.member.iter().flat_map(|(_, client)| client.addresses());
+            controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
+        })
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> Status {
+    PublicError::new(Code::InvalidArgument, error.to_string()).into()
+}
+
+fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
+    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id: must be 16 bytes"));
+    wire.map(read).transpose()
+}
+
+fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
+    let map = state.map().ok_or_else(|| PublicError::new(Code::Forming, "the cluster is bootstrapping"))?;
+    let bytes = serde_json::to_vec(&map)
+        .map_err(|error| PublicError::new(Code::Internal, format!("writing the cluster map: {error}")))?;
+    Ok(bytes.into())
+}
+
+#[tonic::async_trait]
+impl ControlService for ControlRpc {
+    type WatchMapStream = Pin<Box<dyn Stream<Item = Result<WatchMapResponse, Status>> + Send>>;
+
+    async fn hello(&self, request: Request<Greeting>) -> Result<Response<Greeting>, Status> {
+        self.identities.hello(request.into_inner()).map(Response::new)
+    }
+
+    async fn recall(&self, request: Request<RecallRequest>) -> Result<Response<RecallResponse>, Status> {
+        Ok(Response::new(self.identities.recall(request.into_inner())))
+    }
+
+    async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterResponse>, Status> {
+        let about = request.get_ref().node.as_ref().map_or(0, |node| node.raft_id);
+        check_sender(request.extensions().get(), about)?;
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        if request.incarnation.is_empty() {
+            // The control leader calls the address of the node, and does so only for members of this cluster.
+            return Err(invalid("a registration must include the cluster incarnation"));
+        }
+        let node = request.node.unwrap_or_default();
+        let name = NodeName::parse(&node.name).map_err(invalid)?;
+        self.identities.check_registration(&controller, &node).await?;
+        // Operators and the control leader decide who votes. Only a new node says what it wants.
+        let known = controller.state().borrow().by_raft_id(RaftId(node.raft_id)).map(|known| known.controller);
+        let member = MapNode {
+            name,
+            raft_id: RaftId(node.raft_id),
+            client_address: node.client_address,
+            peer_address: node.peer_address,
+            controller: known.unwrap_or(node.controller),
+            data: node.data,
+            zone: node.zone,
+        };
+        controller.register(member, node.version, node.boot_id).await?;
+        let map = map_bytes(&controller.state().borrow().clone())?;
+        Ok(Response::new(RegisterResponse { map }))
+    }
+
+    async fn heartbeat(&self, request: Request<HeartbeatRequest>) -> Result<Response<HeartbeatResponse>, Status> {
+        check_sender(request.extensions().get(), request.get_ref().raft_id)?;
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let heartbeat = Heartbeat {
+            uptime_s: request.uptime_s,
+            round_trips_ms: request.round_trips_ms.into_iter().collect(),
+            load: NodeLoad::decode(request.load).map_err(invalid)?,
+            groups: request.groups.into_iter().map(|group| (group.group, group)).collect(),
+            notes: request.notes,
+            corruption: request.corruption,
+            epoch: Epoch(request.epoch),
+            boot_id: request.boot_id,
+            map_version: request.map_version,
+            command_generation: request.command_generation,
+            can_vote: request.can_vote,
+            is_last: request.is_last,
+            certificate_ends_ms: Some(request.certificate_ends_ms).filter(|ends_ms| *ends_ms > 0),
+            plain_peers: request.plain_peers,
+            plain_clients: request.plain_clients,
+            anonymous_clients: request.anonymous_clients,
+            refusals: request
+                .refusals
+                .into_iter()
+                .map(RefusedCall::decode)
+                .collect::<Result<_, _>>()
+                .map_err(invalid)?,
+            ..Heartbeat::default()
+        };
+        let node = NodeName::parse(&request.node).map_err(invalid)?;
+        let map_version = controller.heartbeat(node.clone(), RaftId(request.raft_id), heartbeat)?;
+        let incoming_replicas = request.is_catching_up.then(|| controller.incoming_replicas(&node).unwrap_or_default());
+        // The node has to know every replica that the answer takes for granted.
+        let map_version = map_version.max(controller.state().borrow().version);
+        Ok(Response::new(HeartbeatResponse { map_version, maintenance: controller.maintained(), incoming_replicas }))
+    }
+
+    async fn create_container(
+        &self,
+        request: Request<ControlCreateContainerRequest>,
+    ) -> Result<Response<ControlCreateContainerResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let path = Some(request.shard_key_path.as_str()).filter(|path| !path.is_empty());
+        let shard_key_path = path.map(ShardKeyPath::parse).transpose();
+        let shard_key_path = shard_key_path
+            .map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()).help(error.help()))?;
+        let command = Command::CreateContainer {
+            name: ContainerName::parse(&request.name).map_err(invalid)?,
+            strip_whitespace: request.strip_whitespace,
+            shard_key_path,
+            indexes: request
+                .indexes
+                .iter()
+                .map(|index| Index::parse(index))
+                .collect::<Result<_, _>>()
+                .map_err(invalid)?,
+            if_not_exists: request.if_not_exists,
+            call_id: call_id(request.call_id.as_deref())?,
+            now_ms: controller.now_ms(),
+        };
+        match controller.propose(&command).await? {
+            Outcome::Container(container, created) => {
+                let container = serde_json::to_vec(&container)
+                    .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
+                Ok(Response::new(ControlCreateContainerResponse { container: container.into(), created }))
+            }
+            other => Err(PublicError::new(Code::Internal, format!("creating a container: {other:?}")).into()),
+        }
+    }
+
+    async fn delete_container(
+        &self,
+        request: Request<ControlDeleteContainerRequest>,
+    ) -> Result<Response<ControlDeleteContainerResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let command = Command::DeleteContainer {
+            name: ContainerName::parse(&request.name).map_err(invalid)?,
+            if_exists: request.if_exists,
+            call_id: call_id(request.call_id.as_deref())?,
+            now_ms: controller.now_ms(),
+        };
+        match controller.propose(&command).await? {
+            Outcome::ContainerDeleted(id) => {
+                let (deleted, container) = (id.is_some(), id.map_or(0, |id| id.0));
+                Ok(Response::new(ControlDeleteContainerResponse { deleted, container }))
+            }
+            other => Err(PublicError::new(Code::Internal, format!("deleting a container: {other:?}")).into()),
+        }
+    }
+
+    async fn rename_container(
+        &self,
+        request: Request<ControlRenameContainerRequest>,
+    ) -> Result<Response<ControlRenameContainerResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let name = ContainerName::parse(&request.name).map_err(invalid)?;
+        let new_name = ContainerName::parse(&request.new_name).map_err(invalid)?;
+        let call_id = call_id(request.call_id.as_deref())?;
+        let container = controller.rename_container(name, new_name, call_id).await?;
+        let container = serde_json::to_vec(&container)
+            .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
+        Ok(Response::new(ControlRenameContainerResponse { container: container.into() }))
+    }
+
+    async fn change_indexes(
+        &self,
+        request: Request<ControlChangeIndexesRequest>,
+    ) -> Result<Response<ControlChangeIndexesResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let container = ContainerName::parse(&request.container).map_err(invalid)?;
+        let change = serde_json::from_slice(&request.change).map_err(invalid)?;
+        let call_id = call_id(request.call_id.as_deref())?;
+        let (container, changed) = controller.change_indexes(container, change, call_id).await?;
+        let container = serde_json::to_vec(&container)
+            .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
+        Ok(Response::new(ControlChangeIndexesResponse { container: container.into(), changed }))
+    }
+
+    async fn get_snapshot(
+        &self,
+        request: Request<GetSnapshotRequest>,
+    ) -> Result<Response<GetSnapshotResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.confirm_leader().await?;
+        controller.wait_for_heartbeats().await;
+        Ok(Response::new(GetSnapshotResponse { snapshot: controller.snapshot().encode_to_vec().into() }))
+    }
+
+    async fn read_events(&self, request: Request<ReadEventsRequest>) -> Result<Response<ReadEventsResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.confirm_leader().await?;
+        let count = if request.limit == 0 { EVENTS_PAGE_MAX } else { (request.limit as usize).min(EVENTS_PAGE_MAX) };
+        let events = ListEventsResponse { events: events(&controller.state().borrow(), request.after_id, count) };
+        Ok(Response::new(ReadEventsResponse { events: events.encode_to_vec().into() }))
+    }
+
+    async fn transfer_control(
+        &self,
+        request: Request<TransferControlRequest>,
+    ) -> Result<Response<TransferControlResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let to = NodeName::parse(&request.to).map_err(invalid)?;
+        let shards = if request.all_shards || !request.shards.is_empty() {
+            let wanted: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
+            controller.transfer_shards(&to, &wanted, request.pin_ms).await?
+        } else {
+            controller.transfer_control(&to).await?;
+            Vec::new()
+        };
+        let shards = shards.into_iter().map(|shard| shard.0).collect();
+        Ok(Response::new(TransferControlResponse { leader: to.to_string(), shards }))
+    }
+
+    async fn announce(&self, request: Request<AnnounceRequest>) -> Result<Response<AnnounceResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let node = NodeName::parse(&request.node).map_err(invalid)?;
+        controller.propose(&Command::Announce { node, now_ms: controller.now_ms() }).await?;
+        Ok(Response::new(AnnounceResponse {}))
+    }
+
+    async fn record_check(
+        &self,
+        request: Request<RecordCheckRequest>,
+    ) -> Result<Response<RecordCheckResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let finding = |found: ShardFinding| Finding { shard: ShardId(found.shard), difference: found.difference };
+        controller.record_check(request.findings.into_iter().map(finding).collect()).await?;
+        Ok(Response::new(RecordCheckResponse {}))
+    }
+
+    async fn remove(&self, request: Request<RemoveRequest>) -> Result<Response<RemoveResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let node = NodeName::parse(&request.node).map_err(invalid)?;
+        if request.cancel {
+            controller.cancel_removal(node).await?;
+            return Ok(Response::new(RemoveResponse::default()));
+        }
+        let (removed, copies_left) = controller.remove(node).await?;
+        let copies_left = u32::try_from(copies_left).unwrap_or(u32::MAX);
+        Ok(Response::new(RemoveResponse { removed, copies_left }))
+    }
+
+    async fn set_maintenance(
+        &self,
+        request: Request<SetMaintenanceRequest>,
+    ) -> Result<Response<SetMaintenanceResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let nodes = request.nodes.iter().map(|name| NodeName::parse(name)).collect::<Result<Vec<_>, _>>();
+        controller.set_maintenance(nodes.map_err(invalid)?, request.begins).await?;
+        Ok(Response::new(SetMaintenanceResponse {}))
+    }
+
+    async fn accept_data_loss(
+        &self,
+        request: Request<ControlAcceptDataLossRequest>,
+    ) -> Result<Response<ControlAcceptDataLossResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let shards: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
+        let response = controller.accept_data_loss(&shards).await?.encode_to_vec().into();
+        Ok(Response::new(ControlAcceptDataLossResponse { response }))
+    }
+
+    async fn mark_restore(
+        &self,
+        request: Request<ControlMarkRestoreRequest>,
+    ) -> Result<Response<ControlMarkRestoreResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.propose(&mark_command(request, controller.now_ms())?).await?;
+        Ok(Response::new(ControlMarkRestoreResponse {}))
+    }
+
+    async fn record_backup(
+        &self,
+        request: Request<RecordBackupRequest>,
+    ) -> Result<Response<RecordBackupResponse>, Status> {
+        let RecordBackupRequest { cluster_id, incarnation, at_ms, documents, bytes } = request.into_inner();
+        let controller = self.controller(&cluster_id, &incarnation)?;
+        let now_ms = controller.now_ms();
+        // `at_ms` is the time of the database, which may be ahead of the clocks that the backup's age is measured with.
+        let backup = Backup { at_ms: at_ms.min(now_ms), documents, bytes };
+        controller.propose(&Command::RecordBackup { backup, now_ms }).await?;
+        Ok(Response::new(RecordBackupResponse {}))
+    }
+
+    async fn record_verb(&self, request: Request<RecordVerbRequest>) -> Result<Response<RecordVerbResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.record_verb(&request).await?;
+        Ok(Response::new(RecordVerbResponse {}))
+    }
+
+    async fn postpone_rebuild(
+        &self,
+        request: Request<ControlPostponeRebuildRequest>,
+    ) -> Result<Response<ControlPostponeRebuildResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        controller.postpone_rebuild(NodeName::parse(&request.node).map_err(invalid)?, request.postpone_ms).await?;
+        Ok(Response::new(ControlPostponeRebuildResponse {}))
+    }
+
+    async fn replace_disk(
+        &self,
+        request: Request<ReplaceDiskRequest>,
+    ) -> Result<Response<ReplaceDiskResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let (former, copies) = controller.replace_disk(NodeName::parse(&request.node).map_err(invalid)?).await?;
+        let copies = u32::try_from(copies).unwrap_or(u32::MAX);
+        Ok(Response::new(ReplaceDiskResponse { former: former.to_string(), copies }))
+    }
+
+    async fn change_settings(
+        &self,
+        request: Request<ControlChangeSettingsRequest>,
+    ) -> Result<Response<ControlChangeSettingsResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let asked = ChangeSettingsRequest::decode(request.request).map_err(invalid)?;
+        let settings = controller.change_settings(&asked).await?.encode_to_vec().into();
+        Ok(Response::new(ControlChangeSettingsResponse { settings }))
+    }
+
+    async fn change_access(
+        &self,
+        request: Request<ChangeAccessRequest>,
+    ) -> Result<Response<ChangeAccessResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let change = serde_json::from_slice(&request.change).map_err(invalid)?;
+        let (map_version, missing) = controller.change_access(change, request.by).await?;
+        let missing_nodes = missing.iter().map(ToString::to_string).collect();
+        Ok(Response::new(ChangeAccessResponse { map_version, missing_nodes }))
+    }
+
+    async fn balance(&self, request: Request<BalanceRequest>) -> Result<Response<BalanceResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let asked = RebalanceRequest::decode(request.request).map_err(invalid)?;
+        let balance = controller.rebalance(&asked).await?;
+        Ok(Response::new(BalanceResponse { balance: balance.encode_to_vec().into() }))
+    }
+
+    async fn certify(&self, request: Request<CertifyRequest>) -> Result<Response<CertifyResponse>, Status> {
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let certificate = self
+            .identities
+            .authority()?
+            .certify_member(&controller, request.extensions().get(), request.get_ref())
+            .await?;
+        Ok(Response::new(CertifyResponse { certificate }))
+    }
+
+    async fn certify_user(
+        &self,
+        request: Request<CertifyUserRequest>,
+    ) -> Result<Response<CertifyUserResponse>, Status> {
+        let CertifyUserRequest { cluster_id, incarnation, user, key } = request.get_ref();
+        let controller = self.controller(cluster_id, incarnation)?;
+        let certificate = self.identities.authority()?.sign_user(&controller, request.extensions().get(), user, key)?;
+        Ok(Response::new(CertifyUserResponse { certificate }))
+    }
+
+    async fn invite(&self, request: Request<InviteRequest>) -> Result<Response<InviteResponse>, Status> {
+        let InviteRequest { cluster_id, incarnation, node } = request.get_ref();
+        let controller = self.controller(cluster_id, incarnation)?;
+        let token = self.identities.authority()?.invite_node(&controller, request.extensions().get(), node)?;
+        Ok(Response::new(InviteResponse { token }))
+    }
+
+    async fn share_authorities(
+        &self,
+        request: Request<ShareAuthoritiesRequest>,
+    ) -> Result<Response<ShareAuthoritiesResponse>, Status> {
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let authorities = self.identities.authority()?.share(&controller, request.extensions().get())?.into();
+        Ok(Response::new(ShareAuthoritiesResponse { authorities }))
+    }
+
+    async fn secure(&self, request: Request<SecureRequest>) -> Result<Response<SecureResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let security = self.identities.authority()?.secure(&controller, &request).await?;
+        Ok(Response::new(SecureResponse { security: security.encode_to_vec().into() }))
+    }
+
+    async fn watch_map(&self, request: Request<WatchMapRequest>) -> Result<Response<Self::WatchMapStream>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let known = request.known_version;
+        let maps = WatchStream::new(controller.state()).filter_map(move |state| {
+            (state.identity.is_some() && state.version > known)
+                .then(|| map_bytes(&state).map(|map| WatchMapResponse { map }))
+        });
+        Ok(Response::new(Box::pin(maps)))
+    }
+}

@@ -1,0 +1,46 @@
+//! Sends one greeting to another node.
+
+use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
+use phoenixmldb_controller::link::unavailable;
+use phoenixmldb_controller::peers::{Dialer, TcpDialer};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::call_outcome::never_sent;
+use phoenixmldb_proto::internal::Greeting;
+use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
+use phoenixmldb_tls::TlsError;
+use phoenixmldb_types::Code;
+use std::time::Duration;
+
+/// A greeting without an answer.
+#[derive(Clone, Debug)]
+pub(crate) struct Unanswered {
+    /// Something accepts connections at the address, and refuses the greeting or does not answer.
+    pub is_reachable: bool,
+    pub error: PublicError,
+}
+
+/// Greets an address once.
+pub(crate) async fn hello(address: &str, greeting: Greeting) -> Result<Greeting, Unanswered> {
+    let channel = TcpDialer::default().channel(address).map_err(|error| Unanswered { is_reachable: false, error })?;
+    let mut client = ControlServiceClient::new(channel);
+    let limit = Duration::from_millis(CALL_TIMEOUT_MS);
+    match tokio::time::timeout(limit, client.hello(greeting)).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => {
+            let error = distrusted(address, &status).unwrap_or_else(|| PublicError::from(&status));
+            Err(Unanswered { is_reachable: !never_sent(&status), error })
+        }
+        Err(_) => {
+            let error = unavailable(format!("no response within {} ms", limit.as_millis()));
+            Err(Unanswered { is_reachable: true, error })
+        }
+    }
+}
+
+/// The error of a call that was never sent, because the certificate at this address is not one of this cluster.
+fn distrusted(address: &str, status: &tonic::Status) -> Option<PublicError> {
+    let mut causes = std::iter::successors(std::error::Error::source(status), |error| (*error).source());
+    let TlsError::Distrusted(why) = causes.find_map(|cause| cause.downcast_ref::<TlsError>())? else { return None };
+    let help = "check the address, and that any join token was issued by that cluster";
+    Some(PublicError::new(Code::TlsRequired, format!("{address}: {why}")).help(help))
+}

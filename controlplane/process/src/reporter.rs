@@ -1,0 +1,120 @@
+//! What the process puts into its heartbeats, and how its readiness follows its registration.
+
+use crate::config::Given;
+use crate::corruption::Corruption;
+use crate::readiness::{Milestone, Readiness};
+use crate::resources::ResourceProbe;
+use crate::security::node_security::NodeSecurity;
+use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
+use phoenixmldb_proto::admin::NodeLoad;
+use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};
+use phoenixmldb_raft::{Groups, encryption};
+use phoenixmldb_types::{ClusterMap, GENERATION, GroupId};
+use prost::Message;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What the data role adds to a heartbeat.
+#[derive(Default)]
+pub struct DataReport {
+    pub load: NodeLoad,
+    /// Reports on its groups beyond what Raft knows.
+    pub groups: BTreeMap<GroupId, GroupReport>,
+    /// Corrupt data that a read has found since the start.
+    pub corruption: Option<String>,
+}
+
+pub type LoadProbe = Arc<dyn Fn() -> DataReport + Send + Sync>;
+
+/// The probe of a node without the data role.
+#[must_use]
+pub fn no_load() -> LoadProbe {
+    Arc::new(Default::default)
+}
+
+pub(crate) struct ProcessReporter {
+    pub(crate) groups: Arc<Groups>,
+    pub(crate) load: LoadProbe,
+    pub(crate) resources: ResourceProbe,
+    pub(crate) readiness: Readiness,
+    pub(crate) security: Arc<NodeSecurity>,
+    pub(crate) corruption: Arc<Corruption>,
+    pub(crate) given: Vec<Given>,
+    pub(crate) last: LastReport,
+}
+
+/// Kept so that only changes are logged.
+#[derive(Default)]
+pub(crate) struct LastReport {
+    notes: Vec<String>,
+    is_read_only: bool,
+    has_corruption: bool,
+}
+
+impl ProcessReporter {
+    fn log_changes(&self, load: &NodeLoad, notes: &[String]) {
+        let free = load.disk_free_bytes >> 20;
+        match (self.last.is_read_only, load.read_only) {
+            (false, true) => {
+                tracing::warn!("the disk is full, {free} MiB left: this node is read-only until space is freed")
+            }
+            (true, false) => tracing::info!("disk space is available again, {free} MiB free: this node accepts writes"),
+            _ => {}
+        }
+        if notes != self.last.notes {
+            notes.iter().for_each(|note| tracing::warn!("{note}"));
+        }
+    }
+}
+
+impl Reporter for ProcessReporter {
+    fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport {
+        let DataReport { mut load, groups, corruption: found } = (self.load)();
+        if let Some(reason) = found {
+            self.corruption.record(&reason);
+        }
+        let corruption = self.corruption.reason();
+        self.resources.fill(&mut load);
+        load.read_only = self.groups.is_disk_full();
+        let notes = map.map(|map| Given::ignored(&self.given, &map.settings)).unwrap_or_default();
+        self.log_changes(&load, &notes);
+        self.last =
+            LastReport { notes: notes.clone(), is_read_only: load.read_only, has_corruption: corruption.is_some() };
+        let callers = &self.security.callers;
+        let now_ms = self.readiness.now_ms();
+        let heartbeat = HeartbeatRequest {
+            uptime_s: self.readiness.uptime_s(),
+            command_generation: GENERATION,
+            certificate_ends_ms: map.and_then(|map| self.security.certificate_ends_ms(map)).unwrap_or(0),
+            plain_clients: callers.plain.recent(now_ms),
+            anonymous_clients: callers.anonymous.recent(now_ms),
+            refusals: callers.refusals(now_ms).iter().map(|refused| refused.encode_to_vec().into()).collect(),
+            plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
+            load: load.encode_to_vec().into(),
+            notes,
+            corruption: corruption.unwrap_or_default(),
+            is_catching_up: self.readiness.is_pending(Milestone::CaughtUp),
+            ..HeartbeatRequest::default()
+        };
+        NodeReport { heartbeat, groups }
+    }
+
+    fn delivered(&mut self) {
+        if self.last.has_corruption {
+            self.corruption.set_reported();
+        }
+    }
+
+    fn registered(&mut self, outcome: Registration<'_>) {
+        match outcome {
+            Registration::Accepted => self.readiness.clear_refused(),
+            Registration::Pending(error) => self.readiness.update_waiting(&error.message),
+            Registration::Refused(error) => self.readiness.set_refused(format!("{}; {}", error.message, error.help)),
+            Registration::Replaced { address } => self.readiness.set_replaced(address),
+        }
+    }
+
+    fn map_checked(&mut self) {
+        self.security.is_access_refreshed.send_replace(true);
+    }
+}

@@ -1,0 +1,167 @@
+//! The status as text. A healthy cluster is the seven lines of the documentation, byte for byte. Every fault adds to a
+//! line, or adds a line that begins with `Attention:`.
+
+use super::attention::{Attention, attention};
+use super::health::{is_cut_off, shards_state};
+use super::survival::Survival;
+use crate::facts::{announced, lag_entries, warnings};
+use crate::format::span;
+use crate::operations;
+use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
+use phoenixmldb_proto::states::NodeStatus;
+use std::fmt::Write;
+
+/// `0.4 s`, `41 s`
+fn seconds(ms: u64) -> String {
+    if ms < 10_000 { format!("{}.{} s", ms / 1000, ms % 1000 / 100) } else { format!("{} s", ms / 1000) }
+}
+
+fn node_line(node: &NodeView, taken_ms: u64) -> String {
+    let (name, role, reason) = (&node.name, &node.control_role, &node.reason);
+    let since = span(taken_ms.saturating_sub(node.since_ms));
+    match node.state() {
+        NodeStatus::Healthy => format!("{name}: healthy ({role})"),
+        NodeStatus::Lagging => format!("{name}: lagging ({role}, {reason})"),
+        NodeStatus::Down if node.cause.is_empty() => format!("{name}: down {since} ({role})"),
+        NodeStatus::Down => format!("{name}: down {since} ({role}, {})", node.cause),
+        NodeStatus::Joining => format!("{name}: joining ({reason})"),
+        // The answering node does not reach the control plane, and does not know since when the state holds.
+        NodeStatus::Unknown => format!("{name}: unknown ({role})"),
+        _ if reason.is_empty() => format!("{name}: {} {since} ({role})", node.state),
+        _ => format!("{name}: {} {since} ({role}, {reason})", node.state),
+    }
+}
+
+fn cluster_line(cluster: &ClusterSnapshot) -> String {
+    let id = if cluster.cluster_id.is_empty() { "-" } else { &cluster.cluster_id };
+    if !cluster.formed {
+        return format!("Cluster: {id} ({})", cluster.formation);
+    }
+    if !cluster.quorum {
+        let lost = if is_cut_off(cluster) { ", no quorum" } else { "" };
+        return format!("Cluster: {id} (view from {}, {} old{lost})", cluster.view_from, seconds(cluster.view_age_ms));
+    }
+    format!("Cluster: {id}")
+}
+
+fn leader_line(cluster: &ClusterSnapshot) -> String {
+    match (cluster.leader.is_empty(), cluster.leaderless_ms) {
+        (false, _) => format!("Leader: {}", cluster.leader),
+        (true, ms) if ms == 0 || !cluster.formed => "Leader: none".to_owned(),
+        (true, ms) if is_cut_off(cluster) => format!("Leader: none (no quorum for {})", seconds(ms)),
+        (true, ms) => format!("Leader: none (election in progress, {})", seconds(ms)),
+    }
+}
+
+#[must_use]
+pub fn render(cluster: &ClusterSnapshot) -> String {
+    let mut text = String::new();
+    let mut line = |line: String| writeln!(text, "{line}").expect("a string takes everything");
+    line(cluster_line(cluster));
+    line(leader_line(cluster));
+    line("Nodes:".to_owned());
+    for node in &cluster.nodes {
+        line(format!("  {}", node_line(node, cluster.taken_ms)));
+    }
+    if cluster.formed && !cluster.shards.is_empty() {
+        line(format!("Shards: {} ({})", cluster.shards.len(), shards_state(cluster)));
+    }
+    for Attention { what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
+        line(format!("Attention: {what}. Next: {next}"));
+    }
+    text
+}
+
+/// How the ports are protected. Nodes of release 0.1.0 do not say: their ports are open.
+fn security(cluster: &ClusterSnapshot) -> &str {
+    match cluster.security.as_str() {
+        "" | "open" => "open: no authentication, no encryption; keep the ports on a private network",
+        "tls" => "tls: traffic between nodes is encrypted; next: phoenixmldb-cluster secure peers",
+        "peers" => "peers: nodes authenticate each other with mutual TLS",
+        "clients" => "clients: nodes use mutual TLS, and clients must use TLS",
+        other => other,
+    }
+}
+
+fn entries(count: u64) -> String {
+    if count == 1 { "1 entry".to_owned() } else { format!("{count} entries") }
+}
+
+/// `node3: 12 entries behind (500 ms), last heartbeat 80 ms ago (shard 7: 12 entries, 500 ms; shard 9: unknown)`
+fn replication_line(cluster: &ClusterSnapshot, node: &NodeView) -> String {
+    let behind = cluster.shards.iter().filter_map(|shard| {
+        let copy = shard.replicas.iter().find(|copy| copy.node == node.name)?;
+        if copy.lag_unknown {
+            return Some(format!("shard {}: unknown", shard.id));
+        }
+        (copy.lag_entries > 0).then(|| format!("shard {}: {}, {} ms", shard.id, entries(copy.lag_entries), copy.lag_ms))
+    });
+    let behind: Vec<String> = behind.collect();
+    let shards = if behind.is_empty() { String::new() } else { format!(" ({})", behind.join("; ")) };
+    let lag = match lag_entries(node) {
+        Some(count) => format!("{} behind ({} ms)", entries(count), node.lag_ms),
+        None => "lag unknown".to_owned(),
+    };
+    format!("{}: {lag}, last heartbeat {} ms ago{shards}", node.name, node.last_seen_ms)
+}
+
+/// Former members whose removal is among the recent events.
+fn removed_lines(cluster: &ClusterSnapshot) -> Vec<String> {
+    let removals = cluster.events.iter().filter(|event| event.text == "removed" && event.by == "operator");
+    let gone = removals.filter(|event| cluster.nodes.iter().all(|node| node.name != event.subject));
+    gone.map(|event| format!("{}: removed {} ago", event.subject, span(cluster.taken_ms.saturating_sub(event.time_ms))))
+        .collect()
+}
+
+/// The lines that `--verbose` adds.
+#[must_use]
+pub fn details(cluster: &ClusterSnapshot) -> String {
+    let mut text = String::new();
+    let mut line = |line: String| writeln!(text, "{line}").expect("a string takes everything");
+    line(format!(
+        "View: from {}, {} old, control term {}, applied {}, map epoch {}",
+        cluster.view_from,
+        seconds(cluster.view_age_ms),
+        cluster.control_term,
+        cluster.control_applied,
+        cluster.epoch
+    ));
+    if let Some(s) = &cluster.settings {
+        line(format!(
+            "Settings: shardCount {}, replicationFactor {}, rebalanceThreshold {:.0}%, electionTimeout {}-{}ms, \
+             heartbeatInterval {}ms, snapshotThreshold {}, maxLogEntries {}, repairAfter {}s",
+            s.shard_count,
+            s.replication_factor,
+            s.rebalance_threshold * 100.0,
+            s.election_timeout_min_ms,
+            s.election_timeout_max_ms,
+            s.heartbeat_ms,
+            s.snapshot_threshold,
+            s.max_log_entries,
+            s.repair_after_ms / 1000
+        ));
+    }
+    line(format!("Security: {}", security(cluster)));
+    if cluster.formed {
+        Survival::of(cluster).lines().into_iter().for_each(&mut line);
+    }
+    if !cluster.operations.is_empty() {
+        line("Operations:".to_owned());
+        cluster.operations.iter().for_each(|one| line(format!("  {}", operations::line(one, cluster.taken_ms))));
+    }
+    line("Replication:".to_owned());
+    for node in cluster.nodes.iter().filter(|node| !announced(node)) {
+        line(format!("  {}", replication_line(cluster, node)));
+    }
+    let removed = removed_lines(cluster);
+    if !removed.is_empty() {
+        line("Recently removed:".to_owned());
+        removed.iter().for_each(|node| line(format!("  {node}")));
+    }
+    let warnings = warnings(cluster);
+    if !warnings.is_empty() {
+        line("Warnings:".to_owned());
+        warnings.iter().for_each(|warning| line(format!("  {warning}")));
+    }
+    text
+}

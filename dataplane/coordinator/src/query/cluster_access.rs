@@ -1,0 +1,42 @@
+//! What the coordinator does for the shards of its own node.
+
+use crate::coordinator::Coordinator;
+use crate::query::reader::{Fetched, ReadScope};
+use crate::query::resolver::ClusterResolver;
+use phoenixmldb_protocol::cluster_access::{ClusterAccess, JoinedDocuments};
+use phoenixmldb_protocol::error::engine_error;
+use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_protocol::transport::{BlocksRequest, Read};
+use phoenixmldb_types::{ClusterMap, ShardId};
+use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xquery::Resolver;
+use phoenixmldb_xquery::distribute::FragmentPlan;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+#[async_trait::async_trait]
+impl ClusterAccess for Coordinator {
+    fn map(&self) -> Option<Arc<ClusterMap>> {
+        self.router().map().ok()
+    }
+
+    fn reservation(&self) -> MemoryReservation {
+        self.query_memory()
+    }
+
+    fn plan(&self, fragment: &str) -> Result<Arc<FragmentPlan>> {
+        self.fragment_plan(fragment)
+    }
+
+    fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Fetched<JoinedDocuments> {
+        let resolver = ClusterResolver::new(self.clone(), ReadScope::new(read, deadline));
+        match resolver.collection(Some(container)) {
+            Ok(documents) => Ok(JoinedDocuments { documents, memory: Box::new(resolver) }),
+            Err(error) => Err(resolver.reader().failure().unwrap_or_else(|| engine_error(&error, ""))),
+        }
+    }
+
+    async fn intact_block(&self, shard: ShardId, request: &BlocksRequest) -> std::result::Result<Vec<u8>, String> {
+        self.block_of_another_copy(shard, request).await
+    }
+}

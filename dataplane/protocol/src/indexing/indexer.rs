@@ -1,0 +1,90 @@
+//! Computes the postings and the cover of documents that are completely in memory, decoding only their indexed nodes.
+
+use crate::error::CoordinatorError;
+use crate::indexing::marks::has_marks;
+use crate::indexing::values::{ValueCollector, posted_indexes, unreadable};
+use phoenixmldb_store::cover::{self, KeptName, kept_in};
+use phoenixmldb_store::posting::Postings;
+use phoenixmldb_store::projector::{Kept, Projector};
+use phoenixmldb_store::{DecodeError, EncodedDocument};
+use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+
+/// Adds the postings for the indexes of the container.
+pub fn with_postings(container: &MapContainer, document: EncodedDocument) -> Result<EncodedDocument, CoordinatorError> {
+    let postings = Indexer::new(container).postings(&document).map_err(unreadable)?;
+    Ok(EncodedDocument { postings, ..document })
+}
+
+/// The nodes that indexes read, and their parents.
+pub fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Vec<KeptName> {
+    let mut names: Vec<KeptName> = Vec::new();
+    for path in indexes.into_iter().flat_map(|index| index.definition.paths()) {
+        let IndexPath::Nodes { parents, node, .. } = path else { continue };
+        let parent = parents.last().map(|parent| (parent, Kept::PLACE));
+        for (name, kept) in parent.into_iter().chain([(&node.name, Kept::value(node.is_attribute))]) {
+            if !names.iter().any(|known| *known.local == *name.local && known.kept == kept) {
+                names.push(KeptName { local: name.local.as_str().into(), kept });
+            }
+        }
+    }
+    names
+}
+
+/// The nodes that a condition compares.
+#[must_use]
+pub fn compared_name(condition: &Condition) -> KeptName {
+    KeptName { local: condition.name.local.clone(), kept: Kept::value(condition.is_attribute) }
+}
+
+/// Takes any number of documents of one container.
+pub struct Indexer {
+    values: ValueCollector,
+    projector: Projector<'static>,
+    covered: Vec<KeptName>,
+}
+
+impl Indexer {
+    #[must_use]
+    pub fn new(container: &MapContainer) -> Self {
+        Self::of_some(container, |_| true)
+    }
+
+    /// Computes the entries of only some indexes. A cover is always that of all.
+    pub fn of_some(container: &MapContainer, is_wanted: impl Fn(&DeclaredIndex) -> bool) -> Self {
+        let mut indexes = posted_indexes(container);
+        let has_new_names = indexes.iter().any(|index| has_marks(index) && is_wanted(index));
+        let covered = indexed_names(indexes.iter().filter(|index| has_new_names && has_marks(index)));
+        indexes.retain(is_wanted);
+        Self::of_indexes(indexes, container.index_changes.version, covered)
+    }
+
+    /// Computes the terms of a segmented index as postings, for a document that is too large for their positions.
+    #[must_use]
+    pub fn of_terms(index: &DeclaredIndex) -> Self {
+        Self::of_indexes(vec![index.clone()], 0, Vec::new())
+    }
+
+    fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64, covered: Vec<KeptName>) -> Self {
+        let read = indexed_names(&indexes);
+        let values = ValueCollector::of_indexes(indexes, index_version);
+        Self { values, projector: Projector::new(move |name| kept_in(&read, name)), covered }
+    }
+
+    /// Error: a block is damaged. The indexer must not be used again then.
+    pub fn postings(&mut self, document: &EncodedDocument) -> Result<Postings, DecodeError> {
+        self.values.add_metadata(document.metadata.as_ref());
+        // A binary document has entries for its metadata, because an XML document that replaces it inherits them.
+        if !self.values.has_indexes() || document.media_type.is_some() {
+            return Ok(self.values.take());
+        }
+        document.project(&mut self.projector, &mut self.values)?;
+        let cover = if self.covered.is_empty() { None } else { cover::encode(document, &self.covered)? };
+        Ok(Postings { cover, ..self.values.take() })
+    }
+
+    /// For the events of a document that is read block by block, and gets no cover.
+    pub const fn collector(&mut self) -> &mut ValueCollector {
+        &mut self.values
+    }
+}

@@ -1,0 +1,699 @@
+//! Finds the values of a document for the indexes of its container.
+//!
+//! ```text
+//!  indexes total, @status    <order status="paid"><total>11.5</total></order>
+//!  ─► postings               total: "11.5" and 11.5    @status: "paid" and "no number"
+//! ```
+//!
+//! The values are read once, from the events of the encoded document, by the node that the client asked. Replicas only
+//! store the postings. An element's value is all the text inside the element, which is also what a comparison in a
+//! query sees. A text index takes the words of the text that a search sees, in which some markup ends a word.
+//!
+//! An extended index also gets *additional* values: each text child of an element with several children, and the values
+//! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
+
+use crate::error::CoordinatorError;
+use crate::indexing::marks::{Marks, OwnedNode, has_marks};
+use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
+use phoenixmldb_store::DecodeError;
+use phoenixmldb_store::posting::{Posting, Postings};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer, Metadata};
+use phoenixmldb_xdm::json_escapes::{Unescaper, escaped_ranges};
+use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
+use phoenixmldb_xquery::fulltext::words::{Form, stems, words};
+use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+/// The error of a block that cannot be decoded while its values are looked for.
+#[must_use]
+pub fn has_name(name: &QName, wanted: &KeyName) -> bool {
+    *name.local == *wanted.local && *name.uri == *wanted.uri
+}
+
+pub fn unreadable(error: DecodeError) -> CoordinatorError {
+    CoordinatorError::Internal { what: "looking up index values", reason: error.to_string() }
+}
+
+/// The conditions that one of these indexes can answer, each with the values that it accepts.
+#[must_use]
+pub fn indexed_conditions(
+    indexes: &[DeclaredIndex],
+    conditions: &[Condition],
+) -> Vec<(DeclaredIndex, Vec<ValueRange>)> {
+    let with_index = |condition: &Condition| {
+        indexes.iter().find_map(|index| {
+            let ranges = condition.values.iter().map(|range| searched(index, condition, range));
+            let mut ranges: Vec<ValueRange> = ranges.collect::<Option<_>>()?;
+            if condition.is_untyped_node() {
+                let escaped = ranges.iter().map(escaped_ranges).collect::<Option<Vec<_>>>()?;
+                ranges.extend(escaped.into_iter().flatten());
+            }
+            Some((index.clone(), ranges))
+        })
+    };
+    conditions.iter().filter_map(with_index).collect()
+}
+
+/// The values to look for in an index to find all documents that one range of a condition accepts. `None`: the index may lack some.
+fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) -> Option<ValueRange> {
+    let has_path = |is_extended| index.definition.paths().iter().any(|path| has_all(path, condition, is_extended));
+    let needs_extended = condition.is_text_node || condition.any_namespace || !has_path(false);
+    if needs_extended && !(index.is_extended && has_path(true)) {
+        return None;
+    }
+    let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
+    // A typed index has no entry for an additional value that is not of its type.
+    let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
+    let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
+    match (index.definition.value_type(), condition.compared_as) {
+        (IndexType::Any, ComparedAs::Untyped) => Some(values()),
+        (IndexType::String, ComparedAs::Untyped) => is_text.then(values),
+        // Without NaN, which equals nothing, it cannot tell whether there is a value.
+        (IndexType::Number, ComparedAs::Untyped) => (!is_text).then(values),
+        (IndexType::Date, ComparedAs::Date)
+        | (IndexType::DateTime, ComparedAs::DateTime)
+        | (IndexType::Boolean, ComparedAs::Boolean) => Some(values()),
+        (IndexType::Date | IndexType::DateTime | IndexType::Boolean, ComparedAs::Untyped) => exists.then(all),
+        (IndexType::Text { stems_of, without_stop_words }, compared_as) if index.words_version == WORDS_VERSION => {
+            let language = stems_of.and_then(Language::find);
+            let ValueRange::Texts(Some(from), Some(to)) = values() else { return None };
+            let (form, from, to) = match compared_as {
+                ComparedAs::Word => (Form::default(), from, to),
+                ComparedAs::Stem(wanted) if language == Some(wanted) => {
+                    let form = Form { stems_of: language, ..Form::default() };
+                    (form, format!("{STEM}{from}"), format!("{STEM}{to}"))
+                }
+                // Whitespace ends every word, so a list has all words of its tokens. In URIs and identifiers, the last
+                // number is usually the rarest.
+                ComparedAs::Token if condition.is_indexable() => {
+                    let word = words(&from).max_by_key(|word| word.contains(|c: char| c.is_ascii_digit()))?;
+                    let word = Form::default().of(word).into_owned();
+                    (Form::default(), word.clone(), word)
+                }
+                _ => return None,
+            };
+            let is_wanted = |word: &str| {
+                let word = if form.stems_of.is_some() { format!("{STEM}{word}") } else { word.to_owned() };
+                from <= word && word <= to
+            };
+            let is_left_out = without_stop_words && language.is_some_and(|known| form.is_left_out(known, is_wanted));
+            (!is_left_out).then(|| ValueRange::Texts(Some(from.clone()), Some(to.clone())))
+        }
+        (IndexType::Any | IndexType::String | IndexType::Number, _)
+        | (IndexType::Date | IndexType::DateTime | IndexType::Boolean | IndexType::Text { .. }, _) => None,
+    }
+}
+
+/// Stands before stems in an index of texts. No word begins like this.
+const STEM: char = '\u{1}';
+
+/// Finds the terms under which a text index stores a word.
+pub struct IndexTerms {
+    language: Option<Language>,
+    without_stop_words: bool,
+}
+
+impl IndexTerms {
+    pub fn of(index: &DeclaredIndex) -> Self {
+        match index.definition.value_type() {
+            IndexType::Text { stems_of, without_stop_words } => {
+                Self { language: stems_of.and_then(Language::find), without_stop_words }
+            }
+            _ => Self { language: None, without_stop_words: false },
+        }
+    }
+
+    pub fn each(&self, word: &str, mut add: impl FnMut(&str)) {
+        if self.without_stop_words && self.language.is_some_and(|language| language.is_stop_word(&word.to_lowercase()))
+        {
+            return;
+        }
+        add(&Form::default().of(word));
+        for stem in self.language.map(|language| stems(language, word)).unwrap_or_default() {
+            add(&format!("{STEM}{stem}"));
+        }
+    }
+}
+
+/// Adds the words of one value of an index of texts.
+fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str) {
+    if index.words_version != WORDS_VERSION {
+        // It has words as another release finds them.
+        *postings = BTreeSet::from([Posting::any(index.key)]);
+        return;
+    }
+    let terms = IndexTerms::of(index);
+    for word in words(value) {
+        terms.each(word, |term| postings.extend([Posting::text(index.key, term)]));
+        if postings.len() > INDEXED_WORDS_MAX {
+            *postings = BTreeSet::from([Posting::any(index.key)]);
+            return;
+        }
+    }
+}
+
+/// Whether all nodes that a condition may be about are at this path.
+fn has_all(path: &IndexPath, condition: &Condition, is_extended: bool) -> bool {
+    match path {
+        IndexPath::Metadata(key) => condition.is_metadata && *condition.name.local == **key,
+        IndexPath::Nodes { is_rooted, parents, node } => {
+            !condition.is_metadata
+                && node.is_attribute == condition.is_attribute
+                && *condition.name.local == *node.name.local
+                && (condition.any_namespace || fits(&condition.name, &node.name, is_extended))
+                && is_inside(parents, condition.parents.iter(), is_extended)
+                && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
+        }
+    }
+}
+
+/// Whether an element or attribute is at a path. `around` has the names of its ancestors, the nearest first.
+pub fn is_at<'a>(
+    path: &IndexPath,
+    name: &QName,
+    is_attribute: bool,
+    mut around: impl Iterator<Item = &'a QName>,
+    any_namespace: bool,
+) -> bool {
+    let IndexPath::Nodes { is_rooted, parents, node } = path else { return false };
+    node.is_attribute == is_attribute
+        && *name.local == *node.name.local
+        && (any_namespace || has_name(name, &node.name))
+        && is_inside(parents, &mut around, any_namespace)
+        && (!is_rooted || around.next().is_none())
+}
+
+/// Whether the elements around a node, the nearest first, begin with these, of which the nearest is the last.
+fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>, is_extended: bool) -> bool {
+    parents.iter().rev().all(|parent| around.next().is_some_and(|name| fits(name, parent, is_extended)))
+}
+
+/// In the path of an extended index, a name without a namespace stands for that name in any namespace.
+fn fits(name: &QName, step: &KeyName, is_extended: bool) -> bool {
+    has_name(name, step) || is_extended && step.uri.is_empty() && *name.local == *step.local
+}
+
+/// The indexes for which a write carries entries.
+pub fn posted_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
+    container.stored_indexes().into_iter().filter(|index| !index.is_segmented).collect()
+}
+
+/// An index that gets the value of a node.
+#[derive(Clone, Copy)]
+struct Target {
+    /// Its place in [`ValueCollector::found`].
+    place: usize,
+    /// The definition does not name this value, so it does not count as unfit.
+    is_additional: bool,
+}
+
+/// An open element that has an index.
+struct IndexedElement {
+    /// Where its text begins in [`ValueCollector::text`].
+    from: usize,
+    /// Where its current text child begins there.
+    child_from: usize,
+    targets: Vec<Target>,
+}
+
+/// Collects the values of indexed elements and attributes from the events of a document.
+pub struct ValueCollector {
+    index_version: u64,
+    /// The indexes of the container, with the postings found so far.
+    found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
+    /// One entry for each of them.
+    marks: Vec<Marks>,
+    /// The text since the beginning of the outermost open element that has an index.
+    text: String,
+    /// One entry for each open element.
+    open: Vec<Option<IndexedElement>>,
+    /// Names of the open elements, the outermost first.
+    names: Vec<QName>,
+    unescaper: Unescaper,
+    /// Where markup ends words in [`Self::text`].
+    markup: Markup,
+}
+
+impl ValueCollector {
+    #[must_use]
+    pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
+        let mut collector = Self::of_indexes(posted_indexes(container), container.index_changes.version);
+        collector.add_metadata(metadata);
+        collector
+    }
+
+    pub fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
+        Self {
+            index_version,
+            marks: indexes.iter().map(|_| Marks::default()).collect(),
+            found: indexes.into_iter().map(|index| (index, BTreeSet::new())).collect(),
+            text: String::new(),
+            open: Vec::new(),
+            names: Vec::new(),
+            unescaper: Unescaper::default(),
+            markup: Markup::default(),
+        }
+    }
+
+    pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
+        for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
+            let indexes = self.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            self.add(&indexes, value);
+        }
+    }
+
+    /// False: the events of the document are not needed.
+    #[must_use]
+    pub fn has_indexes(&self) -> bool {
+        !self.found.is_empty()
+    }
+
+    #[must_use]
+    pub fn finish(mut self) -> Postings {
+        self.take()
+    }
+
+    /// Returns the postings of the document, and is then ready for the next one.
+    pub fn take(&mut self) -> Postings {
+        let mut entries = BTreeSet::new();
+        for ((index, found), marks) in self.found.iter_mut().zip(&mut self.marks) {
+            let marks = std::mem::take(marks).all();
+            entries.extend(marks.filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
+            entries.extend(std::mem::take(found));
+        }
+        self.unescaper = Unescaper::default();
+        Postings { entries, index_version: self.index_version, cover: None }
+    }
+
+    /// Each index that marks missing nodes, with the marks of the document in it.
+    fn owned_nodes<'a>(
+        found: &'a [(DeclaredIndex, BTreeSet<Posting>)],
+        marks: &'a mut [Marks],
+    ) -> impl Iterator<Item = (OwnedNode<'a>, &'a mut Marks)> {
+        found.iter().zip(marks).filter_map(|((index, _), marks)| Some((OwnedNode::of(index)?, marks)))
+    }
+
+    /// Notes an element or attribute inside the open elements.
+    fn mark_node(&mut self, name: &QName, is_attribute: bool) {
+        for (path, marks) in Self::owned_nodes(&self.found, &mut self.marks) {
+            if self.names.last().is_some_and(|parent| path.is_child(parent, name, is_attribute)) {
+                marks.add_child();
+            }
+            if !is_attribute && *name.local == *path.owner.local {
+                marks.start_owner();
+            }
+        }
+    }
+
+    /// The indexes with such a path. The second argument of `is_wanted` says whether any namespace will do.
+    fn indexes_with(&self, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
+        let target = |(place, (index, _)): (usize, &(DeclaredIndex, BTreeSet<Posting>))| {
+            let has = |any_namespace: bool| index.definition.paths().iter().any(|path| is_wanted(path, any_namespace));
+            has(index.is_extended).then(|| Target { place, is_additional: !has(false) })
+        };
+        self.found.iter().enumerate().filter_map(target).collect()
+    }
+
+    /// The indexes of an element or attribute inside the open elements.
+    fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
+        self.indexes_with(|path, any_namespace| is_at(path, name, is_attribute, self.names.iter().rev(), any_namespace))
+    }
+
+    fn add(&mut self, targets: &[Target], value: &str) {
+        for target in targets {
+            let (index, postings) = &mut self.found[target.place];
+            self.marks[target.place].add_value(index.definition.value_type(), value);
+            add_postings(index, postings, value, target.is_additional);
+        }
+    }
+
+    /// Adds the value of the element that has just ended.
+    fn add_element(&mut self, element: &IndexedElement) {
+        let mut searched: Option<Cow<'_, str>> = None;
+        for target in &element.targets {
+            let (index, postings) = &mut self.found[target.place];
+            if matches!(index.definition.value_type(), IndexType::Text { .. }) {
+                let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
+                add_postings(index, postings, text, target.is_additional);
+            } else {
+                self.marks[target.place].add_value(index.definition.value_type(), &self.text[element.from..]);
+                add_postings(index, postings, &self.text[element.from..], target.is_additional);
+            }
+        }
+    }
+
+    /// Ends the current text child of the innermost element, and adds its value to the extended indexes.
+    fn end_text_child(&mut self) {
+        let Some(Some(element)) = self.open.last_mut() else { return };
+        let value = &self.text[std::mem::replace(&mut element.child_from, self.text.len())..];
+        for target in &element.targets {
+            let (index, postings) = &mut self.found[target.place];
+            if index.is_extended && !value.is_empty() {
+                self.marks[target.place].add_value(index.definition.value_type(), value);
+                add_postings(index, postings, value, true);
+            }
+        }
+    }
+}
+
+/// Adds the postings of one value. A document with too many values gets a single posting instead, which every condition
+/// finds.
+fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str, is_additional: bool) {
+    let key = index.key;
+    if postings.contains(&Posting::any(key)) {
+        return;
+    }
+    let value_type = index.definition.value_type();
+    let compared_as = match value_type {
+        IndexType::Text { .. } => return add_words(index, postings, value),
+        IndexType::Any | IndexType::String | IndexType::Number => ComparedAs::Untyped,
+        IndexType::Date => ComparedAs::Date,
+        IndexType::DateTime => ComparedAs::DateTime,
+        IndexType::Boolean => ComparedAs::Boolean,
+    };
+    if matches!(value_type, IndexType::Any | IndexType::String) {
+        postings.insert(Posting::text(key, value));
+    }
+    if value_type != IndexType::String {
+        let posting = match number_of(value, compared_as) {
+            Some(number) if number.is_nan() => None,
+            Some(number) => Some(Posting::number(key, number)),
+            None => (!is_additional).then(|| Posting::no_number(key)),
+        };
+        postings.extend(posting);
+    }
+    if postings.len() > INDEXED_VALUES_MAX {
+        *postings = BTreeSet::from([Posting::any(key)]);
+    }
+}
+
+impl EventSink for ValueCollector {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.unescaper = Unescaper::for_json();
+        Ok(())
+    }
+
+    fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
+        self.end_text_child();
+        let targets = self.indexes_of(name, false);
+        self.mark_node(name, false);
+        self.names.push(name.clone());
+        let from = self.text.len();
+        self.markup.start_element(name, from);
+        self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
+        Ok(())
+    }
+
+    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+        self.markup.attribute(name, value);
+        if !self.unescaper.takes(name, value) {
+            self.mark_node(name, true);
+            self.add(&self.indexes_of(name, true), value);
+        }
+        Ok(())
+    }
+
+    fn end_element(&mut self) -> Result<(), SinkError> {
+        self.unescaper.end_element();
+        if let Some(name) = self.names.pop() {
+            let owned = Self::owned_nodes(&self.found, &mut self.marks);
+            owned.filter(|(path, _)| *name.local == *path.owner.local).for_each(|(_, marks)| marks.end_owner());
+        }
+        self.markup.end_element(self.text.len());
+        // Otherwise the last text child is the whole value.
+        if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
+            self.end_text_child();
+        }
+        if let Some(element) = self.open.pop().flatten() {
+            self.add_element(&element);
+        }
+        if self.open.iter().all(Option::is_none) {
+            self.text.clear();
+            self.markup.clear();
+        }
+        if let Some(Some(parent)) = self.open.last_mut() {
+            parent.child_from = self.text.len();
+        }
+        Ok(())
+    }
+
+    fn comment(&mut self, _: &str) -> Result<(), SinkError> {
+        self.end_text_child();
+        Ok(())
+    }
+
+    fn processing_instruction(&mut self, _: &str, _: &str) -> Result<(), SinkError> {
+        self.end_text_child();
+        Ok(())
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), SinkError> {
+        if self.open.iter().any(Option::is_some) {
+            let text = self.unescaper.text(text);
+            self.text.push_str(&text);
+            self.markup.text(&text);
+        }
+        // Only a stream has so much. The document then matches every condition of these indexes.
+        if self.text.len() > DOCUMENT_BYTES_MAX {
+            for target in self.open.iter_mut().filter_map(Option::take).flat_map(|element| element.targets) {
+                let (index, postings) = &mut self.found[target.place];
+                *postings = BTreeSet::from([Posting::any(index.key)]);
+            }
+            self.text = String::new();
+            self.markup.clear();
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::indexing::indexer::Indexer;
+    use phoenixmldb_store::EncodedDocument;
+    use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinition, IndexKey, Metadata};
+    use phoenixmldb_xdm::ParseOptions;
+    use phoenixmldb_xquery::distribute::FragmentPlan;
+
+    fn conditions(query: &str) -> Vec<Condition> {
+        let fragment = query.replace("$D", "$Q{urn:phoenixmldb:fragment}documents");
+        FragmentPlan::analyze(&fragment).unwrap().conditions(&[], crate::time::utc(0))
+    }
+
+    fn extended(definition: &str) -> DeclaredIndex {
+        DeclaredIndex { is_extended: true, ..declared(1, definition) }
+    }
+
+    fn declared(key: u32, definition: &str) -> DeclaredIndex {
+        let definition = IndexDefinition::parse(definition).unwrap();
+        DeclaredIndex { words_version: WORDS_VERSION, ..DeclaredIndex::new(definition, IndexKey(key), 1) }
+    }
+
+    /// The entries of a document in indexes with these definitions; the first one has the key 1.
+    fn entries(definitions: &[&str], xml: &str) -> BTreeSet<Posting> {
+        entries_in((1..).zip(definitions).map(|(key, text)| declared(key, text)).collect(), xml)
+    }
+
+    fn entries_in(added: Vec<DeclaredIndex>, xml: &str) -> BTreeSet<Posting> {
+        let container = MapContainer {
+            name: ContainerName::parse("orders").unwrap(),
+            id: ContainerId(1),
+            created_ms: 0,
+            strip_whitespace: false,
+            shard_key_path: None,
+            indexes: BTreeSet::new(),
+            index_changes: IndexChanges { version: 3, added, ..IndexChanges::default() },
+            original_name: None,
+        };
+        let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
+        let metadata = Some(Metadata::new([("n".to_owned(), "5".to_owned())]).unwrap());
+        let document = EncodedDocument { metadata, ..document };
+        let postings = Indexer::new(&container).postings(&document).unwrap();
+        assert_eq!(postings.index_version, 3);
+        postings.entries
+    }
+
+    #[test]
+    fn postings_are_the_values_that_comparisons_see() {
+        let [a, id, both] = [1, 2, 3].map(IndexKey);
+        let xml = "<r id='x'><a>1<b> 2</b></a><a><a>7</a>.5 </a><a/><a>NaN</a><c id='3' xmlns='u'>9</c></r>";
+        let text = |index, text| Posting::text(index, text);
+        let of_a = |index| {
+            let texts = ["1 2", "7", "7.5 ", "", "NaN"].map(|value| text(index, value));
+            let numbers = [Posting::number(index, 7.0), Posting::number(index, 7.5), Posting::no_number(index)];
+            texts.into_iter().chain(numbers)
+        };
+        let of_id =
+            |index| [text(index, "x"), text(index, "3"), Posting::number(index, 3.0), Posting::no_number(index)];
+        let expected: BTreeSet<Posting> = of_a(a).chain(of_id(id)).chain(of_a(both)).chain(of_id(both)).collect();
+        assert_eq!(entries(&["a", "@id", "both: a, @id"], xml), expected);
+        assert_eq!(entries(&[], xml), BTreeSet::new());
+    }
+
+    #[test]
+    fn a_name_without_a_namespace_stands_for_any_in_an_extended_index() {
+        let in_namespace = conditions("$D/Q{u}p[Q{u}name = 'Ada']");
+        let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &in_namespace).is_empty();
+        assert!(answers(extended("name")) && answers(extended("/p/name")));
+        assert!(!answers(declared(1, "name")) && !answers(extended("Q{v}p/name")));
+        let found = entries_in(vec![extended("/p/name")], "<p xmlns='u'><name>Ada</name></p>");
+        assert!(found.contains(&Posting::text(IndexKey(1), "Ada")));
+    }
+
+    #[test]
+    fn a_path_and_a_type_choose_values() {
+        let xml = "<o><d>2026-05-31</d><l><d>1970-01-01</d></l><l><p paid='true'>7</p><p>x</p></l></o>";
+        let number = |key, number| Posting::number(IndexKey(key), number);
+        let expected = [
+            number(1, 0.0),
+            number(2, 0.0),
+            number(2, 20_604.0 * 86_400.0),
+            number(3, 7.0),
+            Posting::no_number(IndexKey(3)),
+            number(4, 1.0),
+            number(5, 5.0),
+            Posting::text(IndexKey(6), "x"),
+            Posting::text(IndexKey(6), "7"),
+        ];
+        let definitions = [
+            "l/d as date",
+            "d as date",
+            "/o/l/p as number",
+            "p/@paid as boolean",
+            "metadata(n) as number",
+            "p as string",
+        ];
+        assert_eq!(entries(&definitions, xml), expected.into());
+        assert_eq!(entries(&["/d", "o/p", "l/o"], xml), BTreeSet::new());
+    }
+
+    #[test]
+    fn an_index_of_texts_has_words_and_stems() {
+        let text = |key, text| Posting::text(IndexKey(key), text);
+        let expected = [
+            text(1, "the"),
+            text(1, "elan"),
+            text(1, "runs"),
+            text(2, "elan"),
+            text(2, "\u{1}elan"),
+            text(2, "runs"),
+            text(2, "\u{1}run"),
+        ];
+        let definitions = ["n as text", "n as text in en without stop words"];
+        assert_eq!(entries(&definitions, "<a><n>The Élan runs.</n></a>"), expected.into());
+    }
+
+    #[test]
+    fn a_text_index_of_an_earlier_tokenizer_is_unused_and_matches_everything() {
+        let old = [DeclaredIndex { words_version: 1, ..declared(1, "n as text") }];
+        assert!(indexed_conditions(&old, &conditions("$D/a[n contains text 'x']")).is_empty());
+        assert_eq!(entries_in(old.to_vec(), "<a><n>x</n></a>"), BTreeSet::from([Posting::any(IndexKey(1))]));
+    }
+
+    #[test]
+    fn an_index_answers_conditions_on_all_of_its_nodes_alone() {
+        let answers = |definition: &str, query: &str| {
+            !indexed_conditions(&[declared(1, definition)], &conditions(query)).is_empty()
+        };
+        for (definition, query, expected) in [
+            ("price", "$D//line[price = 1]", true),
+            ("line/price", "$D//line[price = 1]", true),
+            ("line/price", "$D//price[. = 1]", false),
+            ("/order/line/price", "$D//line[price = 1]", false),
+            ("/order/line/price", "$D/order/line[price = 1]", true),
+            ("order/price", "$D/order/line[price = 1]", false),
+            ("price as number", "$D//line[price = 1]", true),
+            ("price as number", "$D//line[price = '1']", false),
+            ("price as string", "$D//line[price = 1]", false),
+            ("price as string", "$D//line[price]", true),
+            ("price as number", "$D//line[price]", false),
+            ("date as date", "$D//order[date]", true),
+            ("date as date", "$D//order[date > xs:date('2026-01-01')]", true),
+            ("date as dateTime", "$D//order[date > xs:date('2026-01-01')]", false),
+            ("date", "$D//order[date > xs:date('2026-01-01')]", false),
+            ("@paid as boolean", "$D//order[@paid = true()]", true),
+            ("metadata(s)", "$D/order[dbxml:metadata('s') = 'x']", true),
+            ("s", "$D/order[dbxml:metadata('s') = 'x']", false),
+            ("note as text", "$D//a[note contains text 'red']", true),
+            ("note as text", "$D//a[note contains text 'red' using stemming]", false),
+            ("note as text in en", "$D//a[note contains text 'red' using stemming]", true),
+            ("note as text in de", "$D//a[note contains text 'red' using stemming]", false),
+            ("note as text in en without stop words", "$D//a[note contains text 'the']", false),
+            ("note as text in en without stop words", "$D//a[note contains text 'doing' using stemming]", false),
+            ("note as text in en without stop words", "$D//a[ft:contains(note, 'red car')]", true),
+            ("note as text", "$D//note[.//text() contains text 'red']", false),
+            ("note as text", "$D//a[tokenize(note) = 'red']", false),
+            ("@who as text", "$D//a[tokenize(@who) = '#p1']", true),
+            ("@who as text", "$D//a[tokenize(@who) = '#']", false),
+            ("@who", "$D//a[contains-token(@who, '#p1')]", false),
+            ("@Q{http://www.w3.org/XML/1998/namespace}id", "$D/id('x')", false),
+            ("note", "$D//a[note contains text 'red']", false),
+            ("note as text", "$D//a[note = 'red']", false),
+        ] {
+            assert_eq!(answers(definition, query), expected, "{definition}: {query}");
+        }
+    }
+
+    #[test]
+    fn an_extended_index_has_text_children_and_other_namespaces() {
+        for (xml, values) in [
+            ("<a>x</a>", &["x"][..]),
+            ("<a>x<b>y</b>z</a>", &["xyz", "x", "z"]),
+            ("<a><b>y</b>z</a>", &["yz", "z"]),
+            ("<a>x<!---->y<?p?>z</a>", &["xyz", "x", "y", "z"]),
+            ("<r>w<a>x<a>y<b/>z</a></a></r>", &["xyz", "x", "yz", "y", "z"]),
+            ("<a xmlns='u'>x</a>", &["x"]),
+        ] {
+            let expected: BTreeSet<Posting> = values.iter().map(|value| Posting::text(IndexKey(1), value)).collect();
+            assert_eq!(entries_in(vec![extended("a as string")], xml), expected, "{xml}");
+        }
+        let numbers = entries_in(vec![extended("a as number")], "<r><a> <b>5</b> </a><a xmlns='u'>x</a></r>");
+        assert_eq!(numbers, [Posting::number(IndexKey(1), 5.0)].into(), "additional values are never unfit");
+    }
+
+    #[test]
+    fn only_extended_indexes_answer_text_nodes_and_wildcards() {
+        for (definition, query) in
+            [("a", "$D/r[a/text() = 'x']"), ("r/a", "$D/r[*:a = 1]"), ("Q{u}a", "$D/*:r[*:a/text() = 'x']")]
+        {
+            let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &conditions(query)).is_empty();
+            assert!(answers(extended(definition)) && !answers(declared(1, definition)), "{definition}: {query}");
+        }
+    }
+
+    #[test]
+    fn a_covering_index_marks_what_its_values_do_not_show() {
+        use phoenixmldb_store::posting::Mark::{Missing, NotDecimal, Several};
+        for (definition, xml, expected) in [
+            ("o/v", "<o><v>1.5</v></o>", &[][..]),
+            ("o/v", "<other/>", &[]),
+            ("o/v", "<o xmlns='u'><v>seven</v></o>", &[]),
+            ("o/v", "<o><v>1</v><v>1</v></o>", &[Several]),
+            ("o/v", "<o><v>1<!---->2</v></o>", &[Several]),
+            ("o/v", "<o><v>1e3</v></o>", &[NotDecimal]),
+            ("o/v as number", "<o><v>NaN</v></o>", &[NotDecimal]),
+            ("o/v", "<o><n><v>1</v></n></o>", &[Missing]),
+            ("o/v", "<o><v xmlns='u'>1</v></o>", &[Missing]),
+            ("o/v", "<o><o><v>1</v></o></o>", &[Missing]),
+            ("o/v", "<o><o/><v>1</v></o>", &[Missing]),
+            ("o/@k", "<r><o k='1'/><o><k/></o></r>", &[Missing]),
+            ("v", "<o/>", &[]),
+            ("o/v as text", "<r><o/><o><v>a</v><v>b</v></o></r>", &[]),
+        ] {
+            let found = entries_in(vec![DeclaredIndex { is_covering: true, ..extended(definition) }], xml);
+            let is_marked = |mark: &_| found.contains(&Posting::mark(IndexKey(1), *mark));
+            let marks: Vec<_> = [Several, NotDecimal, Missing].into_iter().filter(is_marked).collect();
+            assert_eq!(marks, expected, "{definition}: {xml}");
+        }
+    }
+
+    #[test]
+    fn a_document_with_too_many_values_matches_every_condition() {
+        let many: String = (0..INDEXED_VALUES_MAX).map(|number| format!("<a>{number}</a>")).collect();
+        assert_eq!(entries(&["a"], &format!("<r>{many}</r>")), BTreeSet::from([Posting::any(IndexKey(1))]));
+    }
+}

@@ -1,0 +1,30 @@
+//! What coordinators and the executors of shards share: the calls between them, and the rules on which both must agree.
+//!
+//! | file | what |
+//! |---|---|
+//! | [`transport`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
+//! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
+//! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
+//! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
+//! | [`cache`], [`memory_pool`], [`blocking`] | the one cache type; memory that requests share; CPU work and panics |
+//! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
+
+// Only crates of this workspace use this one. Comments are written where a name does not say enough.
+#![allow(missing_docs)]
+
+pub mod blocking;
+pub mod cache;
+pub mod cluster_access;
+pub mod error;
+pub mod indexing;
+pub mod item_size;
+pub mod items;
+pub mod kept_trees;
+pub mod limits;
+pub mod memory_pool;
+pub mod projecting;
+pub mod query_info;
+pub mod time;
+pub mod transport;
+pub mod trees;
+pub mod uris;

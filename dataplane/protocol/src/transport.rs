@@ -1,0 +1,578 @@
+//! What shards can be asked, and what they answer. The data node carries these calls over gRPC, and the simulation over
+//! its own network.
+
+use crate::error::CoordinatorError;
+use crate::items::{ResultItem, Style};
+use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
+use crate::query_info::QueryInfo;
+use async_trait::async_trait;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
+use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::statistics::ContainerStatistics;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_xdm::atomic::{Atomic, Moment};
+use phoenixmldb_xdm::{QName, Tree};
+use phoenixmldb_xquery::distribute::SortKeys;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Why a replica did not answer a request.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum TransportError {
+    /// The node could not be reached, or could not serve the request. Nothing has happened.
+    #[error("unreachable: {0}")]
+    Unreachable(String),
+    /// The request was sent, and its answer was lost. A write may have happened, or may still happen.
+    #[error("the response was lost: {0}")]
+    Lost(String),
+    #[error("not the leader")]
+    NotLeader {
+        /// The leader, if the replica knows it.
+        leader: Option<NodeName>,
+    },
+    /// The replica is out of touch with its group: it leads without a quorum, or its leader has fallen silent.
+    #[error("no quorum")]
+    NoQuorum {
+        /// In milliseconds since 1970.
+        since_ms: u64,
+    },
+    /// The node holds no replica of the shard.
+    #[error("no replica on this node")]
+    NoReplica,
+    /// The node could not get a timestamp of the clock group.
+    #[error("no timestamp: {0}")]
+    Clock(String),
+    #[error("{0} was dropped")]
+    ContainerDropped(ContainerId),
+    /// The versions that were visible at the timestamp have been removed.
+    #[error("the oldest timestamp retained by the shard is {safe_point}")]
+    TooOld {
+        /// The oldest timestamp that can still be read at.
+        safe_point: Timestamp,
+    },
+    #[error("overloaded: {0}")]
+    Overloaded(String),
+    /// The disk of the shard's leader is full and nobody else can lead, or full disks leave it without a majority. Nothing has
+    /// happened.
+    #[error("read-only: {0}")]
+    ReadOnly(String),
+    /// The node does not know the call.
+    #[error("it runs an older release")]
+    OlderRelease,
+    #[error("failed: {0}")]
+    Failed(String),
+    /// The fragment of a query failed.
+    #[error("{message}")]
+    Query {
+        /// The error code of the W3C specifications.
+        code: String,
+        message: String,
+        /// Where in the text of the fragment, in bytes.
+        offset: Option<u32>,
+    },
+}
+
+impl TransportError {
+    /// The error of a query that failed on a shard, without a position in the query's text.
+    pub fn for_query(self, shard: ShardId) -> CoordinatorError {
+        match self {
+            Self::Query { code, message, .. } => CoordinatorError::Query { code, message, place: None },
+            Self::TooOld { safe_point } => CoordinatorError::TooOld { safe_point: safe_point.0 },
+            Self::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
+            Self::Overloaded(what) => CoordinatorError::Overloaded { what },
+            Self::ReadOnly(why) => CoordinatorError::ReadOnly { why },
+            Self::OlderRelease => CoordinatorError::OlderRelease,
+            Self::Failed(reason) => CoordinatorError::Internal { what: "running a query on a shard", reason },
+            error @ (Self::Unreachable(_)
+            | Self::Lost(_)
+            | Self::NotLeader { .. }
+            | Self::NoQuorum { .. }
+            | Self::NoReplica
+            | Self::Clock(_)) => CoordinatorError::ShardUnavailable { shard, tried: error.to_string() },
+        }
+    }
+}
+
+/// How strong a client wants a read to be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum ReadConsistency {
+    /// Strong while the shard has a quorum within reach, otherwise stale. The answer says which.
+    #[default]
+    Auto,
+    Strong,
+    /// From any replica that answers.
+    Stale,
+}
+
+/// At which timestamp a replica reads, and which replicas may serve the read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Read {
+    /// The newest versions, linearizable; served by the leader.
+    Newest,
+    /// At a timestamp of the clock group; served by the leader.
+    At(Timestamp),
+    /// At the timestamp that the replica has resolved; served by any replica.
+    Stale,
+    /// At a given timestamp; served by any replica that has resolved it.
+    StaleAt(Timestamp),
+}
+
+impl Read {
+    /// Any replica may serve the read.
+    #[must_use]
+    pub const fn is_stale(self) -> bool {
+        matches!(self, Self::Stale | Self::StaleAt(_))
+    }
+}
+
+/// A document to read on one shard.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadRequest<'a> {
+    /// The document's container, or the directory of that container.
+    pub container: ContainerId,
+    pub name: &'a DocumentName,
+    pub read: Read,
+    pub content: ContentWanted,
+}
+
+/// How much of a document a read returns.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ContentWanted {
+    /// Only the facts about it, such as its version.
+    Nothing,
+    /// A small document whole. Of a larger one the first block, and references to the others. Older releases answer as for `Whole`.
+    Beginning,
+    /// All that fits into one message.
+    Whole,
+}
+
+impl ContentWanted {
+    #[must_use]
+    pub const fn whole_if(with_content: bool) -> Self {
+        if with_content { Self::Whole } else { Self::Nothing }
+    }
+
+    /// The size beyond which a document refers to its blocks; `None`: no content is wanted.
+    #[must_use]
+    pub const fn bytes_max(self) -> Option<usize> {
+        match self {
+            Self::Nothing => None,
+            Self::Beginning => Some(PROJECTED_DOCUMENT_BYTES_MIN),
+            Self::Whole => Some(DOCUMENT_BYTES_MAX),
+        }
+    }
+}
+
+/// Blocks of one version of a document. A version never changes, so any replica that has it may answer.
+#[derive(Clone, Debug)]
+pub struct BlocksRequest {
+    pub container: ContainerId,
+    pub name: DocumentName,
+    pub version: Timestamp,
+    /// In the record of the version.
+    pub places: Vec<u32>,
+    /// The caller's own block is damaged. A replica does not ask others for it in turn.
+    pub is_repair: bool,
+    /// The places follow each other, and a block that has nothing of this may be replaced by its stand-in. Older releases replace none.
+    pub wanted: Option<WantedNames>,
+}
+
+/// A page of document names to read on one shard.
+#[derive(Clone, Copy, Debug)]
+pub struct PageRequest<'a> {
+    pub container: ContainerId,
+    /// What the names begin with.
+    pub prefix: &'a str,
+    /// If not empty, the shard may omit all but the first document of each folder.
+    pub delimiter: &'a str,
+    /// The last name of the page before.
+    pub after: Option<&'a str>,
+    /// Longest page, in documents.
+    pub count: u32,
+    pub read: Read,
+}
+
+/// What a shard returns for a fragment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Output {
+    /// Serialized items, or the values of an aggregate.
+    #[default]
+    Items,
+    /// Tuples with their document and the number of their items, in name order. Without sort keys there is one tuple
+    /// for each document with items.
+    Keys,
+    /// Each document in which the fragment finds something or raises a query error, in name order.
+    Documents {
+        /// The reader may write the documents back, and needs the blocks of large ones to find those that are unchanged.
+        for_update: bool,
+    },
+    /// Only a summary with the access path and the expected number of documents. Nothing is evaluated or cached.
+    Estimate,
+}
+
+/// The part of a query that runs on the shards, the same for all of them.
+#[derive(Clone, Debug)]
+pub struct FragmentRequest {
+    pub container: ContainerId,
+    /// For the URIs of documents.
+    pub container_name: String,
+    /// If not empty, the fragment sees only the names with this prefix. Requires `Feature::Folders`.
+    pub folder: String,
+    pub read: Read,
+    /// The text of the fragment.
+    pub query: String,
+    /// The fragment looks at a few documents at a time and gives partial results, instead of looking at each document
+    /// alone.
+    pub aggregate: bool,
+    /// Number of sort keys. Each result is then an array of these keys and, as its last member, the items. 0: each
+    /// result is an item.
+    pub sort_keys: usize,
+    /// One part may have tuples of several documents, each with the name of its own.
+    pub names_in_tuples: bool,
+    pub output: Output,
+    /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
+    pub joined: Vec<String>,
+    pub variables: Vec<(QName, Vec<Atomic>)>,
+    pub style: Style,
+    /// The value of `fn:current-dateTime()`.
+    pub current: Moment,
+}
+
+/// What a shard did for a query.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct FragmentSummary {
+    pub documents: u64,
+    pub items: u64,
+    pub elapsed_us: u64,
+    /// The node that ran the fragment.
+    pub node: String,
+    /// Size of the documents that were looked at, as they were put.
+    pub bytes: u64,
+    /// How the shard found them, in words.
+    pub found_by: String,
+    /// How many documents an index or known values have named before any was read.
+    pub expected_documents: Option<u64>,
+}
+
+/// The beginning of a tuple: a group of items that is sorted among the other tuples by its keys.
+#[derive(Clone, Debug, Default)]
+pub struct Tuple {
+    /// Index of the tuple's first item in the part where the tuple begins. All items up to the next tuple belong to it,
+    /// also those in later parts.
+    pub first: usize,
+    pub keys: SortKeys,
+    /// Name of the document that the tuple comes from, if not the one of its part. Always set for [`Output::Keys`].
+    pub document: String,
+    /// The number of its items; only for [`Output::Keys`].
+    pub items: u64,
+}
+
+/// A document that a fragment has selected for [`Output::Documents`].
+#[derive(Clone, Debug)]
+pub struct SelectedDocument {
+    pub stored: Stored,
+    pub content: DocumentContent,
+}
+
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "a box would cost each document an allocation")]
+pub enum DocumentContent {
+    /// From a replica in this process. Other queries share the tree, so take a [`Tree::handle`].
+    Tree(Arc<Tree>),
+    /// May refer to blocks, as in a scan.
+    Encoded(EncodedDocument),
+}
+
+/// A part of a fragment's result.
+#[derive(Clone, Debug, Default)]
+pub struct FragmentPart {
+    /// Name of the document that the items come from.
+    pub document: String,
+    pub items: Vec<ResultItem>,
+    /// Tuples that begin in this part, in order; only with sort keys.
+    pub tuples: Vec<Tuple>,
+    /// The selected documents in name order, if the request asks for [`Output::Documents`].
+    pub documents: Vec<SelectedDocument>,
+    /// Partial results of an aggregate.
+    pub values: Vec<Atomic>,
+    /// Only in the last part.
+    pub summary: Option<FragmentSummary>,
+}
+
+/// A fragment's result as it arrives. Dropping the stream stops the work on the shard.
+pub type FragmentStream = BoxStream<'static, Result<FragmentPart, TransportError>>;
+
+/// Resolves when a replica has accepted or rejected a fragment.
+pub type FragmentStart = BoxFuture<'static, Result<FragmentStream, TransportError>>;
+
+/// Documents as they arrive, in name order, and `None` after the last one. A stream that ends without `None` was cut
+/// off, because a connection can end without an error.
+pub type DocumentStream = BoxStream<'static, Result<Option<(Stored, EncodedDocument)>, TransportError>>;
+
+/// How a read was served.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Served {
+    pub read_ts: Timestamp,
+    /// The read was served by a replica that asked no quorum.
+    pub stale: bool,
+    /// The replica's applied log position.
+    pub applied_index: u64,
+    /// Time since the replica last heard of a leader, in milliseconds.
+    pub last_leader_contact_ms: u64,
+    pub node: String,
+}
+
+/// The facts about a stored document, without its content.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stored {
+    pub name: DocumentName,
+    pub version: Timestamp,
+    /// The commit timestamp of the first version.
+    pub created: Timestamp,
+    /// Size of the text that was put, in bytes.
+    pub bytes: u64,
+    /// Number of nodes in the document's tree.
+    pub nodes: u64,
+    pub content_hash: u64,
+    /// The hash of the document's shard key; `None` if the document's name decides its shard.
+    pub placed_by: Option<u64>,
+    /// Present exactly for a binary document.
+    pub media_type: Option<phoenixmldb_types::MediaType>,
+}
+
+/// A page of documents of one shard.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShardPage {
+    pub documents: Vec<Stored>,
+    /// The shard has more documents after this page.
+    pub more: bool,
+    pub served: Served,
+}
+
+/// What a transaction is protected from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Isolation {
+    /// All reads see one snapshot. Of two transactions that write the same document, the first to commit wins.
+    #[default]
+    Snapshot,
+    /// As if transactions ran one after another, in the order of their commits.
+    Serializable,
+}
+
+impl Isolation {
+    /// The name that users see.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Snapshot => "snapshot",
+            Self::Serializable => "serializable",
+        }
+    }
+}
+
+/// A transaction that a node holds open.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OpenTransaction {
+    /// Made of the start timestamp.
+    pub handle: TxnHandle,
+    /// The node that coordinates the transaction.
+    pub node: NodeName,
+    pub isolation: Isolation,
+    pub read_only: bool,
+    /// How long the transaction may stay open.
+    pub timeout: Duration,
+    /// How long the transaction has been open.
+    pub age: Duration,
+    /// Documents written so far.
+    pub writes: u64,
+    /// The commit has begun.
+    pub committing: bool,
+    /// The user who has begun it; `None`: a caller without a login.
+    pub owner: Option<String>,
+}
+
+/// What one shard still keeps of a transaction whose commit has begun: its record, or locks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unfinished {
+    pub txn: TxnId,
+    pub shard: ShardId,
+    /// What the transaction's record says; only on the shard that has the record.
+    pub status: Option<TxnStatus>,
+    /// Documents that the transaction locks on this shard.
+    pub locks: u64,
+    /// From this time on others may abort the transaction; `None` once it is decided.
+    pub deadline: Option<Timestamp>,
+}
+
+/// A replica on this node is missing the heartbeats of its group, so the node may be on the minority side of a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LostContact {
+    /// The last contact, in milliseconds since 1970.
+    pub since_ms: u64,
+    /// The silence has lasted for longer than an election takes.
+    pub is_cut_off: bool,
+}
+
+/// Reaches replicas in this process or on other nodes. Each call is one attempt; `retry.rs` repeats it.
+#[async_trait]
+pub trait ShardTransport: Send + Sync + 'static {
+    /// Replicates a write. The leader fills in the commit timestamp. Dropping the future does not cancel the write.
+    async fn write(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        command: &ShardCommand,
+        limit: Duration,
+    ) -> Result<Outcome, TransportError>;
+
+    async fn get(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: ReadRequest<'_>,
+        limit: Duration,
+    ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
+
+    /// Reads the first ones of the blocks, and at least one if any is asked for. Error: [`TransportError::Unreachable`] if the
+    /// replica lacks the version.
+    async fn blocks(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BlocksRequest,
+        limit: Duration,
+    ) -> Result<Vec<Vec<u8>>, TransportError>;
+
+    /// Reads one page of documents, without their content.
+    async fn list(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: PageRequest<'_>,
+        limit: Duration,
+    ) -> Result<ShardPage, TransportError>;
+
+    /// Number of documents of a container on a shard, and the bytes of their texts: the newest, counted by the leader.
+    async fn count(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<(u64, u64), TransportError>;
+
+    /// For each index of a container: how many documents have a value that is none of its type, and how many match every
+    /// condition; answered by the leader.
+    async fn index_counts(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        indexes: &[IndexKey],
+        limit: Duration,
+    ) -> Result<Vec<(u64, u64)>, TransportError>;
+
+    /// The sizes of a container on a shard, from its leader. `None`: the leader runs an older release.
+    async fn statistics(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<Option<ContainerStatistics>, TransportError>;
+
+    /// Starts a fragment on several shards of one node, which has to understand `Feature::NodeFragments`. Returns one
+    /// future for each shard. The shards are independent: none waits for another to start, or for its reader.
+    fn fragments(
+        self: Arc<Self>,
+        node: &MapNode,
+        shards: &[ShardId],
+        request: &Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> Vec<FragmentStart> {
+        let start = |&shard: &ShardId| {
+            let transport = self.clone();
+            let node = node.clone();
+            let request = request.clone();
+            async move { transport.fragment(&node, shard, request, limit).await }.boxed()
+        };
+        shards.iter().map(start).collect()
+    }
+
+    /// Starts a fragment on one shard, with the request that every release understands.
+    async fn fragment(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> Result<FragmentStream, TransportError>;
+
+    /// Reads all documents of a container, or those with these `names`, which are in their order. A node of an earlier release sends
+    /// all.
+    async fn scan(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        names: Option<&[DocumentName]>,
+        read: Read,
+        limit: Duration,
+    ) -> Result<DocumentStream, TransportError>;
+
+    /// How the replica would serve a stale read now. `read_ts` is the timestamp that the replica has resolved.
+    async fn resolved(&self, node: &MapNode, shard: ShardId, limit: Duration) -> Result<Served, TransportError>;
+
+    /// The newest status of a transaction on a shard, and its participants where the shard knows them; answered by the
+    /// leader.
+    async fn transaction(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        txn: TxnId,
+        limit: Duration,
+    ) -> Result<(TxnStatus, Vec<ShardId>), TransportError>;
+
+    /// Checks that a transaction would read the same on a shard at `commit_ts` as it has read. Returns the first
+    /// difference; answered by the leader.
+    async fn refresh(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        txn: TxnId,
+        reads: &ReadSet,
+        commit_ts: Timestamp,
+        limit: Duration,
+    ) -> Result<Option<Refusal>, TransportError>;
+
+    /// Transactions that the node holds open, and unfinished transactions on the shards that the node leads.
+    async fn transactions(
+        &self,
+        node: &MapNode,
+        limit: Duration,
+    ) -> Result<(Vec<OpenTransaction>, Vec<Unfinished>), TransportError>;
+
+    /// The running queries that another node coordinates.
+    async fn queries(&self, node: &MapNode, limit: Duration) -> Result<Vec<QueryInfo>, TransportError>;
+
+    /// Ends a query that another node coordinates. False: it does not run.
+    async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError>;
+
+    /// Local evidence that this node may be partitioned from a shard. Sends nothing.
+    fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
+
+    /// Whether another node responds within `limit`, however busy it is with requests.
+    async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
+
+    /// Smaller timestamps may not match the time of day at which they were issued, because a clock was wrong.
+    async fn distorted_below(&self) -> Timestamp;
+
+    /// A timestamp that is larger than every timestamp given out before the call.
+    async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String>;
+}

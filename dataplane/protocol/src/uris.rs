@@ -1,0 +1,81 @@
+//! URIs of stored documents: `phoenixmldb:///orders/2026/o1.xml`.
+//!
+//! Queries see absolute URIs, so that links between stored documents resolve as links between files do. Where a query
+//! names a document, the container and name alone are enough: `doc('orders/2026/o1.xml')`.
+
+use phoenixmldb_types::escapes::unescaped;
+use std::borrow::Cow;
+
+const SCHEME: &str = "phoenixmldb:";
+
+/// What all URIs of stored documents begin with. Behind it are container and name.
+const BEGINNING: &str = "phoenixmldb:///";
+
+/// Whether a character stands for itself in the path of a URI (RFC 3987). Letters of all scripts do.
+fn is_plain(c: char) -> bool {
+    c.is_ascii_alphanumeric() || !c.is_ascii() || "/-._~!$&'()*+,;=:@".contains(c)
+}
+
+/// The URI of a document.
+#[must_use]
+pub fn document_uri(container: &str, name: &str) -> String {
+    let mut uri = format!("{BEGINNING}{container}/");
+    for c in name.chars() {
+        if is_plain(c) {
+            uri.push(c);
+        } else {
+            // The others are ASCII.
+            uri.push_str(&format!("%{:02X}", u32::from(c)));
+        }
+    }
+    uri
+}
+
+/// Whether a text is a whole URI of a document, and not only a name.
+#[must_use]
+pub fn is_absolute(uri: &str) -> bool {
+    uri.starts_with(SCHEME)
+}
+
+/// Container and name, or one of them, that a URI or a plain text stands for. No slash is at the beginning. `None`: the
+/// URI is one of something else.
+#[must_use]
+pub fn path_of(uri: &str) -> Option<Cow<'_, str>> {
+    let path = uri.strip_prefix(SCHEME).unwrap_or(uri).trim_start_matches('/');
+    // No name has a colon or a percent sign of its own.
+    let is_elsewhere = path.contains(':');
+    (!is_elsewhere).then(|| unescaped(path, '%').map_or(Cow::Borrowed(path), Cow::Owned))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_name_has_a_uri_that_leads_back() {
+        for (name, uri) in [
+            ("2026/o1.xml", "phoenixmldb:///c/2026/o1.xml"),
+            ("Kant (draft) [2].xml", "phoenixmldb:///c/Kant%20(draft)%20%5B2%5D.xml"),
+            ("\"größe\" & {x}^`.xml", "phoenixmldb:///c/%22größe%22%20&%20%7Bx%7D%5E%60.xml"),
+        ] {
+            assert_eq!(document_uri("c", name), uri);
+            assert_eq!(path_of(uri).unwrap(), format!("c/{name}"));
+        }
+    }
+
+    #[test]
+    fn names_alone_are_enough() {
+        for (given, path) in [
+            ("orders/o1.xml", "orders/o1.xml"),
+            ("/orders/o1.xml", "orders/o1.xml"),
+            ("phoenixmldb:/orders/o1.xml", "orders/o1.xml"),
+            ("gr%C3%B6%C3%9Fe.xml", "größe.xml"),
+            ("100%", "100%"),
+            ("%ff", "%ff"),
+            ("%+1%é", "%+1%é"),
+        ] {
+            assert_eq!(path_of(given).unwrap(), path);
+        }
+        assert_eq!(path_of("http://example.com/a.xml"), None);
+    }
+}

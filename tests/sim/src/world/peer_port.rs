@@ -1,0 +1,177 @@
+//! Carries the gRPC calls of the control plane over the simulated network, from the real clients to the real services.
+//!
+//! Requests are delayed, lost, repeated and delivered late, as in [`super::links`]. A stream breaks when its server dies or
+//! its keep-alive pings go unanswered.
+
+use super::{Running, World};
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
+use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS};
+use phoenixmldb_controller::peers::{Dialer, PeerChannel};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_raft::testing::SimNetwork;
+use std::io::{Error, ErrorKind};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tower::ServiceExt;
+
+const KEEP_ALIVE: Duration = Duration::from_millis(CALL_TIMEOUT_MS);
+
+#[derive(Clone)]
+pub(super) enum Caller {
+    /// The network spares an operator's calls, so that a command never arrives after the one that cancels it.
+    Operator,
+    Process {
+        id: u64,
+        has_ended: watch::Receiver<bool>,
+    },
+}
+
+#[derive(Clone)]
+pub(super) struct SimDialer {
+    pub(super) world: Weak<World>,
+    pub(super) caller: Caller,
+}
+
+impl Dialer for SimDialer {
+    fn channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        let dialer = self.clone();
+        let address = address.to_owned();
+        Ok(PeerChannel::new(move |request| dialer.clone().call(address.clone(), request).boxed()))
+    }
+
+    fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
+        self.channel(address)
+    }
+}
+
+fn refused() -> Status {
+    Status::from_error(Box::new(tonic::ConnectError(Box::new(Error::from(ErrorKind::ConnectionRefused)))))
+}
+
+fn reset() -> Status {
+    Status::from_error(Box::new(Error::from(ErrorKind::ConnectionReset)))
+}
+
+async fn until_ended(mut has_ended: watch::Receiver<bool>) {
+    drop(has_ended.wait_for(|has_ended| *has_ended).await);
+}
+
+/// The handler stops when its process dies, or when its caller stops waiting.
+async fn serve(server: Arc<Running>, request: Request<Bytes>) -> Result<Response<Body>, Status> {
+    let served = server.services.clone().oneshot(request.map(|bytes| Body::new(Full::new(bytes))));
+    tokio::select! {
+        biased;
+        () = until_ended(server.has_ended.subscribe()) => Err(reset()),
+        Ok(response) = served => Ok(response),
+    }
+}
+
+/// The way between two nodes. A call of a node to itself needs none.
+#[derive(Clone)]
+struct Route {
+    network: Arc<SimNetwork>,
+    client: u64,
+    server: u64,
+}
+
+impl Route {
+    async fn until_unresponsive(&self) {
+        let (network, client, server) = (&self.network, self.client, self.server);
+        loop {
+            sleep(KEEP_ALIVE).await;
+            let ping = async {
+                network.travel(client, server).await;
+                network.travel(server, client).await;
+            };
+            if timeout(KEEP_ALIVE, ping).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// The frames that are ready travel with the head of the response, and later ones each on their own.
+fn deliver(body: Body, route: Option<Route>, server_ended: watch::Receiver<bool>) -> Body {
+    let mut frames = StreamExt::fuse(BodyStream::new(body));
+    let ready: Vec<_> = std::iter::from_fn(|| frames.next().now_or_never().flatten()).collect();
+    let later = stream::unfold(Some(frames), move |frames| {
+        let route = route.clone();
+        let server_ended = server_ended.clone();
+        async move {
+            let mut frames = frames?;
+            let broken = async {
+                match &route {
+                    Some(route) => route.until_unresponsive().await,
+                    None => std::future::pending().await,
+                }
+            };
+            let frame = tokio::select! {
+                biased;
+                frame = frames.next() => frame?,
+                () = until_ended(server_ended) => return Some((Err(reset()), None)),
+                () = broken => return Some((Err(reset()), None)),
+            };
+            if let Some(route) = &route
+                && timeout(2 * KEEP_ALIVE, route.network.travel(route.server, route.client)).await.is_err()
+            {
+                return Some((Err(reset()), None));
+            }
+            Some((frame, Some(frames)))
+        }
+    });
+    Body::new(StreamBody::new(stream::iter(ready).chain(later)))
+}
+
+impl SimDialer {
+    async fn call(self, address: String, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let world = self.world.upgrade().ok_or_else(refused)?;
+        let at = world.place_of_address(&address).ok_or_else(refused)?;
+        let server = world.nodes[at].id;
+        let route = match &self.caller {
+            Caller::Process { has_ended, .. } if *has_ended.borrow() => return Err(refused()),
+            Caller::Process { id, .. } if *id != server => {
+                Some(Route { network: world.network.clone(), client: *id, server })
+            }
+            Caller::Process { .. } | Caller::Operator => None,
+        };
+        let (head, body) = request.into_parts();
+        let request = Request::from_parts(head, body.collect().await?.to_bytes());
+        if let Some(Route { network, client, .. }) = &route {
+            timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), network.connect(server)).await.map_err(|_| refused())?;
+            let arrives = network.arrives(*client, server).await;
+            if let Some(delay) = if arrives { network.again() } else { network.late() } {
+                world.expect_late_request(delay);
+                tokio::spawn(send_later(self.world.clone(), *client, at, delay, request.clone()));
+            }
+            if !arrives {
+                return std::future::pending().await;
+            }
+        }
+        let running = world.running(at).ok_or_else(refused)?;
+        let server_ended = running.has_ended.subscribe();
+        let response = serve(running, request).await;
+        let response = response.map(|response| response.map(|body| deliver(body, route.clone(), server_ended)));
+        if let Some(Route { network, client, .. }) = &route {
+            network.travel(server, *client).await;
+        }
+        response
+    }
+}
+
+/// Nobody receives the answer.
+async fn send_later(world: Weak<World>, client: u64, at: usize, delay: Duration, request: Request<Bytes>) {
+    sleep(delay).await;
+    let Some(world) = world.upgrade() else { return };
+    if world.network.arrives(client, world.nodes[at].id).await
+        && let Some(running) = world.running(at)
+    {
+        drop(serve(running, request).await);
+    }
+}

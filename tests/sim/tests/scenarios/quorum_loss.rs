@@ -1,0 +1,104 @@
+//! What a node serves without a majority of its shards, or without a control leader, and how soon it answers.
+
+use crate::operated::{Cluster, nodes, operate};
+use crate::{LIMIT, put, text};
+use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsistency};
+use phoenixmldb_protocol::transport::Served;
+use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_types::{Code, ContainerOptions};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+async fn within<T>(limit_ms: u64, work: impl Future<Output = T>) -> T {
+    timeout(Duration::from_millis(limit_ms), work).await.unwrap()
+}
+
+async fn read(through: &Coordinator, consistency: ReadConsistency) -> Served {
+    let found = through.get_document(CONTAINER, "7.xml", consistency, None, true, LIMIT).await.unwrap();
+    assert!(found.document.is_some());
+    found.served
+}
+
+#[test]
+fn the_last_of_three_nodes_answers_at_once_and_accepts_no_write() {
+    operate(nodes(3), async |cluster| {
+        let last = cluster.through("node3");
+        sleep(Duration::from_secs(3)).await;
+        cluster.kill("node1").await;
+        cluster.kill("node2").await;
+        assert!(within(1_500, read(&last, ReadConsistency::Auto)).await.stale);
+        for limit_ms in [1_300, 500] {
+            let refused = within(limit_ms, last.put_document(put(CONTAINER, "7.xml", "<never/>", true), LIMIT)).await;
+            assert_eq!(refused.unwrap_err().code(), Code::NoQuorum);
+            assert_eq!(within(limit_ms, text(&last, CONTAINER, "7.xml")).await.unwrap_err().code(), Code::NoQuorum);
+            assert!(within(limit_ms, read(&last, ReadConsistency::Auto)).await.stale);
+            sleep(Duration::from_secs(3)).await;
+        }
+        within(10, read(&last, ReadConsistency::Stale)).await;
+        cluster.start("node1").await;
+        cluster.start("node2").await;
+        cluster.settled().await;
+    });
+}
+
+/// With five replicas, every shard outlives the quorum of the three controllers.
+fn five_replicas() -> ClusterConfig {
+    ClusterConfig { copies: 5, ..nodes(5) }
+}
+
+async fn lose_controllers(cluster: &Cluster) {
+    cluster.kill("node1").await;
+    cluster.kill("node2").await;
+}
+
+#[test]
+fn documents_and_transactions_work_without_a_control_leader() {
+    operate(five_replicas(), async |cluster| {
+        lose_controllers(cluster).await;
+        cluster.write().await;
+        let here = cluster.through("node4");
+        let request = BeginRequest { isolation: Isolation::Serializable, timeout: LIMIT, read_only: false };
+        let txn = here.begin(request, LIMIT).await.unwrap().handle;
+        for number in 0..8 {
+            here.put_in(txn, put(CONTAINER, &format!("new/{number}.xml"), "<n/>", true), LIMIT).await.unwrap();
+        }
+        here.commit(txn, LIMIT).await.unwrap();
+        // A node that restarts serves with the map from its disk.
+        cluster.kill("node5").await;
+        cluster.start("node5").await;
+        cluster.check().await;
+    });
+}
+
+#[test]
+fn a_node_with_an_old_map_does_not_deny_that_a_container_exists() {
+    operate(five_replicas(), async |cluster| {
+        cluster.kill("node5").await;
+        let here = cluster.through("node4");
+        here.create_container("new", &ContainerOptions::default(), false, None, LIMIT).await.unwrap();
+        here.put_document(put("new", "a.xml", "<a/>", true), LIMIT).await.unwrap();
+        (1..=3).for_each(|controller| cluster.world.network.cut(5, controller));
+        cluster.start("node5").await;
+        let late = cluster.through("node5");
+        assert_eq!(text(&late, "new", "a.xml").await.unwrap_err().code(), Code::NoQuorum);
+        cluster.world.network.heal();
+        assert_eq!(text(&late, "new", "a.xml").await.unwrap().as_deref(), Some("<a/>"));
+        assert_eq!(text(&late, "none", "a.xml").await.unwrap_err().code(), Code::ContainerNotFound);
+    });
+}
+
+#[test]
+fn stale_reads_advance_without_log_entries() {
+    operate(nodes(3), async |cluster| {
+        sleep(Duration::from_secs(10)).await;
+        let committed = async || Vec::from_iter(cluster.view().await.shards.iter().map(|shard| shard.commit_index));
+        let before = committed().await;
+        for name in ["node1", "node2", "node3"] {
+            let first = read(&cluster.through(name), ReadConsistency::Stale).await.read_ts;
+            sleep(Duration::from_secs(5)).await;
+            assert!(read(&cluster.through(name), ReadConsistency::Stale).await.read_ts.ms_since(first) >= 3_000);
+        }
+        assert_eq!(committed().await, before);
+    });
+}

@@ -1,0 +1,70 @@
+//! A cluster evens itself out when a node joins or an operator asks for it, and never against an operator's will.
+
+use crate::operated::{is_member, nodes, operate};
+use phoenixmldb_proto::admin::{ClusterSnapshot, RebalanceRequest, TransferLeadershipRequest};
+use phoenixmldb_sim::ClusterConfig;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The replicas and leaders of each node.
+fn load(seen: &ClusterSnapshot) -> Vec<(u32, u32)> {
+    seen.nodes.iter().map(|node| (node.shard_copies, node.shard_leaders)).collect()
+}
+
+#[test]
+fn a_fourth_node_gets_its_share_while_clients_write() {
+    operate(nodes(3), async |cluster| {
+        let grow = async {
+            cluster.world.join().await;
+            cluster.until("node4 has its share", |seen| load(seen) == [(6, 2); 4]).await;
+        };
+        let writes = cluster.writing("node1", grow).await;
+        assert_eq!((writes.fewest_voters, writes.failures), (3, Vec::new()));
+        cluster.settled().await;
+        let events = cluster.events().await;
+        assert!(events.contains("rebalancing started: one node has 8 replicas, another 0"), "{events}");
+        assert!(events.contains("rebalancing finished"), "{events}");
+    });
+}
+
+#[test]
+fn nothing_moves_while_rebalancing_is_paused() {
+    operate(nodes(3), async |cluster| {
+        let operator = &cluster.world.operator;
+        operator.rebalance(&RebalanceRequest { pause: true, ..Default::default() }).await.unwrap();
+        cluster.world.join().await;
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(load(&cluster.view().await)[3], (0, 0));
+        operator.rebalance(&RebalanceRequest::default()).await.unwrap_err();
+        operator.rebalance(&RebalanceRequest { resume: true, ..Default::default() }).await.unwrap();
+        assert_eq!(load(&cluster.settled().await), [(6, 2); 4]);
+    });
+}
+
+#[test]
+fn an_imbalance_below_the_threshold_waits_for_an_operator() {
+    operate(ClusterConfig { settings: |settings| settings.rebalance_threshold = 0.6, ..nodes(3) }, async |cluster| {
+        cluster.world.join().await;
+        sleep(Duration::from_secs(20)).await;
+        let seen = cluster.view().await;
+        assert!(is_member(&seen, "node4") && load(&seen)[3] == (0, 0));
+        cluster.world.operator.rebalance(&RebalanceRequest::default()).await.unwrap();
+        assert_eq!(load(&cluster.settled().await), [(6, 2); 4]);
+    });
+}
+
+#[test]
+fn leaders_stay_where_an_operator_has_put_them_until_the_pin_ends() {
+    operate(nodes(3), async |cluster| {
+        let request = TransferLeadershipRequest {
+            to: "node2".to_owned(),
+            all_shards: true,
+            pin_ms: Some(20_000),
+            shards: Vec::new(),
+        };
+        cluster.world.operator.transfer(request).await.unwrap();
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(load(&cluster.view().await), [(8, 0), (8, 8), (8, 0)]);
+        cluster.until("the leaders have returned", |seen| load(seen)[1].1 <= 3).await;
+    });
+}
