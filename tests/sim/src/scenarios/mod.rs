@@ -1,11 +1,12 @@
 //! Scripted histories that expose the planted bugs which random seeds reach seldom or never. Each passes on correct code.
 //!
-//! A script begins when node n + 1 leads shard n. Node 1 has no replica other than that of shard 0, and the timestamp
+//! Without a control plane, a script begins when node n + 1 leads shard n. Node 1 has no replica other than that of shard 0, and the timestamp
 //! oracle is on the nodes 2 to 4.
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed scenario
 
 mod catch_up;
+mod cluster_map;
 mod leases;
 pub mod steps;
 mod storage;
@@ -66,19 +67,39 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         }
         Bug::TransferBeforeApplied => play(PLAIN_SEED, catch_up::a_replica_leads_only_what_it_has_applied),
         Bug::PromoteBeforeApplied => play(PLAIN_SEED, catch_up::a_learner_votes_only_after_it_has_applied_the_log),
+        Bug::MissingWithoutMap => play_with_controllers(cluster_map::a_node_with_an_old_map_does_not_deny_a_container),
+        Bug::AcceptOlderMap => play_with_controllers(cluster_map::a_controller_that_is_behind_does_not_set_a_map_back),
+        Bug::UseUnstoredMap => play_with_controllers(cluster_map::a_map_is_not_used_before_it_is_stored),
+        Bug::AdmitOtherDisk => play_with_controllers(cluster_map::an_empty_disk_does_not_inherit_a_membership),
         _ => return None,
     })
 }
 
-/// Runs a script under the monitor. A failed assertion becomes a violation of the rule `scenario`.
 fn play<Fut: Future<Output = ()>>(seed: u64, script: impl FnOnce(Arc<World>) -> Fut) -> Vec<String> {
+    play_on(ClusterConfig { nodes: 5, ..ClusterConfig::default() }, seed, script)
+}
+
+/// Every node has a replica of every shard.
+fn play_with_controllers<Fut: Future<Output = ()>>(script: impl FnOnce(Arc<World>) -> Fut) -> Vec<String> {
+    play_on(ClusterConfig { nodes: 5, copies: 5, controllers: true, ..ClusterConfig::default() }, PLAIN_SEED, script)
+}
+
+/// Runs a script under the monitor. A failed assertion becomes a violation of the rule `scenario`.
+fn play_on<Fut: Future<Output = ()>>(
+    cluster: ClusterConfig,
+    seed: u64,
+    script: impl FnOnce(Arc<World>) -> Fut,
+) -> Vec<String> {
     let failures = || panics::take().into_iter().map(|panic| format!("scenario: {panic}"));
     let work = async {
         let history = Arc::new(History::new(false));
-        let cluster = ClusterConfig { nodes: 5, ..ClusterConfig::default() };
         let world = World::start(seed, cluster, history.clone()).await;
         tokio::spawn(monitor(world.clone(), Arc::default()));
-        wait_for_preferred_leaders(&world).await;
+        if cluster.controllers {
+            steps::timestamp(&world).await;
+        } else {
+            wait_for_preferred_leaders(&world).await;
+        }
         tokio::time::timeout(SCRIPT_LIMIT, script(world.clone())).await.expect("the script ends in time");
         for fault in world.faults.lock().iter() {
             history.violation("fault", fault);

@@ -6,7 +6,7 @@ use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsiste
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::world::CONTAINER;
-use phoenixmldb_types::{Code, ContainerOptions};
+use phoenixmldb_types::Code;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -68,23 +68,6 @@ fn documents_and_transactions_work_without_a_control_leader() {
         cluster.kill("node5").await;
         cluster.start("node5").await;
         cluster.check().await;
-    });
-}
-
-#[test]
-fn a_node_with_an_old_map_does_not_deny_that_a_container_exists() {
-    operate(five_replicas(), async |cluster| {
-        cluster.kill("node5").await;
-        let here = cluster.through("node4");
-        here.create_container("new", &ContainerOptions::default(), false, None, LIMIT).await.unwrap();
-        here.put_document(put("new", "a.xml", "<a/>", true), LIMIT).await.unwrap();
-        (1..=3).for_each(|controller| cluster.world.network.cut(5, controller));
-        cluster.start("node5").await;
-        let late = cluster.through("node5");
-        assert_eq!(text(&late, "new", "a.xml").await.unwrap_err().code(), Code::NoQuorum);
-        cluster.world.network.heal();
-        assert_eq!(text(&late, "new", "a.xml").await.unwrap().as_deref(), Some("<a/>"));
-        assert_eq!(text(&late, "none", "a.xml").await.unwrap_err().code(), Code::ContainerNotFound);
     });
 }
 
