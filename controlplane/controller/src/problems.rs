@@ -40,6 +40,18 @@ pub(crate) fn problem(kind: &str, level: &str, subject: impl ToString, text: Str
     Problem { kind: kind.to_owned(), subject: subject.to_string(), text, next, level: level.to_owned() }
 }
 
+/// The problem of a timestamp oracle with this many `voters`, if it has no quorum without those that are `gone`.
+#[must_use]
+pub fn lost_oracle(voters: usize, gone: &[&str]) -> Option<Problem> {
+    let left = voters - gone.len();
+    (voters > 0 && left * 2 <= voters).then(|| {
+        let text = format!(
+            "timestamps missing, so writes are blocked: {left} of {voters} timestamp oracle replicas available"
+        );
+        problem("timestamps", "error", GroupId::CLOCK, text, format!("start {}", gone.join(", ")))
+    })
+}
+
 /// The name of a group in events.
 pub(crate) fn subject(group: GroupId) -> String {
     group.as_shard().map_or_else(|| group.to_string(), |shard| format!("shard {shard}"))
@@ -236,12 +248,8 @@ impl Observations<'_> {
         let of = there.len() + gone.len();
         let names = |nodes: &[&NodeName]| nodes.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
         let next = format!("start {}", names(&gone));
-        if there.len() * 2 <= of && of > 0 {
-            let text = format!(
-                "timestamps missing, so writes are blocked: {} of {of} timestamp oracle replicas available",
-                there.len()
-            );
-            return Some(problem("timestamps", "error", GroupId::CLOCK, text, next));
+        if let Some(lost) = lost_oracle(of, &Vec::from_iter(gone.iter().map(|name| name.as_str()))) {
+            return Some(lost);
         }
         // Only if the clock group is the weakest part: a shard that cannot lose a copy either shows that itself.
         let spare = |(there, gone): (Vec<&NodeName>, Vec<&NodeName>)| there.len() > (there.len() + gone.len()) / 2 + 1;

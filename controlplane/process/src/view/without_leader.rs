@@ -1,9 +1,9 @@
 //! The cluster as a node shows it while it cannot reach a control leader: the last known view, corrected by which nodes
 //! answer this node. Pure.
 
-use phoenixmldb_proto::admin::{ClusterSnapshot, Problem, ShardView};
+use phoenixmldb_controller::problems::lost_oracle;
+use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView};
 use phoenixmldb_proto::states::{NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
-use phoenixmldb_types::GroupId;
 use std::collections::BTreeSet;
 
 /// Marks the nodes `silent`, which do not answer the node `own`, as suspect. They do not become down, because the fault
@@ -26,26 +26,12 @@ pub(crate) fn mark_silent_nodes(cluster: &mut ClusterSnapshot, own: &str, silent
         }
     }
     cluster.shards.iter_mut().for_each(|shard| remove_copies(shard, silent));
-    if let Some(lost) = lost_oracle(&cluster.clock_nodes, silent) {
+    let gone: Vec<&str> =
+        cluster.clock_nodes.iter().filter(|name| silent.contains(*name)).map(String::as_str).collect();
+    if let Some(lost) = lost_oracle(cluster.clock_nodes.len(), &gone) {
         cluster.problems.retain(|problem| problem.kind != lost.kind);
         cluster.problems.push(lost);
     }
-}
-
-/// The control leader reports this otherwise.
-fn lost_oracle(voters: &[String], silent: &BTreeSet<String>) -> Option<Problem> {
-    let gone: Vec<&str> = voters.iter().filter(|name| silent.contains(*name)).map(String::as_str).collect();
-    let left = voters.len() - gone.len();
-    (!gone.is_empty() && left * 2 <= voters.len()).then(|| Problem {
-        kind: "timestamps".to_owned(),
-        level: "error".to_owned(),
-        subject: GroupId::CLOCK.to_string(),
-        text: format!(
-            "timestamps missing, so writes are blocked: {left} of {} timestamp oracle replicas available",
-            voters.len()
-        ),
-        next: format!("start {}", gone.join(", ")),
-    })
 }
 
 /// Leaves these nodes out of a shard's copies. Its new leader, if they had the old one, is unknown.
