@@ -15,10 +15,11 @@ use phoenixmldb_proto::v1::{
     CreateContainerResponse, DeleteContainerRequest, DeleteContainerResponse, DeleteDocumentRequest,
     DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse,
     ExplainRequest, ExplainResponse, GetContainerRequest, GetContainerResponse, GetDocumentRequest,
-    GetDocumentResponse, KillQueryRequest, KillQueryResponse, ListContainersRequest, ListContainersResponse,
-    ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest, ListQueriesResponse, PrepareBulkUpdateRequest,
-    PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
-    QuerySummary, RenameContainerRequest, RenameContainerResponse, RunBulkUpdateRequest,
+    GetDocumentResponse, GetDocumentsRequest, GetDocumentsResponse, KillQueryRequest, KillQueryResponse,
+    ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest,
+    ListQueriesResponse, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse,
+    PutDocumentsRequest, PutDocumentsResponse, QuerySummary, RenameContainerRequest, RenameContainerResponse,
+    RunBulkUpdateRequest,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -94,6 +95,10 @@ impl DocumentService for Node {
 
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Result<Response<PutDocumentResponse>, Status> {
         self.hear(Asked::Put(put.into_inner()))
+    }
+
+    async fn get_documents(&self, _: Request<GetDocumentsRequest>) -> Result<Response<GetDocumentsResponse>, Status> {
+        unused()
     }
 
     async fn restore_documents(

@@ -12,8 +12,8 @@ use phoenixmldb_proto::v1::{
     self, Consistency, ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse,
     DeleteContainerRequest, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest,
     DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest, GetDocumentResponse,
-    ListContainersRequest, ListDocumentsRequest, ListDocumentsResponse, Metadata, PutDocumentRequest,
-    PutDocumentResponse, PutDocumentsRequest, PutResult, RenameContainerRequest,
+    GetDocumentsRequest, GetDocumentsResponse, ListContainersRequest, ListDocumentsRequest, ListDocumentsResponse,
+    Metadata, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutResult, RenameContainerRequest,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
@@ -385,6 +385,28 @@ impl Client {
         options: ReadOptions,
     ) -> Result<GetDocumentResponse, ClientError> {
         self.read_document(container, name, options).await?.whole().await
+    }
+
+    /// Reads up to [`BATCH_DOCUMENTS_MAX`](phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX) documents from one snapshot,
+    /// which is the latest unless `at_timestamp` is given. Documents that do not fit into the response are named in its
+    /// `omitted`; read them with [`Client::get_document_at`]. Names that do not exist are left out.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for an invalid or repeated name, or too many; `UNSUPPORTED` if a
+    /// node runs release 0.3.0 or older.
+    pub async fn get_documents(
+        &self,
+        container: &str,
+        names: Vec<String>,
+        consistency: Consistency,
+        at_timestamp: Option<u64>,
+    ) -> Result<GetDocumentsResponse, ClientError> {
+        let consistency = consistency.into();
+        let message = GetDocumentsRequest { container: container.to_owned(), names, consistency, at_timestamp };
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(documents_client(channel).get_documents(request).await?.into_inner()) }
+        })
+        .await
     }
 
     /// Returns whether a document exists.

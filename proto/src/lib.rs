@@ -45,6 +45,11 @@ pub const ERROR_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
 /// The metadata in which a client says who asks for a change of the cluster.
 pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 
+/// An extension of an in-process `GetDocumentStream` request. A document of up to this many bytes is returned in one
+/// message, as the content of its head.
+#[derive(Clone, Copy, Debug)]
+pub struct InlineUpTo(pub usize);
+
 mod byte_range;
 pub mod call_outcome;
 pub mod deadline;

@@ -172,7 +172,7 @@ impl RaftGroup {
         let kind = heartbeat_kind(self.lease_policy());
         let answer = self.transport().call(peer, Lane::Urgent, self.id(), kind, question).await;
         match answer.map(|body| Answer::decode(kind, &body)) {
-            Ok(Ok(answer)) => Some(answer.record(self, term, peer.raft_id, sent)),
+            Ok(Ok(answer)) => Some(answer.record(self, term, peer.raft_id, sent, None)),
             Err(TransportError::Unreachable { .. }) => None,
             // The voter runs a release that knows heartbeats of single groups only.
             Ok(Err(_)) | Err(TransportError::Refused { .. }) => Some(false),

@@ -18,6 +18,7 @@ use crate::openraft_errors::{raft_error, stopped};
 use crate::pace::NewCopies;
 use crate::peer::Peer;
 use crate::read_barrier::ReadBarriers;
+use crate::repetitions::LeaderChanges;
 use crate::timing::Timing;
 use crate::transport::Transport;
 use crate::tuning::{SharedTuning, Tuning};
@@ -68,6 +69,7 @@ struct Inner {
     lease_policy: Arc<LeasePolicy>,
     /// Goes to the followers with the next heartbeat.
     announcement: Mutex<Option<Watermark>>,
+    leader_changes: Arc<LeaderChanges>,
     closing: AtomicBool,
     /// openraft's core has ended, wanted or not. Its last metrics may still say that it leads.
     ended: AtomicBool,
@@ -81,7 +83,13 @@ struct Inner {
 }
 
 impl RaftGroup {
-    pub(crate) fn new(network: &Network, own: Peer, raft: Raft, machine: Machine) -> Self {
+    pub(crate) fn new(
+        network: &Network,
+        own: Peer,
+        raft: Raft,
+        machine: Machine,
+        leader_changes: Arc<LeaderChanges>,
+    ) -> Self {
         let Network {
             group: id,
             meter,
@@ -118,6 +126,7 @@ impl RaftGroup {
                 lease,
                 lease_policy,
                 announcement: Mutex::default(),
+                leader_changes,
                 closing,
                 ended,
                 changing,
@@ -165,6 +174,14 @@ impl RaftGroup {
     pub fn announce(&self, watermark: Watermark) {
         self.offer_watermark(watermark, self.contact().now());
         *self.inner.announcement.lock() = Some(watermark);
+        self.inner.leader_changes.note();
+    }
+
+    /// Ends the repetition of heartbeats that name this group, in both directions.
+    pub(crate) fn outdate_heartbeats(&self) {
+        self.inner.leader_changes.note();
+        self.contact().revoke_renewal();
+        self.lease().revoke_renewal();
     }
 
     pub(crate) fn offer_watermark(&self, watermark: Watermark, now: Duration) {
@@ -238,6 +255,7 @@ impl RaftGroup {
     pub(crate) fn begin_transfer(&self, term: u64) {
         self.lease().surrender(term);
         *self.inner.transfer.lock() = (term, self.contact().now());
+        self.outdate_heartbeats();
     }
 
     /// Whether nobody has taken over in time. Then it is not true again for as long.
@@ -274,6 +292,7 @@ impl RaftGroup {
 
     pub(crate) fn set_ended(&self) {
         self.inner.ended.store(true, Ordering::Release);
+        self.outdate_heartbeats();
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -341,6 +360,8 @@ impl RaftGroup {
     #[boxed]
     pub async fn shutdown(&self) {
         self.inner.closing.store(true, Ordering::Release);
+        // A replica that is opened again knows nothing of promises that are renewed for this one.
+        self.outdate_heartbeats();
         self.inner.log.save_before_exit();
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(group = %self.inner.id, %error, "the group did not stop cleanly");

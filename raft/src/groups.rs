@@ -11,10 +11,11 @@ use crate::last_contact::LastContact;
 use crate::lease::{Lease, LeaseClock};
 use crate::lease_policy::LeasePolicy;
 use crate::limits::{
-    APPEND_ENTRIES_MAX, COMMIT_NOTICE_MS_MAX, EMPTY_APPEND_MS_MAX, SNAPSHOT_TRANSFER_MS_MAX, SNAPSHOTS_ARRIVING_MAX,
-    TICK_MS, VOTE_MS_MAX,
+    APPEND_ENTRIES_MAX, BUSY_LATENESS_MS, BUSY_MS, COMMIT_NOTICE_MS_MAX, EMPTY_APPEND_MS_MAX, QUIET_TICK_MS,
+    SNAPSHOT_TRANSFER_MS_MAX, SNAPSHOTS_ARRIVING_MAX, TICK_MS, VOTE_MS_MAX,
 };
 use crate::log_engine::{LogEngine, LogMetrics};
+use crate::log_queue::LogQueue;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, ReplicatedState};
 use crate::meter::{GroupMeter, Histogram, Latencies, PeerTraffic};
@@ -22,8 +23,10 @@ use crate::network::Network;
 use crate::pace::Pace;
 use crate::peer::Peer;
 use crate::reachability::Reachability;
+use crate::repetitions::{LeaderChanges, ReceivedHeartbeats, SentHeartbeats};
 use crate::runtime_clock::RuntimeClock;
 use crate::supervisor::LogBounds;
+use crate::ticker::Ticker;
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::{SharedTuning, Tuning};
 use crate::type_config::{C, Raft};
@@ -38,6 +41,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// openraft's lease of a leader, in milliseconds: a hundred years. `election.rs` finds out whether a leader is alive.
 const OPENRAFT_LEASE_MS: u64 = 100 * 365 * 86_400_000;
@@ -67,6 +71,7 @@ pub struct GroupsConfig {
     /// Whether this process gives lease promises and relies on them, once [`Groups::use_lease_heartbeats`] was called.
     pub allows_leases: bool,
     pub lease_clock: LeaseClock,
+    pub ticker: Ticker,
 }
 
 pub struct Groups {
@@ -91,6 +96,9 @@ pub struct Groups {
     lateness: Histogram,
     disk: Arc<DiskHealth>,
     reachability: Reachability,
+    leader_changes: Arc<LeaderChanges>,
+    sent_heartbeats: SentHeartbeats,
+    received_heartbeats: ReceivedHeartbeats,
     closed: tokio::sync::watch::Sender<bool>,
 }
 
@@ -107,8 +115,8 @@ impl Groups {
             has_new_groups: AtomicBool::new(false),
             tuning: SharedTuning::new(config.tuning),
             pace: Arc::default(),
+            engine: Arc::new(LogQueue::new(engine, config.runtime.clone())),
             config,
-            engine,
             transport,
             open: RwLock::default(),
             opening: tokio::sync::Mutex::default(),
@@ -118,6 +126,9 @@ impl Groups {
             lateness: Histogram::default(),
             disk: Arc::default(),
             reachability: Reachability::default(),
+            leader_changes: Arc::default(),
+            sent_heartbeats: SentHeartbeats::default(),
+            received_heartbeats: ReceivedHeartbeats::default(),
             closed: tokio::sync::watch::Sender::new(false),
         });
         groups.config.runtime.spawn(measure_lateness(Arc::downgrade(&groups)));
@@ -191,6 +202,7 @@ impl Groups {
             new_copies: Arc::default(),
             disk: self.disk.clone(),
             commit_notice_delay: Duration::from_millis(COMMIT_NOTICE_MS_MAX),
+            ticker: self.config.ticker,
             outgoing_snapshots: Arc::default(),
             meter,
             log: log.clone(),
@@ -202,7 +214,7 @@ impl Groups {
         let raft = self.start(config, network.clone(), log, machine.clone()).await.map_err(|error| fault(&error))?;
         let raft = raft.map_err(|error| fault(&error))?;
         machine.started();
-        let group = RaftGroup::new(&network, self.config.own.clone(), raft, machine);
+        let group = RaftGroup::new(&network, self.config.own.clone(), raft, machine, self.leader_changes.clone());
         self.open.write().insert(id, group.clone());
         self.open_count.fetch_add(1, Ordering::Relaxed);
         self.has_new_groups.store(true, Ordering::Relaxed);
@@ -262,6 +274,24 @@ impl Groups {
 
     pub(crate) fn reachability(&self) -> &Reachability {
         &self.reachability
+    }
+
+    pub(crate) fn leader_changes(&self) -> &LeaderChanges {
+        &self.leader_changes
+    }
+
+    pub(crate) fn sent_heartbeats(&self) -> &SentHeartbeats {
+        &self.sent_heartbeats
+    }
+
+    pub(crate) fn received_heartbeats(&self) -> &ReceivedHeartbeats {
+        &self.received_heartbeats
+    }
+
+    /// The timer for all periodic work of this process.
+    #[must_use]
+    pub fn ticker(&self) -> Ticker {
+        self.config.ticker
     }
 
     pub(crate) fn disk(&self) -> &DiskHealth {
@@ -420,12 +450,21 @@ impl Groups {
 
 /// Advances the clock of the groups in every tick, and records how late the tick was. Ends when the groups are dropped.
 async fn measure_lateness(groups: Weak<Groups>) {
-    let tick = Duration::from_millis(TICK_MS);
+    let mut due = Instant::now();
+    let mut busy_until = due;
     loop {
-        let due = tokio::time::Instant::now() + tick;
+        {
+            let Some(groups) = groups.upgrade() else { return };
+            let now = Instant::now();
+            let lateness = now.saturating_duration_since(due);
+            groups.lateness.record(lateness);
+            if lateness >= Duration::from_millis(BUSY_LATENESS_MS) {
+                busy_until = now + Duration::from_millis(BUSY_MS);
+            }
+            let is_quiet = now >= busy_until && groups.tuning().timing.heartbeat_ms >= QUIET_TICK_MS;
+            due = groups.ticker().next(if is_quiet { QUIET_TICK_MS } else { TICK_MS });
+            groups.runtime_clock.tick(due.saturating_duration_since(now));
+        }
         tokio::time::sleep_until(due).await;
-        let Some(groups) = groups.upgrade() else { return };
-        groups.runtime_clock.tick();
-        groups.lateness.record(due.elapsed());
     }
 }

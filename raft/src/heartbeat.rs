@@ -10,6 +10,7 @@
 //! cause elections. The same thread checks whether leaders are silent: `election.rs`.
 //!
 //! Once every node understands it, a heartbeat also carries watermarks, and is answered with the promises of `lease.rs`.
+//! One that would say the same as the last is replaced by its digest: `repetitions.rs`.
 //! A node that leads nothing pings its leaders with empty heartbeats: `reachability.rs`.
 
 use crate::disk_health::DiskState;
@@ -18,14 +19,16 @@ use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::{end_failed_transfer, step_down};
 use crate::lease_policy::LeasePolicy;
-use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX, TIMER_SLACK_MS};
+use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX};
 use crate::meter::count;
 use crate::peer::Peer;
 use crate::priority::raise_priority;
 use crate::quorum::is_majority;
+use crate::renewal::Renewals;
+use crate::repetitions::{Confirmed, Repetition};
 use crate::timing::Timing;
 use crate::transport::{Kind, Lane, Transport, TransportError};
-use crate::type_config::{decode_more, encode};
+use crate::type_config::{decode, decode_more, encode};
 use crate::watermark::Watermark;
 use bytes::Bytes;
 use openraft::ServerState;
@@ -34,6 +37,7 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, boxed};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::{Builder, RuntimeFlavor};
@@ -74,7 +78,8 @@ struct LeaseAnswer {
     not_promised: Option<BTreeSet<u32>>,
 }
 
-/// The second part of that answer, by which a node says that it pings its leaders. Earlier releases do not send it.
+/// The second part of that answer, by which a node says that it pings its leaders and accepts repetitions. Earlier
+/// releases do not send it.
 #[derive(Serialize, Deserialize)]
 struct Pings(bool);
 
@@ -104,7 +109,14 @@ impl Answer {
     }
 
     /// Records the answer of `member` in a group that was led in `term`. Returns whether the member follows.
-    pub(crate) fn record(&self, group: &RaftGroup, term: u64, member: u64, sent: Sent) -> bool {
+    pub(crate) fn record(
+        &self,
+        group: &RaftGroup,
+        term: u64,
+        member: u64,
+        sent: Sent,
+        renewals: Option<&Renewals>,
+    ) -> bool {
         let id = group.id().0;
         if let Some(disk) = &self.disk {
             group.contact().disk_reported(member, disk.state());
@@ -112,11 +124,18 @@ impl Answer {
         if self.not_following.contains(&id) {
             return false;
         }
-        group.contact().answered(member, sent.runtime_time);
+        group.contact().answered(member, sent.runtime_time, renewals.map(|renewals| &renewals.contact));
         if self.not_promised.as_ref().is_some_and(|groups| !groups.contains(&id)) {
-            group.lease().receive(term, member, sent.lease_time);
+            group.lease().receive(term, member, sent.lease_time, renewals.map(|renewals| &renewals.lease));
         }
         true
+    }
+
+    fn allows_repetition(&self) -> bool {
+        self.pings
+            && self.not_following.is_empty()
+            && self.not_promised.as_ref().is_none_or(BTreeSet::is_empty)
+            && self.disk.as_ref().is_some_and(|disk| disk.state().is_none())
     }
 }
 
@@ -132,6 +151,8 @@ struct Outgoing {
     peer: Peer,
     heartbeat: Heartbeat,
     announcements: Announcements,
+    /// The metrics of its groups.
+    counters: Vec<Arc<AtomicU64>>,
 }
 
 /// The kind of heartbeat that every node understands.
@@ -179,7 +200,7 @@ async fn run(groups: Weak<Groups>) {
         let now = groups.runtime_clock().now();
         let period = Duration::from_millis(timing.heartbeat_ms);
         if Instant::now() >= heartbeats_due {
-            heartbeats_due = Instant::now() + period.saturating_sub(Duration::from_millis(TIMER_SLACK_MS));
+            heartbeats_due = groups.ticker().next(timing.heartbeat_ms);
             groups.send_heartbeats(timing);
         }
         // Checking early, together with a heartbeat, saves a wakeup.
@@ -213,12 +234,13 @@ impl RaftGroup {
         }
         let announcement = self.take_announcement().map(|watermark| (self.id().0, watermark));
         for (id, peer) in members.nodes().filter(|(id, _)| **id != own) {
-            count(&self.meter().heartbeats_to(*id));
             let outgoing = heartbeats.entry(*id).or_insert_with(|| Outgoing {
                 peer: Peer { raft_id: *id, ..peer.clone() },
                 heartbeat: Heartbeat { leader: own, led: Vec::new() },
                 announcements: Announcements::default(),
+                counters: Vec::new(),
             });
+            outgoing.counters.push(self.meter().heartbeats_to(*id));
             outgoing.heartbeat.led.push((self.id().0, term));
             outgoing.announcements.0.extend(announcement);
         }
@@ -231,8 +253,9 @@ impl RaftGroup {
 
     /// Gives a promise to the leader of `term`, and returns whether the leader may count it. That requires a stored vote
     /// of its term: a later one may have elected a successor, and without one a restart could forget the promise.
-    fn promise(&self, now: Duration, term: u64) -> bool {
-        self.lease().promise(now, term) && self.log().vote().leader_id.term == term
+    fn promise(&self, now: Duration, term: u64, renewals: Option<&Renewals>) -> bool {
+        self.lease().promise(now, term, renewals.map(|renewals| &renewals.lease))
+            && self.log().vote().leader_id.term == term
     }
 }
 
@@ -261,17 +284,40 @@ impl Groups {
             return;
         }
         let sent = Sent { runtime_time: self.runtime_clock().now(), lease_time: self.lease_policy().now() };
-        let mut heartbeats = BTreeMap::new();
-        self.with_open(|open| open.values().for_each(|group| group.add_to(&mut heartbeats, sent.runtime_time, timing)));
-        let kind = heartbeat_kind(self.lease_policy());
-        for outgoing in heartbeats.into_values() {
-            self.reachability().sent_to(outgoing.peer.raft_id, sent.runtime_time);
-            tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), kind, outgoing, sent));
+        let silence_max = Duration::from_millis(timing.election_timeout_min_ms);
+        let has_changes = self.leader_changes().take();
+        match self.sent_heartbeats().all_repeatable(sent.runtime_time, silence_max).filter(|_| !has_changes) {
+            Some(all) => all.into_iter().for_each(|confirmed| self.repeat_heartbeat(confirmed, sent)),
+            None => self.compose_heartbeats(timing, sent),
         }
         for leader in self.reachability().pings_due(sent.runtime_time, timing) {
             self.reachability().sent_to(leader, sent.runtime_time);
             self.ping_leader(leader);
         }
+    }
+
+    /// Sends each peer a heartbeat for the groups as they are now.
+    fn compose_heartbeats(self: &Arc<Self>, timing: Timing, sent: Sent) {
+        let mut heartbeats = BTreeMap::new();
+        self.with_open(|open| open.values().for_each(|group| group.add_to(&mut heartbeats, sent.runtime_time, timing)));
+        self.sent_heartbeats().retain(|peer| heartbeats.contains_key(&peer));
+        let kind = heartbeat_kind(self.lease_policy());
+        for (peer, outgoing) in heartbeats {
+            let plain = outgoing.announcements.0.is_empty().then(|| encode(&outgoing.heartbeat));
+            if let Some(confirmed) = self.sent_heartbeats().repeatable(peer, plain.as_deref(), sent.runtime_time) {
+                self.repeat_heartbeat(confirmed, sent);
+                continue;
+            }
+            outgoing.counters.iter().for_each(|counter| count(counter));
+            self.reachability().sent_to(peer, sent.runtime_time);
+            tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), kind, outgoing, sent));
+        }
+    }
+
+    fn repeat_heartbeat(self: &Arc<Self>, confirmed: Arc<Confirmed>, sent: Sent) {
+        confirmed.counters.iter().for_each(|counter| count(counter));
+        self.reachability().sent_to(confirmed.peer.raft_id, sent.runtime_time);
+        tokio::spawn(send_repetition(Arc::downgrade(self), self.transport(), confirmed, sent));
     }
 
     /// Shows a leader that this node can call it. The answer does not matter.
@@ -311,7 +357,10 @@ impl Groups {
     /// cannot be read.
     pub(crate) fn receive_heartbeat(&self, kind: Kind, body: &[u8]) -> Result<Bytes, String> {
         let decoded = decode_more::<Heartbeat, Announcements>("heartbeat", body).map_err(|error| error.to_string())?;
-        let (Heartbeat { leader, led }, announcements) = decoded;
+        let (heartbeat, announcements) = decoded;
+        let Heartbeat { leader, ref led } = heartbeat;
+        // Only the regular heartbeats of a leader have this part. Others ask about a single group.
+        let renewals = announcements.is_some().then(Renewals::default);
         let promises = kind == Kind::LeaseHeartbeat && self.lease_policy().uses_leases(self.tuning().timing);
         let now = self.runtime_clock().now();
         self.reachability().called_by(leader, !led.is_empty(), now);
@@ -319,13 +368,15 @@ impl Groups {
         let mut not_following = BTreeSet::new();
         let mut not_promised = BTreeSet::new();
         self.with_open(|open| {
-            for (id, term) in led {
+            let contact_renewal = renewals.as_ref().map(|renewals| &renewals.contact);
+            for &(id, term) in led {
                 let follows = |group: &&RaftGroup| {
-                    group.may_confirm(term) && group.contact().heartbeat_from(Leadership { term, leader }, now)
+                    group.may_confirm(term)
+                        && group.contact().heartbeat_from(Leadership { term, leader }, now, contact_renewal)
                 };
                 match open.get(&GroupId(id)).filter(follows) {
                     None => drop(not_following.insert(id)),
-                    Some(group) if !promises || group.promise(lease_time, term) => {}
+                    Some(group) if !promises || group.promise(lease_time, term, renewals.as_ref()) => {}
                     Some(_) => drop(not_promised.insert(id)),
                 }
             }
@@ -335,6 +386,9 @@ impl Groups {
                 }
             }
         });
+        if let Some(renewals) = renewals.filter(|_| not_following.is_empty() && not_promised.is_empty()) {
+            self.received_heartbeats().accept(Repetition::new(leader, &encode(&heartbeat), promises), renewals);
+        }
         let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
         Ok(match kind {
             Kind::LeaseHeartbeat => {
@@ -343,6 +397,15 @@ impl Groups {
             }
             _ => encode(&(not_following, disk)),
         })
+    }
+
+    /// Answers whether a repeated heartbeat counts for all of its groups. The error says why it cannot be read.
+    pub(crate) fn receive_repetition(&self, body: &[u8]) -> Result<Bytes, String> {
+        let repetition: Repetition = decode("repeated heartbeat", body).map_err(|error| error.to_string())?;
+        let now = self.runtime_clock().now();
+        self.reachability().called_by(repetition.leader, true, now);
+        let has_space = !self.disk().is_full() && !self.disk().takes_nothing();
+        Ok(encode(&(has_space && self.received_heartbeats().renew(repetition, now, self.lease_policy().now()))))
     }
 
     /// Whether a node responds within `limit`. The request is a heartbeat for no groups. It has no effect, does not share a
@@ -365,7 +428,7 @@ async fn send_heartbeat(
     outgoing: Outgoing,
     sent: Sent,
 ) {
-    let Outgoing { peer, heartbeat, announcements } = outgoing;
+    let Outgoing { peer, heartbeat, announcements, counters } = outgoing;
     let Some(first) = heartbeat.led.first().map(|(id, _)| GroupId(*id)) else { return };
     let body = if kind == Kind::LeaseHeartbeat { encode(&(&heartbeat, announcements)) } else { encode(&heartbeat) };
     let answer = transport.call(&peer, Lane::Heartbeat, first, kind, body);
@@ -388,15 +451,48 @@ async fn send_heartbeat(
     if answer.pings {
         groups.reachability().answered_by(peer.raft_id, groups.runtime_clock().now(), groups.tuning().timing);
     }
+    let renewals = answer.allows_repetition().then(Renewals::default);
     let not_followed: Vec<_> = groups.with_open(|open| {
         let led = heartbeat.led.iter().filter_map(|(id, term)| Some((open.get(&GroupId(*id))?, *term)));
-        let not_followed = led.filter(|(group, term)| !answer.record(group, *term, peer.raft_id, sent));
+        let not_followed =
+            led.filter(|(group, term)| !answer.record(group, *term, peer.raft_id, sent, renewals.as_ref()));
         not_followed.map(|(group, _)| group.raft().clone()).collect()
     });
+    if let Some(renewals) = renewals {
+        let repetition = Repetition::new(heartbeat.leader, &encode(&heartbeat), answer.not_promised.is_some());
+        groups.sent_heartbeats().confirm(Confirmed {
+            peer,
+            repetition,
+            renewals,
+            sent_at: sent.runtime_time,
+            counters,
+        });
+        // The groups may have changed since this heartbeat was composed.
+        groups.leader_changes().note();
+    }
     drop(groups);
     for raft in not_followed {
         // An error means that the group has ended, and `supervisor.rs` notices that.
         drop(raft.trigger().heartbeat().await);
+    }
+}
+
+/// Repeats a heartbeat. If the peer rejects that, a full one follows at once, so that its groups miss none.
+async fn send_repetition(groups: Weak<Groups>, transport: Arc<dyn Transport>, confirmed: Arc<Confirmed>, sent: Sent) {
+    let body = encode(&confirmed.repetition);
+    let answer = transport.call(&confirmed.peer, Lane::Heartbeat, GroupId::CLOCK, Kind::RepeatedHeartbeat, body);
+    let is_accepted = match tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await {
+        Ok(Ok(body)) => decode("heartbeat response", &body).unwrap_or(false),
+        Ok(Err(TransportError::Refused { .. })) => false,
+        Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
+    };
+    let Some(groups) = groups.upgrade() else { return };
+    let timing = groups.tuning().timing;
+    if is_accepted {
+        confirmed.renew(sent.runtime_time, sent.lease_time);
+        groups.reachability().answered_by(confirmed.peer.raft_id, groups.runtime_clock().now(), timing);
+    } else if groups.sent_heartbeats().reject(&confirmed) {
+        groups.send_heartbeats(timing);
     }
 }
 

@@ -44,6 +44,9 @@ impl Groups {
         if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat) {
             return self.receive_heartbeat(kind, body);
         }
+        if kind == Kind::RepeatedHeartbeat {
+            return self.receive_repetition(body);
+        }
         if kind == Kind::Request && group == GroupId::CONTROL {
             return self.tell_time();
         }
@@ -154,7 +157,7 @@ impl RaftGroup {
                 }
                 Ok(encode(&reply))
             }
-            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::Request | Kind::Readmit => {
+            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::RepeatedHeartbeat | Kind::Request | Kind::Readmit => {
                 Err("this frame must be addressed to a node, not to a group".to_owned())
             }
             Kind::TransferLeader => {

@@ -66,6 +66,7 @@ async fn follower(log: Arc<dyn LogEngine>) -> (Arc<Groups>, RaftGroup, Counter, 
     let config = GroupsConfig {
         allows_leases: true,
         lease_clock: crate::testing::runtime_lease_clock(),
+        ticker: crate::Ticker::start(),
         own: Peer { raft_id: 1, name: "node1".to_owned(), address: String::new() },
         cluster_id: "test".to_owned(),
         tuning: Tuning { max_log_entries: 20_000, ..Tuning::default() },
@@ -326,11 +327,20 @@ impl LogEngine for Bomb {
 }
 
 #[tokio::test]
+async fn a_log_engine_that_panics_stops_the_group() {
+    let (_groups, group, ..) = follower(Arc::new(Bomb::default())).await;
+    assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=99, 50)).await));
+    let request = append(1, 100..=100, 50);
+    let answer = tokio::time::timeout(Duration::from_secs(60), group.receive(Kind::Append, &request)).await;
+    assert!(answer.expect("the append does not hang").is_err());
+}
+
+#[tokio::test]
 async fn a_core_that_panics_is_noticed_and_the_process_is_told_once() {
-    let (_groups, group, _, fatal) = follower(Arc::new(Bomb::default())).await;
+    let (_groups, group, _, fatal) = follower(Arc::new(MemoryLog::default())).await;
     assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=99, 50)).await));
     assert_eq!(group.fault(), None);
-    assert!(group.receive(Kind::Append, &append(1, 100..=100, 50)).await.is_err());
+    assert!(group.raft().with_raft_state::<_, ()>(|_| panic!("a bug")).await.is_err());
     for _ in 0..1000 {
         if !fatal.lock().is_empty() {
             break;

@@ -5,6 +5,7 @@
 
 use crate::disk_health::{DiskState, is_disk_full_reason};
 use crate::quorum::is_majority;
+use crate::renewal::{Renewal, RenewedTime};
 use crate::runtime_clock::RuntimeClock;
 use crate::transport::{LOG_LOST, TransportError};
 use parking_lot::Mutex;
@@ -30,13 +31,21 @@ struct State {
     /// The leader whose appends this replica accepts; `None` before the first one, and after a vote for somebody else.
     follows: Option<Leadership>,
     /// When the leader was last heard. Until the first time, when the group was opened here.
-    heard: Duration,
+    heard: RenewedTime,
     /// For each member, when the request was sent that it answered last.
-    answered: BTreeMap<u64, Duration>,
+    answered: BTreeMap<u64, RenewedTime>,
     /// The members that are short of disk space.
     disks: BTreeMap<u64, DiskState>,
     /// The members that have reported a lost log since it was last checked.
     lost_logs: BTreeSet<u64>,
+}
+
+impl State {
+    fn follow(&mut self, leadership: Option<Leadership>) {
+        if std::mem::replace(&mut self.follows, leadership) != leadership {
+            self.heard.revoke();
+        }
+    }
 }
 
 fn ms(time: Duration) -> u64 {
@@ -45,7 +54,7 @@ fn ms(time: Duration) -> u64 {
 
 impl LastContact {
     pub(crate) fn new(time: Arc<RuntimeClock>) -> Self {
-        let (follows, heard, answered) = (None, time.now(), BTreeMap::new());
+        let (follows, heard, answered) = (None, RenewedTime::new(time.now()), BTreeMap::new());
         let state = State { follows, heard, answered, disks: BTreeMap::new(), lost_logs: BTreeSet::new() };
         Self { time, state: Mutex::new(state) }
     }
@@ -58,15 +67,16 @@ impl LastContact {
     pub(crate) fn follow_leader(&self, by: Leadership) {
         let now = self.time.now();
         let mut state = self.state.lock();
-        (state.follows, state.heard) = (Some(by), now);
+        state.follow(Some(by));
+        state.heard.advance(now, None);
     }
 
     /// Notes a heartbeat. Returns whether this replica follows its sender; others do not count.
-    pub(crate) fn heartbeat_from(&self, from: Leadership, now: Duration) -> bool {
+    pub(crate) fn heartbeat_from(&self, from: Leadership, now: Duration, renewal: Option<&Arc<Renewal>>) -> bool {
         let mut state = self.state.lock();
         let follows = state.follows == Some(from);
         if follows {
-            state.heard = now;
+            state.heard.advance(now, renewal);
         }
         follows
     }
@@ -74,25 +84,31 @@ impl LastContact {
     /// Stops following leaders of earlier terms, because this replica takes part in an election of `term`.
     pub(crate) fn unfollow_before(&self, term: u64) {
         let mut state = self.state.lock();
-        state.follows = state.follows.filter(|follows| follows.term >= term);
+        let follows = state.follows.filter(|follows| follows.term >= term);
+        state.follow(follows);
+    }
+
+    /// Makes the leader send a full heartbeat, because this replica may answer differently now.
+    pub(crate) fn revoke_renewal(&self) {
+        self.state.lock().heard.revoke();
     }
 
     /// Starts the time without a leader anew, for a group that begins now.
     pub(crate) fn reset(&self) {
         let now = self.time.now();
-        self.state.lock().heard = now;
+        self.state.lock().heard.advance(now, None);
     }
 
     /// Milliseconds since the leader was heard, or since the group was opened here.
     pub(crate) fn leader_silent_ms(&self) -> u64 {
         let now = self.time.now();
-        ms(now.saturating_sub(self.state.lock().heard))
+        ms(now.saturating_sub(self.state.lock().heard.get()))
     }
 
     /// When the leader was last heard; `None` if this replica follows none.
     pub(crate) fn heard_leader_at(&self) -> Option<Duration> {
         let state = self.state.lock();
-        state.follows.map(|_| state.heard)
+        state.follows.map(|_| state.heard.get())
     }
 
     pub(crate) fn heard_leader_within(&self, within_ms: u64) -> bool {
@@ -100,10 +116,8 @@ impl LastContact {
     }
 
     /// Notes an answer to a request that was sent at `sent`.
-    pub(crate) fn answered(&self, member: u64, sent: Duration) {
-        let mut state = self.state.lock();
-        let last = state.answered.entry(member).or_insert(sent);
-        *last = (*last).max(sent);
+    pub(crate) fn answered(&self, member: u64, sent: Duration, renewal: Option<&Arc<Renewal>>) {
+        self.state.lock().answered.entry(member).or_default().advance(sent, renewal);
     }
 
     /// Notes the state that a member reports in its answer to a heartbeat. `None`: it has enough space.
@@ -148,7 +162,7 @@ impl LastContact {
     pub(crate) fn answered_ms(&self) -> BTreeMap<u64, u64> {
         let now = self.time.now();
         let state = self.state.lock();
-        state.answered.iter().map(|(member, sent)| (*member, ms(now.saturating_sub(*sent)))).collect()
+        state.answered.iter().map(|(member, sent)| (*member, ms(now.saturating_sub(sent.get())))).collect()
     }
 
     /// Milliseconds since the requests were sent that a majority answered last; `None` if no majority ever did.
@@ -158,7 +172,7 @@ impl LastContact {
 
     pub(crate) fn quorum_age_at(&self, now: Duration, own: u64, voters: &[BTreeSet<u64>]) -> Option<u64> {
         let state = self.state.lock();
-        let sent = |id: &u64| if *id == own { Some(now) } else { state.answered.get(id).copied() };
+        let sent = |id: &u64| if *id == own { Some(now) } else { state.answered.get(id).map(RenewedTime::get) };
         let since = |at: &Duration| is_majority(voters, |id| sent(id).is_some_and(|sent| sent >= *at));
         voters.iter().flatten().filter_map(sent).filter(since).max().map(|at| ms(now.saturating_sub(at)))
     }
@@ -172,7 +186,7 @@ mod tests {
     async fn pass(contact: &LastContact, pause_ms: u64) {
         for _ in 0..pause_ms / TICK_MS {
             tokio::time::advance(Duration::from_millis(TICK_MS)).await;
-            contact.time.tick();
+            contact.time.tick(Duration::from_millis(TICK_MS));
         }
     }
 
@@ -182,19 +196,21 @@ mod tests {
         let [first, second] = [(5, 1), (6, 2)].map(|(term, leader)| Leadership { term, leader });
         pass(&contact, 300).await;
         assert_eq!((contact.leader_silent_ms(), contact.heard_leader_within(1_000)), (300, false));
-        assert!(!contact.heartbeat_from(first, contact.now()), "it has accepted nothing of it yet");
+        assert!(!contact.heartbeat_from(first, contact.now(), None), "it has accepted nothing of it yet");
         contact.follow_leader(first);
         pass(&contact, 40).await;
         assert_eq!(
             (contact.leader_silent_ms(), contact.heard_leader_within(100), contact.heard_leader_within(40)),
             (40, true, false)
         );
-        assert!(contact.heartbeat_from(first, contact.now()) && !contact.heartbeat_from(second, contact.now()));
+        assert!(
+            contact.heartbeat_from(first, contact.now(), None) && !contact.heartbeat_from(second, contact.now(), None)
+        );
         assert_eq!(contact.leader_silent_ms(), 0);
         contact.unfollow_before(5);
-        assert!(contact.heartbeat_from(first, contact.now()), "it was elected with that vote");
+        assert!(contact.heartbeat_from(first, contact.now(), None), "it was elected with that vote");
         contact.unfollow_before(6);
-        assert!(!contact.heartbeat_from(first, contact.now()) && !contact.heard_leader_within(1_000));
+        assert!(!contact.heartbeat_from(first, contact.now(), None) && !contact.heard_leader_within(1_000));
     }
 
     #[tokio::test(start_paused = true)]
@@ -204,9 +220,9 @@ mod tests {
         let three = sets(&[&[1, 2, 3]]);
         assert_eq!(contact.quorum_age_ms(1, &sets(&[&[1]])), Some(0), "it is one by itself");
         assert_eq!(contact.quorum_age_ms(1, &three), None);
-        contact.answered(2, contact.now());
+        contact.answered(2, contact.now(), None);
         pass(&contact, 100).await;
-        contact.answered(3, contact.now());
+        contact.answered(3, contact.now(), None);
         pass(&contact, 20).await;
         assert_eq!(contact.quorum_age_ms(1, &three), Some(20));
         assert_eq!(
@@ -217,7 +233,7 @@ mod tests {
         assert_eq!(contact.quorum_age_ms(1, &sets(&[&[1, 2, 3, 4, 5]])), Some(120));
         assert_eq!(contact.quorum_age_ms(1, &sets(&[&[2, 3, 4]])), Some(120), "a leader that is to go has no vote");
         assert_eq!(contact.quorum_age_ms(1, &sets(&[&[1, 4, 5]])), None);
-        contact.answered(2, Duration::ZERO);
+        contact.answered(2, Duration::ZERO, None);
         assert_eq!(contact.answered_ms(), [(2, 120), (3, 20)].into(), "a late answer to an old message is no news");
     }
 }

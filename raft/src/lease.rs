@@ -12,6 +12,7 @@
 
 use crate::limits::{LEASE_MS, PROMISE_MS};
 use crate::quorum::is_majority;
+use crate::renewal::{Renewal, RenewedTime};
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ pub(crate) struct Lease(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    promised_until: Duration,
+    promised_until: RenewedTime,
     /// Votes that may be granted, but are not on the disk yet.
     pending_votes: usize,
     /// Leaders of earlier terms get no promise, because this replica may have voted against them.
@@ -35,7 +36,7 @@ struct State {
     /// The term of `received`.
     term: u64,
     /// By member: when the last heartbeat was sent that it answered with a promise.
-    received: BTreeMap<u64, Duration>,
+    received: BTreeMap<u64, RenewedTime>,
     /// The last term for which the lease was given up.
     surrendered_term: u64,
 }
@@ -70,34 +71,46 @@ impl Drop for Ballot<'_> {
     }
 }
 
+/// When a promise ends that is given at `now`.
+pub(crate) fn promise_end(now: Duration) -> Duration {
+    now + Duration::from_millis(PROMISE_MS)
+}
+
 impl Lease {
     /// Promises are not stored, so a replica that has ever followed a leader assumes that it gave one just before `now`.
     pub(crate) fn open(now: Duration, has_followed: bool) -> Self {
         let is_bound = has_followed && !planted::on(Bug::VoteAfterRestart);
-        let promised_until = if is_bound { now + Duration::from_millis(PROMISE_MS) } else { Duration::ZERO };
+        let promised_until = RenewedTime::new(if is_bound { promise_end(now) } else { Duration::ZERO });
         Self(Mutex::new(State { promised_until, ..State::default() }))
     }
 
     /// Gives a promise to the leader of `term`, if possible. It counts only if the stored vote is of that term
     /// afterwards.
-    pub(crate) fn promise(&self, now: Duration, term: u64) -> bool {
+    pub(crate) fn promise(&self, now: Duration, term: u64, renewal: Option<&Arc<Renewal>>) -> bool {
         let mut state = self.0.lock();
         if state.is_voting_against(term) {
             return false;
         }
-        state.promised_until = state.promised_until.max(now + Duration::from_millis(PROMISE_MS));
+        state.promised_until.advance(promise_end(now), renewal);
         true
     }
 
+    /// From now on, repeated heartbeats extend no promise of this replica.
+    pub(crate) fn revoke_renewal(&self) {
+        self.0.lock().promised_until.revoke();
+    }
+
     pub(crate) fn is_promised(&self, now: Duration) -> bool {
-        now < self.0.lock().promised_until
+        now < self.0.lock().promised_until.get()
     }
 
     /// Begins a vote in `term`, unless a promise forbids it. A transfer overrides promises: its leader has surrendered the
     /// lease.
     pub(crate) fn begin_vote(&self, now: Duration, term: u64, is_transfer: bool) -> Option<Ballot<'_>> {
         let mut state = self.0.lock();
-        if now < state.promised_until && !is_transfer {
+        // First, so that no repeated heartbeat extends the promise between the check and the vote.
+        state.promised_until.revoke();
+        if now < state.promised_until.get() && !is_transfer {
             return None;
         }
         state.pending_votes += 1;
@@ -105,15 +118,14 @@ impl Lease {
     }
 
     /// Records the promise with which a member has answered a heartbeat of `term` that was sent at `sent`.
-    pub(crate) fn receive(&self, term: u64, member: u64, sent: Duration) {
+    pub(crate) fn receive(&self, term: u64, member: u64, sent: Duration, renewal: Option<&Arc<Renewal>>) {
         let mut state = self.0.lock();
         if term > state.term {
             state.term = term;
             state.received.clear();
         }
         if term == state.term {
-            let last = state.received.entry(member).or_insert(sent);
-            *last = sent.max(*last);
+            state.received.entry(member).or_default().advance(sent, renewal);
         }
     }
 
@@ -128,7 +140,7 @@ impl Lease {
     pub(crate) fn is_held(&self, now: Duration, term: u64, own: u64, sets: &[BTreeSet<u64>]) -> bool {
         let state = self.0.lock();
         let length = Duration::from_millis(if planted::on(Bug::LeaseWithoutMargin) { PROMISE_MS } else { LEASE_MS });
-        let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|sent| now < *sent + length);
+        let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|sent| now < sent.get() + length);
         let is_surrendered = term <= state.surrendered_term && !planted::on(Bug::ReadAfterTransfer);
         state.term == term && !is_surrendered && !state.is_voting_against(term) && is_majority(sets, is_bound)
     }
@@ -150,7 +162,7 @@ mod tests {
     fn a_lease_needs_a_majority_and_ends_before_its_promises() {
         let lease = Lease::open(at(0), false);
         assert!(!lease.is_held(at(0), 5, 1, &three()));
-        lease.receive(5, 2, at(1_000));
+        lease.receive(5, 2, at(1_000), None);
         assert!(lease.is_held(at(1_079), 5, 1, &three()));
         assert!(!lease.is_held(at(1_080), 5, 1, &three()));
         assert!(!lease.is_held(at(1_010), 6, 1, &three()), "promises belong to a term");
@@ -160,16 +172,16 @@ mod tests {
     fn during_a_membership_change_both_majorities_must_promise() {
         let lease = Lease::open(at(0), false);
         let joint = [BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 4, 5])];
-        lease.receive(5, 2, at(0));
+        lease.receive(5, 2, at(0), None);
         assert!(!lease.is_held(at(10), 5, 1, &joint));
-        lease.receive(5, 4, at(0));
+        lease.receive(5, 4, at(0), None);
         assert!(lease.is_held(at(10), 5, 1, &joint));
     }
 
     #[test]
     fn a_promise_forbids_votes_but_not_a_transfer() {
         let lease = Lease::open(at(0), false);
-        assert!(lease.promise(at(1_000), 5));
+        assert!(lease.promise(at(1_000), 5, None));
         assert!(lease.begin_vote(at(1_099), 6, false).is_none());
         assert!(lease.begin_vote(at(1_099), 6, true).is_some());
         assert!(lease.begin_vote(at(1_100), 6, false).is_some());
@@ -185,23 +197,33 @@ mod tests {
     #[test]
     fn a_replica_that_is_voting_gives_no_promise_and_holds_no_lease() {
         let lease = Lease::open(at(0), false);
-        lease.receive(5, 2, at(0));
+        lease.receive(5, 2, at(0), None);
         let ballot = lease.begin_vote(at(0), 6, false);
-        assert!(!lease.promise(at(0), 5) && !lease.is_held(at(0), 5, 1, &three()));
+        assert!(!lease.promise(at(0), 5, None) && !lease.is_held(at(0), 5, 1, &three()));
         ballot.unwrap().decided(5);
         assert!(lease.is_held(at(0), 5, 1, &three()), "the vote was refused");
         drop(lease.begin_vote(at(0), 6, false));
         assert!(!lease.is_held(at(0), 5, 1, &three()), "the vote may still be cast");
-        assert!(!lease.promise(at(0), 5) && lease.promise(at(0), 6));
+        assert!(!lease.promise(at(0), 5, None) && lease.promise(at(0), 6, None));
+    }
+
+    #[test]
+    fn a_renewed_promise_binds_and_a_vote_ends_its_renewal() {
+        let lease = Lease::open(at(0), false);
+        let renewal = Arc::<Renewal>::default();
+        assert!(lease.promise(at(0), 5, Some(&renewal)) && renewal.renew(promise_end(at(500))));
+        assert!(lease.is_promised(at(599)));
+        assert!(lease.begin_vote(at(600), 6, false).is_some());
+        assert!(!renewal.renew(promise_end(at(601))) && !lease.is_promised(at(601)));
     }
 
     #[test]
     fn a_surrendered_lease_is_not_renewed_in_its_term() {
         let lease = Lease::open(at(0), false);
         lease.surrender(5);
-        lease.receive(5, 2, at(0));
+        lease.receive(5, 2, at(0), None);
         assert!(!lease.is_held(at(0), 5, 1, &three()));
-        lease.receive(6, 2, at(0));
+        lease.receive(6, 2, at(0), None);
         assert!(lease.is_held(at(0), 6, 1, &three()));
     }
 }

@@ -31,6 +31,7 @@
 //! | [`timing`], `tuning` | timeouts; all settings that can change while groups run |
 //! | `cluster_clock`, `clock_comparison` | the time of day that most nodes agree on; asks them for it |
 //! | [`limits`], [`error`] | bounds, errors |
+//! | `ticker` | the timer that periodic work shares |
 //! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
 //! | `testing` | a simulated network and disk, behind the feature of that name |
@@ -40,6 +41,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | `heartbeat` | one heartbeat per pair of nodes, for all groups |
+//! | `repetitions`, `renewal` | an unchanged heartbeat is sent as its digest; how that counts for its groups |
 //! | `last_contact`, `runtime_clock` | when leader and followers last heard each other |
 //! | `campaign`, `election` | decides when to start an election; starts it |
 //! | `disk_health` | a node with a slow disk lets others lead |
@@ -57,6 +59,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | `log_store` | openraft's access to the log of one group |
+//! | `log_queue` | lets the appends of one message share a sync |
 //! | `pace` | keeps snapshots on their way below a rate |
 //! | `log_budget` | limits the disk space of all logs together |
 //! | `log_size` | how many bytes a log has |
@@ -105,6 +108,7 @@ pub mod limits;
 mod log_budget;
 pub mod log_engine;
 mod log_loss;
+mod log_queue;
 mod log_size;
 mod log_store;
 mod lost_entries;
@@ -123,6 +127,8 @@ mod propose;
 mod quorum;
 mod reachability;
 mod read_barrier;
+mod renewal;
+mod repetitions;
 mod resign;
 mod round_trips;
 pub mod rpc;
@@ -134,6 +140,7 @@ pub mod status;
 mod supervisor;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod ticker;
 pub mod timing;
 pub mod transport;
 mod tuning;
@@ -155,6 +162,7 @@ pub use peer::Peer;
 pub use priority::{lower_priority, raise_priority};
 pub use snapshot::{SnapshotReader, Spool};
 pub use status::{GroupStatus, Role};
+pub use ticker::Ticker;
 pub use timing::Timing;
 pub use transport::{Transport, TransportError};
 pub use tuning::Tuning;

@@ -62,9 +62,16 @@ pub const APPEND_ENTRIES_MAX: u64 = 300;
 /// documents at their bound still fits a frame. All groups of a node share its log, and wait while such an append is synced.
 pub const APPEND_BYTES_MAX: usize = 1 << 20;
 
-/// Longest time for which a follower does not hear the commit index, in milliseconds: the next entry carries it too,
-/// and stale reads are older than that anyway.
+/// Longest time for which a notice of the commit index waits, in milliseconds, and the interval at which entries carry
+/// one: stale reads are older than both together anyway.
 pub const COMMIT_NOTICE_MS_MAX: u64 = 50;
+
+/// Most committed entries of which a follower is not told while further ones arrive, in entries: a larger batch is applied
+/// no faster.
+pub const WITHHELD_ENTRIES_MAX: u64 = 64;
+
+/// The same for the bytes that have been sent meanwhile, in bytes: the batch can then be applied in place.
+pub const WITHHELD_BYTES_MAX: usize = APPLY_IN_PLACE_BYTES_MAX / 2;
 
 /// Appends of one group that are sent to one follower and not answered, in appends. One, because openraft
 /// 0.10.0-alpha.37 takes the answer to an append as an answer to every later append that ends at the same entry.
@@ -178,9 +185,23 @@ pub const PURGE_HELD_ENTRIES_MAX: u64 = 1_000_000;
 /// The same for bytes, as a factor of `LOG_BYTES_MAX`.
 pub const PURGE_HELD_BYTES_FACTOR: u64 = 10;
 
-/// Time between two ticks of the runtime clock, in milliseconds: shorter than a heartbeat interval, and next to no
-/// work.
+/// Time between two ticks of the runtime clock on a busy machine, in milliseconds: a stall counts against leaders for
+/// twice as long, which is less than a heartbeat interval.
 pub const TICK_MS: u64 = 20;
+
+/// Time between two ticks while they are punctual, in milliseconds: a pause of the process then still counts for less
+/// than an election timeout.
+pub const QUIET_TICK_MS: u64 = 50;
+
+/// Lateness of a tick from which the machine counts as busy, in milliseconds: timers alone cause up to two.
+pub const BUSY_LATENESS_MS: u64 = 5;
+
+/// Time for which the machine then counts as busy, in milliseconds: load comes in bursts.
+pub const BUSY_MS: u64 = 1_000;
+
+/// Longest time for which a heartbeat is repeated without a full one, in milliseconds: longer than the interval of
+/// watermarks, which need a full one anyway.
+pub const HEARTBEAT_REPEATED_MS_MAX: u64 = 2_000;
 
 /// Longest time for which heartbeats go on while the Raft runtime is stalled, in milliseconds: longer than a busy
 /// machine delays a thread, shorter than users wait.
@@ -281,9 +302,6 @@ pub const CLOCK_DISPUTE_MS: u64 = 10 * 60 * 1_000;
 /// Groups whose log tails may all reach their full size, in groups: the default number of shards, the clock group and the
 /// control group. More groups share that memory.
 pub const FULL_TAILS_MAX: u64 = 18;
-
-/// Time by which a heartbeat is scheduled early, in milliseconds: timers fire up to two milliseconds late.
-pub const TIMER_SLACK_MS: u64 = 2;
 
 /// Time in which a member has to apply what its leader has committed before it may vote or lead, in milliseconds: a
 /// follower that keeps up under load needs a commit notice and a few batches, and writes wait about this long at worst.

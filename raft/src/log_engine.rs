@@ -60,6 +60,12 @@ impl LogOp {
 /// Called once, when the operation is durable or has failed.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
+pub struct Submission {
+    pub group: GroupId,
+    pub op: LogOp,
+    pub done: Done,
+}
+
 /// What is stored for a group besides its entries.
 #[derive(Clone, Debug, Default)]
 pub struct LogHead {
@@ -113,6 +119,10 @@ pub trait LogEngine: Send + Sync + 'static {
     fn reclaim(&self, _live_bytes: u64) {}
     /// Queues an operation; those of one group happen in order.
     fn submit(&self, group: GroupId, op: LogOp, done: Done);
+    /// Queues operations in their order. Engines that can should write them together.
+    fn submit_all(&self, all: Vec<Submission>) {
+        all.into_iter().for_each(|Submission { group, op, done }| self.submit(group, op, done));
+    }
     /// A folder for files with received snapshots; `None` for the system's folder of temporary files.
     fn spool_folder(&self) -> Option<PathBuf> {
         None

@@ -12,15 +12,15 @@
 //! the first would confirm the second.
 
 use crate::campaign::Campaign;
-use crate::commit_notices::hold_back;
+use crate::commit_notices::{ToldCommit, hold_back};
 use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
 use crate::lease::Lease;
 use crate::lease_policy::LeasePolicy;
 use crate::limits::{
-    APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COPY_APPLY_WAIT_MS_MAX, COPY_TURN_AFTER_MS_MAX,
-    LINK_BYTES_PER_MS_MIN,
+    APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COMMIT_NOTICE_MS_MAX, COPY_APPLY_WAIT_MS_MAX,
+    COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN,
 };
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
@@ -28,6 +28,7 @@ use crate::pace::{NewCopies, Pace, rest_after_chunk, rest_after_entries};
 use crate::peer::Peer;
 use crate::quorum::repeat_until_answered;
 use crate::snapshot::{SnapshotData, SnapshotReader};
+use crate::ticker::Ticker;
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::SharedTuning;
 use crate::type_config::{C, Snapshot, Vote, command_bytes, decode, encode};
@@ -115,6 +116,7 @@ pub(crate) struct Network {
     pub(crate) disk: Arc<DiskHealth>,
     /// How long a notice of the commit index may wait for the next entry.
     pub(crate) commit_notice_delay: Duration,
+    pub(crate) ticker: Ticker,
     pub(crate) outgoing_snapshots: Arc<OutgoingSnapshots>,
     pub(crate) meter: Arc<GroupMeter>,
     pub(crate) log: LogStore,
@@ -274,9 +276,9 @@ impl Link {
             self.call(self.lane, Kind::Append, RPCTypes::AppendEntries, body, ttl).await?
         };
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            contact.answered(follower, sent);
+            contact.answered(follower, sent, None);
             if planted::on(Bug::LeaseFromAnyAnswer) {
-                self.network.lease.receive(term, follower, self.network.lease_policy.now());
+                self.network.lease.receive(term, follower, self.network.lease_policy.now(), None);
             }
         }
         if !request_is_empty {
@@ -318,6 +320,15 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         let link = self.clone();
         let requests =
             Box::pin(hold_back(input, self.network.commit_notice_delay, |request| request.entries.is_empty()));
+        let ticker = self.network.ticker;
+        // Other nodes learn the cluster map from the followers of the control group, too.
+        let mut told = self.network.group.as_shard().map(|_| ToldCommit::new(Instant::now()));
+        let requests = requests.map(move |mut request| {
+            if let Some(told) = &mut told {
+                told.withhold(&mut request, Instant::now(), ticker.next(COMMIT_NOTICE_MS_MAX));
+            }
+            request
+        });
         // One at a time, so that no append overtakes one that waits for its probe.
         let requests = Box::pin(requests.then({
             let (link, option) = (link.clone(), option.clone());
@@ -373,7 +384,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         match &answer {
             // The voter's disk may have been slow. If this contact counted from the request, the new leader would
             // believe itself cut off.
-            Ok(VoteResponse { vote_granted: true, .. }) => contact.answered(self.peer.raft_id, contact.now()),
+            Ok(VoteResponse { vote_granted: true, .. }) => contact.answered(self.peer.raft_id, contact.now(), None),
             _ => campaign.vote_refused_by(self.peer.raft_id),
         }
         answer

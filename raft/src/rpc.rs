@@ -278,7 +278,7 @@ impl Transport for GrpcTransport {
         let sent = Instant::now();
         self.lane(peer, lane).try_send((frame, reply)).map_err(|_| unreachable("the send queue is full"))?;
         let answer = answer.await.map_err(|_| unreachable("the connection was dropped"))?;
-        if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat) && answer.is_ok() {
+        if matches!(kind, Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::RepeatedHeartbeat) && answer.is_ok() {
             self.round_trips.lock().record(&peer.name, sent, Instant::now());
         }
         answer

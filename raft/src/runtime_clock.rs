@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The most that counts between two ticks: one tick, and another one for a late timer.
-const TICK_COUNTED_MAX: Duration = Duration::from_millis(2 * TICK_MS);
+/// How late a tick may be before the clock stops.
+const LATENESS_COUNTED_MAX: Duration = Duration::from_millis(TICK_MS);
 
 /// Its time begins at 0 when the groups of the process are created.
 #[derive(Debug)]
@@ -21,30 +21,39 @@ struct State {
     /// The clock at the last tick.
     time: Duration,
     at: Instant,
+    /// The most that counts until the next tick.
+    counted_max: Duration,
     /// A simulation pretends that the process does not run.
     is_paused: bool,
 }
 
 impl Default for RuntimeClock {
     fn default() -> Self {
-        Self(Mutex::new(State { time: Duration::ZERO, at: Instant::now(), is_paused: false }))
+        Self(Mutex::new(State {
+            time: Duration::ZERO,
+            at: Instant::now(),
+            counted_max: 2 * LATENESS_COUNTED_MAX,
+            is_paused: false,
+        }))
     }
 }
 
 impl RuntimeClock {
     pub(crate) fn now(&self) -> Duration {
         let state = self.0.lock();
-        state.time + state.at.elapsed().min(TICK_COUNTED_MAX)
+        state.time + state.at.elapsed().min(state.counted_max)
     }
 
-    /// Says that the runtime runs. One of its tasks calls this every [`TICK_MS`].
-    pub(crate) fn tick(&self) {
+    /// Says that the runtime runs. One of its tasks calls this again after `pause`.
+    pub(crate) fn tick(&self, pause: Duration) {
         let mut state = self.0.lock();
         if state.is_paused {
             return;
         }
         let since = state.at.elapsed();
-        state.time += since.min(TICK_COUNTED_MAX);
+        let counted = since.min(state.counted_max);
+        state.time += counted;
+        state.counted_max = pause + LATENESS_COUNTED_MAX;
         state.at += since;
     }
 
@@ -69,12 +78,12 @@ mod tests {
         let tick = Duration::from_millis(TICK_MS);
         for _ in 0..10 {
             tokio::time::advance(tick).await;
-            own.tick();
+            own.tick(tick);
         }
         assert_eq!(own.now(), tick * 10);
         tokio::time::advance(Duration::from_secs(60)).await;
         assert_eq!((own.now(), own.stalled_for()), (tick * 12, Duration::from_secs(60)));
-        own.tick();
+        own.tick(tick);
         assert_eq!((own.now(), own.stalled_for()), (tick * 12, Duration::ZERO));
     }
 }

@@ -168,7 +168,7 @@ impl RaftGroup {
     pub fn status(&self) -> GroupStatus {
         let metrics = self.raft().metrics().borrow_watched().clone();
         let index = |log: Option<openraft::type_config::alias::LogIdOf<C>>| log.map_or(0, |log| log.index);
-        let membership = metrics.membership_config.membership().clone();
+        let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let nodes = |voting: bool| {
             let chosen = membership.nodes().filter(|(id, _)| voters.contains(id) == voting);

@@ -176,7 +176,7 @@ impl RaftGroup {
                 metrics.changed().await
             };
             let changed = tokio::select! {
-                changed = server_metrics.changed() => changed,
+                changed = server_metrics.changed() => changed.inspect(|()| self.outdate_heartbeats()),
                 changed = log_changed => changed,
             };
             if changed.is_err() {

@@ -36,6 +36,8 @@ pub enum Kind {
     Readmit = 8,
     /// Asks whether the receiver has applied the log up to an index.
     HasApplied = 9,
+    /// Stands for the last [`Kind::LeaseHeartbeat`], without watermarks.
+    RepeatedHeartbeat = 10,
 }
 
 impl Kind {
@@ -51,6 +53,7 @@ impl Kind {
             Self::Request,
             Self::Readmit,
             Self::HasApplied,
+            Self::RepeatedHeartbeat,
         ];
         all.into_iter().find(|kind| *kind as u32 == number)
     }

@@ -55,7 +55,10 @@ pub(crate) fn command_bytes(entry: &Entry) -> usize {
 const ENCODING: u8 = 1;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
-    let bytes = postcard::to_extend(value, vec![ENCODING]).expect("plain data always encodes");
+    // Measuring does not read commands, whereas a growing buffer would copy them again and again.
+    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let mut bytes = vec![ENCODING; 1 + size.expect("plain data always encodes")];
+    postcard::to_slice(value, &mut bytes[1..]).expect("plain data always encodes");
     Bytes::from(bytes)
 }
 

@@ -4,6 +4,7 @@ use crate::common::sim::{Shape, Sim, is_without_quorum, pass};
 use futures::FutureExt;
 use phoenixmldb_raft::Watermark;
 use phoenixmldb_raft::limits::LEASE_MS;
+use phoenixmldb_raft::transport::Kind;
 
 async fn with_leases() -> (Sim, usize) {
     let sim = Sim::start(7, Shape::default()).await;
@@ -62,4 +63,36 @@ async fn a_watermark_needs_no_entry_and_survives_a_restart() {
     sim.restart(follower).await;
     pass(10).await;
     assert_eq!(sim.group(follower).watermark(), 42);
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeated_heartbeats_keep_the_leader_and_its_lease() {
+    let (sim, leader) = with_leases().await;
+    let term = sim.group(leader).status().term;
+    let full_before = sim.net.requests(Kind::LeaseHeartbeat);
+    for _ in 0..1_000 {
+        pass(10).await;
+        assert!(sim.group(leader).is_confirmed());
+    }
+    assert!((0..3).all(|at| sim.group(at).status().term == term && sim.group(at).silent_ms() <= 50));
+    let full = sim.net.requests(Kind::LeaseHeartbeat) - full_before;
+    assert!(full <= 12 && sim.net.requests(Kind::RepeatedHeartbeat) > 380, "{full} full heartbeats");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_was_closed_renews_no_lease() {
+    let (sim, leader) = with_leases().await;
+    sim.net.isolate(&[sim.nodes[(leader + 1) % 3].id]);
+    let last_voter = (leader + 2) % 3;
+    sim.groups(last_voter).stop(sim.group(last_voter).id()).await;
+    pass(LEASE_MS).await;
+    assert!(!sim.group(leader).is_confirmed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_group_has_stopped_is_replaced_while_its_node_runs() {
+    let (sim, leader) = with_leases().await;
+    sim.groups(leader).stop(sim.group(leader).id()).await;
+    pass(600).await;
+    assert!((1..3).any(|offset| sim.group((leader + offset) % 3).leadership().is_some()));
 }

@@ -39,7 +39,7 @@ pub const COMMANDS: &[Row] = &[
     ),
     row::<ls::Ls>("ls", &["ListContainers", "ListDocuments"]),
     row::<import::Import>("import", &["PutDocument"]),
-    row::<export::Export>("export", &["ListContainers", "ListDocuments", "GetDocument"]),
+    row::<export::Export>("export", &["ListContainers", "ListDocuments", "GetDocuments", "GetDocument"]),
     row::<backup::Backup>(
         "backup",
         &[
@@ -48,6 +48,7 @@ pub const COMMANDS: &[Row] = &[
             "GetCluster",
             "ListContainers",
             "ListDocuments",
+            "GetDocuments",
             "GetDocument",
             "RecordBackup",
             "ExportAccess",

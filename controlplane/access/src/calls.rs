@@ -47,6 +47,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("PutDocuments", container(&[Put])),
             ("RestoreDocuments", container(&[Put])),
             ("GetDocument", container(&[Get])),
+            ("GetDocuments", container(&[Get])),
             ("PutDocumentStream", container(&[Put])),
             ("GetDocumentStream", container(&[Get])),
             ("DocumentExists", container(&[Get])),

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, ClusterSnapshot};
 use phoenixmldb_proto::internal::{NodeDescription, RecallResponse};
-use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault};
+use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault, Ticker};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
@@ -44,6 +44,7 @@ pub struct Controller {
     /// The name of this node.
     pub(crate) own: NodeName,
     pub(crate) group: RaftGroup,
+    pub(crate) ticker: Ticker,
     pub(crate) state: watch::Receiver<Arc<ClusterState>>,
     pub(crate) heartbeats: Mutex<Heartbeats>,
     /// The term for which this leader collects them. Those of an earlier one are old.
@@ -90,6 +91,7 @@ impl Controller {
         Ok(Arc::new(Self {
             own: own.clone(),
             group,
+            ticker: groups.ticker(),
             state,
             heartbeats,
             heartbeats_term: AtomicU64::new(0),
@@ -414,6 +416,7 @@ mod tests {
         let config = GroupsConfig {
             allows_leases: true,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
+            ticker: Ticker::start(),
             own: Peer { raft_id: 1, name: own.to_string(), address: "127.0.0.1:1".to_owned() },
             cluster_id: cluster_id.to_string(),
             tuning: Tuning {

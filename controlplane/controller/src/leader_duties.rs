@@ -4,7 +4,7 @@
 use crate::controller::Controller;
 use crate::heartbeats::{Health, election_report};
 use crate::index_builds::outdated_data_node;
-use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS};
+use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS, FOLLOWER_CHECK_INTERVAL_MS};
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
 use crate::trends::Trends;
 use phoenixmldb_placement::{PlacementNode, clock_voters, place};
@@ -14,6 +14,7 @@ use phoenixmldb_proto::internal::ElectionReport;
 use phoenixmldb_state::{ClusterState, Command, GENERATION, LeaderChange, Level, NodeState};
 use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
 use std::time::Duration;
+use tokio::time::Instant;
 
 impl Controller {
     /// Does the leader's work whenever this node leads the control group. Never returns.
@@ -23,12 +24,10 @@ impl Controller {
 
     async fn lead(&self) {
         let mut led: Option<u64> = None;
-        let mut pulse = tokio::time::interval(Duration::from_millis(DUTY_INTERVAL_MS));
-        pulse.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            pulse.tick().await;
             let Some(token) = self.group.leadership() else {
                 led = None;
+                self.group.changed(self.ticker.next(FOLLOWER_CHECK_INTERVAL_MS) - Instant::now()).await;
                 continue;
             };
             if led != Some(token.term) {
@@ -42,6 +41,7 @@ impl Controller {
             if let Err(error) = self.perform_duties().await {
                 tracing::debug!(%error, "a control leader task failed and will be retried");
             }
+            self.ticker.tick(DUTY_INTERVAL_MS).await;
         }
     }
 

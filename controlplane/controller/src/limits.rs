@@ -21,6 +21,10 @@ pub const DOWN_AFTER_MS: u64 = 4_000;
 /// Time between two rounds of the control leader's duties, in milliseconds: short against an election.
 pub const DUTY_INTERVAL_MS: u64 = 100;
 
+/// Longest time between two checks whether a controller has become the leader, in milliseconds: it is normally woken by
+/// its election.
+pub const FOLLOWER_CHECK_INTERVAL_MS: u64 = 500;
+
 /// Entries by which a copy may be behind its leader before it counts as lagging, in entries: what arrives between two
 /// heartbeats under load.
 pub const LAGGING_ENTRIES: u64 = 1_000;

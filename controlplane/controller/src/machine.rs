@@ -133,6 +133,7 @@ mod tests {
         let config = GroupsConfig {
             allows_leases: true,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
+            ticker: phoenixmldb_raft::Ticker::start(),
             own: own.clone(),
             cluster_id: "c".to_owned(),
             tuning: Tuning::default(),

@@ -21,10 +21,8 @@ use std::time::Duration;
 impl Controller {
     /// Gives groups the copies they lack, and new ones for copies that are lost. Never returns.
     pub(crate) async fn move_copies(&self) {
-        let mut pulse = tokio::time::interval(Duration::from_millis(COPIES_INTERVAL_MS));
-        pulse.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            pulse.tick().await;
+            self.ticker.tick(COPIES_INTERVAL_MS).await;
             if self.group.leadership().is_none() {
                 continue;
             }

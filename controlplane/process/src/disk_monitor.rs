@@ -5,16 +5,22 @@ use crate::ballast::Ballast;
 use phoenixmldb_controller::disk_space::{is_disk_exhausted, is_disk_full, reserve};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_raft::host::DiskSpace;
-use phoenixmldb_raft::{Groups, LogBudget};
+use phoenixmldb_raft::{Groups, LogBudget, Ticker};
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Time between two measurements of the free space, in milliseconds: an import can fill the reserve of a small disk in a
-/// fraction of a second.
-const MEASURE_INTERVAL_MS: u64 = 50;
+/// Shortest time between two measurements of the free space, in milliseconds: an import can fill the reserve of a small
+/// disk in a fraction of a second.
+const MEASURE_INTERVAL_MS_MIN: u64 = 50;
+
+/// Longest time between two measurements, in milliseconds: another program can allocate any amount of space at once.
+const MEASURE_INTERVAL_MS_MAX: u64 = 1_000;
+
+/// The fastest that a disk is expected to fill, in bytes per millisecond: the write rate of a fast SSD.
+const FILL_BYTES_PER_MS_MAX: u64 = 4_000_000;
 
 /// Time between two rounds of log trimming, in milliseconds: enough for the snapshots that a round requests.
 const TRIM_INTERVAL_MS: u64 = 500;
@@ -42,15 +48,15 @@ pub(crate) fn measure_disk(folder: &Path, load: &mut NodeLoad) {
 /// this returns, so that a node on a full disk is read-only from the start.
 pub(crate) fn start(folder: &Path, groups: &Arc<Groups>) -> io::Result<()> {
     let mut monitor = Monitor { folder: folder.to_owned(), ballast: Some(Ballast::of(folder)) };
-    monitor.check(groups);
-    groups.config().runtime.spawn(trim_logs(folder.to_owned(), Arc::downgrade(groups)));
+    let mut pause = monitor.check(groups);
+    groups.config().runtime.spawn(trim_logs(folder.to_owned(), Arc::downgrade(groups), groups.ticker()));
     let groups = Arc::downgrade(groups);
     // Resizing the ballast blocks, and a busy runtime must not delay a measurement.
     std::thread::Builder::new().name("disk-monitor".to_owned()).spawn(move || {
         loop {
-            std::thread::sleep(Duration::from_millis(MEASURE_INTERVAL_MS));
+            std::thread::sleep(pause);
             let Some(groups) = groups.upgrade() else { return };
-            monitor.check(&groups);
+            pause = monitor.check(&groups);
         }
     })?;
     Ok(())
@@ -62,8 +68,15 @@ struct Monitor {
     ballast: Option<Ballast>,
 }
 
+/// The time until the next measurement, in which the free space cannot fall to the reserve.
+fn measuring_pause(load: &NodeLoad) -> Duration {
+    let spare_bytes = load.disk_free_bytes.saturating_sub(reserve(load.disk_total_bytes));
+    Duration::from_millis((spare_bytes / FILL_BYTES_PER_MS_MAX).clamp(MEASURE_INTERVAL_MS_MIN, MEASURE_INTERVAL_MS_MAX))
+}
+
 impl Monitor {
-    fn check(&mut self, groups: &Groups) {
+    /// Returns the time until the next check.
+    fn check(&mut self, groups: &Groups) -> Duration {
         let mut load = NodeLoad { wall_ms: SystemClock.wall_ms(), ..NodeLoad::default() };
         measure_disk(&self.folder, &mut load);
         groups.set_disk_full(is_disk_full(&load, groups.is_disk_full()), is_disk_exhausted(&load));
@@ -75,15 +88,35 @@ impl Monitor {
             tracing::warn!(%error, "cannot reserve disk space: this node may be unable to start on a full disk");
             self.ballast = None;
         }
+        measuring_pause(&load)
     }
 }
 
-async fn trim_logs(folder: PathBuf, groups: Weak<Groups>) {
+async fn trim_logs(folder: PathBuf, groups: Weak<Groups>, ticker: Ticker) {
     loop {
-        tokio::time::sleep(Duration::from_millis(TRIM_INTERVAL_MS)).await;
+        ticker.tick(TRIM_INTERVAL_MS).await;
         let Some(groups) = groups.upgrade() else { return };
         if let Some(disk) = DiskSpace::of(&folder) {
             groups.trim_logs(LogBudget::new(disk, reserve(disk.total_bytes))).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_measured_more_often_as_it_fills() {
+        let total_bytes = 100_000_000_000;
+        let pause_ms = |disk_free_bytes| {
+            measuring_pause(&NodeLoad { disk_total_bytes: total_bytes, disk_free_bytes, ..NodeLoad::default() })
+                .as_millis()
+        };
+        let reserved = reserve(total_bytes);
+        assert_eq!(
+            [total_bytes, reserved + 2_000_000_000, reserved + 1_000_000, 0].map(pause_ms),
+            [1_000, 500, 50, 50]
+        );
     }
 }

@@ -2,12 +2,11 @@
 //! the file gives nobody new powers. The faults end when the file is gone, and by themselves soon after.
 
 use crate::limits::{DRILL_MS_MAX, DRILL_POLL_MS};
-use phoenixmldb_raft::drill_faults;
+use phoenixmldb_raft::{Ticker, drill_faults};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::drill::{FaultRequest, Faults};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The faults that the file asks for now. A file that cannot be read, or that asks for too long, asks for none.
 fn asked(text: &[u8], now_ms: u64) -> Faults {
@@ -17,10 +16,11 @@ fn asked(text: &[u8], now_ms: u64) -> Faults {
 }
 
 /// Does what the file asks for, as long as the process runs.
-pub(crate) async fn follow_drills(file: PathBuf, clock: Arc<dyn Clock>) {
+pub(crate) async fn follow_drills(file: PathBuf, clock: Arc<dyn Clock>, ticker: Ticker) {
     let mut known = Faults::default();
     loop {
-        let text = tokio::fs::read(&file).await.unwrap_or_default();
+        // The file is nearly always absent, which the kernel knows without the disk.
+        let text = std::fs::read(&file).unwrap_or_default();
         let wanted = asked(&text, clock.wall_ms());
         if wanted != known {
             if wanted == Faults::default() {
@@ -31,7 +31,7 @@ pub(crate) async fn follow_drills(file: PathBuf, clock: Arc<dyn Clock>) {
             drill_faults::set(wanted);
             known = wanted;
         }
-        tokio::time::sleep(Duration::from_millis(DRILL_POLL_MS)).await;
+        ticker.tick(DRILL_POLL_MS).await;
     }
 }
 

@@ -187,7 +187,7 @@ pub const DRILL_MS_MAX: u64 = 60_000;
 pub const RESET_POLL_MS: u64 = 500;
 
 /// Time between two looks for the file of a drill, in milliseconds: soon enough for a drill, and next to no work.
-pub const DRILL_POLL_MS: u64 = 250;
+pub const DRILL_POLL_MS: u64 = 200;
 
 /// Hashes of passwords that are computed at a time, in hashes: each takes 19 MiB and a processor for some 20 ms, which
 /// requests need too.
@@ -250,6 +250,10 @@ pub const TLS_NAMES_MAX: usize = 64;
 /// Most calls in progress on one multiplexed stream, in calls. Further ones wait in the stream, as they would for a free
 /// stream of a connection.
 pub const MULTIPLEXED_CALLS_MAX: usize = 512;
+
+/// Most calls of such a stream that one task starts, in calls: more would leave other cores without work, and wait too long
+/// behind a slow call.
+pub const MULTIPLEXED_CALLS_PER_TASK_MAX: usize = 16;
 
 /// Most multiplexed streams on one connection, in streams: together they carry no more calls than unary streams could.
 pub const MULTIPLEXED_STREAMS_MAX: usize = STREAMS_MAX as usize / MULTIPLEXED_CALLS_MAX;

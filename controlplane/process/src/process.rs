@@ -57,8 +57,9 @@ use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
-use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, rpc};
+use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, Ticker, rpc};
 use phoenixmldb_tls::TlsError;
+use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::DRILL_FILE;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{CallId, ClusterMap, GroupId, Settings, boxed};
@@ -312,6 +313,7 @@ impl Process {
             on_fatal: Arc::new(move |group, reason| on_fatal(format!("Raft group {group} stopped: {reason}"))),
             allows_leases: self.config.uses_leases,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
+            ticker: Ticker::aligned(SystemClock.wall_ms()),
         };
         let (cluster_id, runtime) = (config.cluster_id.clone(), self.config.raft_runtime.clone());
         let transport = rpc::GrpcTransport::new(cluster_id, self.own.raft_id.0, self.addresses.clone(), runtime);
@@ -421,7 +423,7 @@ impl Process {
         tokio::spawn(controller.clone().run(link.map()));
         self.config.raft_runtime.spawn(groups.compare_clocks(self.clock.clone(), link.map()));
         tokio::spawn(follow_settings(Arc::downgrade(groups), link.map()));
-        tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone()));
+        tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone(), groups.ticker()));
         tokio::spawn(catch_up::follow(
             Arc::downgrade(groups),
             self.own.raft_id,
@@ -452,7 +454,7 @@ impl Process {
         self.peer_port.serve(peer.routes().prepare().into_axum_router().fallback(wrong_port));
 
         let view = View::new(self.own.name.clone(), link.client().clone(), link.map(), self.config.clock.clone());
-        tokio::spawn(view.clone().keep_fresh());
+        tokio::spawn(view.clone().keep_fresh(groups.ticker()));
         let mut client = RoutesBuilder::default();
         client.add_service(ClusterServiceServer::new(AdminRpc::new(view.clone())));
         client.add_service(AccessServiceServer::new(AccessRpc::new(view.clone(), self.config.clock.clone())));
@@ -463,7 +465,7 @@ impl Process {
         if let Some(given) = given {
             tokio::spawn(given_users::follow(given, link.client().clone(), link.map()));
         }
-        tokio::spawn(user_reset::follow(self.dir.path().to_owned(), link.client().clone()));
+        tokio::spawn(user_reset::follow(self.dir.path().to_owned(), link.client().clone(), groups.ticker()));
         let (counted, control) = (gate.clone(), link.client().clone());
         let (own, readiness, scraped) = (self.own.name.clone(), self.readiness.clone(), groups.clone());
         let (rejections, descriptors) = (self.rejections.clone(), self.descriptors);

@@ -179,8 +179,8 @@ impl Readiness {
         };
         self.become_ready().await;
         tracing::info!("ready");
-        steadily(cut_off).await;
-        steadily(|| {
+        steadily(groups.ticker(), cut_off).await;
+        steadily(groups.ticker(), || {
             self.set_waiting(CUT_OFF);
             !cut_off()
         })
@@ -253,14 +253,14 @@ impl Readiness {
 }
 
 /// Waits until a condition has held for [`CUT_OFF_STEADY_MS`] without a break.
-async fn steadily(mut holds: impl FnMut() -> bool) {
+async fn steadily(ticker: phoenixmldb_raft::Ticker, mut holds: impl FnMut() -> bool) {
     let mut since = None;
     loop {
         since = holds().then(|| since.unwrap_or_else(Instant::now));
         if since.is_some_and(|since| since.elapsed() >= Duration::from_millis(CUT_OFF_STEADY_MS)) {
             return;
         }
-        tokio::time::sleep(Duration::from_millis(CUT_OFF_POLL_MS)).await;
+        ticker.tick(CUT_OFF_POLL_MS).await;
     }
 }
 
@@ -274,7 +274,8 @@ mod tests {
         let begun = Instant::now();
         let steady = Duration::from_millis(CUT_OFF_STEADY_MS);
         // An interruption shortly before the time is up.
-        steadily(|| begun.elapsed() < steady * 3 / 4 || begun.elapsed() > steady).await;
+        steadily(phoenixmldb_raft::Ticker::start(), || begun.elapsed() < steady * 3 / 4 || begun.elapsed() > steady)
+            .await;
         assert!(begun.elapsed() >= steady * 2, "{:?}", begun.elapsed());
     }
 

@@ -79,6 +79,16 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn get_many(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: &phoenixmldb_protocol::transport::BatchReadRequest,
+        _: Duration,
+    ) -> Result<phoenixmldb_protocol::transport::BatchRead, TransportError> {
+        gone()
+    }
+
     async fn blocks(
         &self,
         _: &MapNode,

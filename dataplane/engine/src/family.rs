@@ -15,6 +15,9 @@ const ROOMY_WRITE_BUFFER_BYTES_MIN: u64 = 8 << 20;
 /// much adds some microseconds to an uncached get.
 const CONTENT_PAGE_BYTES: usize = 16 << 10;
 
+/// Size of the Bloom filter of a write buffer, as a share of the buffer: about ten bits for each of its keys.
+const WRITE_BUFFER_FILTER_SHARE: f64 = 0.015;
+
 /// Files of level 0 that start a compaction, in files. Each compaction rewrites the level below, so the families that
 /// get most of the bytes wait for twice RocksDB's default, unless space is short.
 pub(crate) const fn level_0_files(cf: Cf, write_buffer_bytes: u64) -> u8 {
@@ -44,6 +47,11 @@ pub(crate) fn family_options(cf: Cf, cache: &Cache, write_buffer_bytes: u64) -> 
     }
     if cf == Cf::Write {
         family.set_prefix_extractor(SliceTransform::create("phoenixmldb.document", keyspace::without_timestamp, None));
+    }
+    // Most lookups of these find nothing: a new document, a lock, the mark of a dropped container.
+    if matches!(cf, Cf::Write | Cf::Lock | Cf::Meta) {
+        family.set_memtable_prefix_bloom_ratio(WRITE_BUFFER_FILTER_SHARE);
+        family.set_memtable_whole_key_filtering(cf != Cf::Write);
     }
     family.set_compression_type(DBCompressionType::Lz4);
     family

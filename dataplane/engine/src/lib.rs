@@ -142,8 +142,8 @@ impl RocksEngine {
     }
 
     fn encoded(&self, batch: &Batch) -> WriteBatch {
-        let families = Cf::ALL.map(|cf| self.family(cf));
-        let family = |cf: Cf| &families[cf as usize];
+        let families = Cf::ALL.map(|_| std::cell::OnceCell::new());
+        let family = |cf: Cf| families[cf as usize].get_or_init(|| self.family(cf));
         let mut writes = WriteBatch::default();
         for write in &batch.writes {
             match write {

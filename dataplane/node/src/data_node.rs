@@ -145,10 +145,11 @@ impl DataNode {
         });
         let probe_task = tokio::spawn({
             let coordinator = coordinator.clone();
+            let ticker = groups.ticker();
             async move {
                 loop {
                     coordinator.probe_generations().await;
-                    tokio::time::sleep(Duration::from_millis(GENERATION_PROBE_INTERVAL_MS)).await;
+                    ticker.tick(GENERATION_PROBE_INTERVAL_MS).await;
                 }
             }
         });

@@ -48,7 +48,7 @@ fn is_worth_covering(replicas: &Replicas, container: &MapContainer) -> bool {
 /// Runs until the node stops.
 pub(crate) async fn run(replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
     loop {
-        tokio::time::sleep(Duration::from_millis(INDEX_CHECK_INTERVAL_MS)).await;
+        replicas.ticker().tick(INDEX_CHECK_INTERVAL_MS).await;
         let containers = replicas.map().map_or(0, |map| map.containers.len());
         for at in 0..containers {
             // Read anew for each container, because other nodes make the same requests meanwhile. A node of an earlier

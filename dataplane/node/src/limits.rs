@@ -239,10 +239,10 @@ pub const DIRECTORY_REPAIR_PAGE_MS_MAX: u64 = 25_000;
 
 /// Time between two probes of peers while the cluster map has no generation, in milliseconds: less than an operator
 /// takes between the nodes of a rolling upgrade.
-pub const GENERATION_PROBE_INTERVAL_MS: u64 = 250;
+pub const GENERATION_PROBE_INTERVAL_MS: u64 = 200;
 
 /// Time between two reviews of the conditions that queries have used, in milliseconds: short beside an index build.
-pub const INDEX_REVIEW_INTERVAL_MS: u64 = 250;
+pub const INDEX_REVIEW_INTERVAL_MS: u64 = 200;
 
 /// Fewest uses of a condition that justify an automatic index, in uses: one or two may be someone exploring.
 pub const AUTOMATIC_INDEX_USES_MIN: u64 = 3;
@@ -304,9 +304,25 @@ pub const INDEX_REPORT_MS_MAX: u64 = 5_000;
 /// to show a rebuild that was requested.
 pub const INDEX_CHECK_INTERVAL_MS: u64 = 2_000;
 
-/// Longest time for which a round of writes holds up the next one, in milliseconds: longer than a round takes on a busy
-/// node, and short enough that a shard without a quorum or a slow link delays other writes only a little.
-pub const ROUND_WAIT_MS_MAX: u64 = 10;
+/// Time for which a round of writes holds up the next one on a node without load, in milliseconds: a shard without a
+/// quorum or a slow link then delays other writes only a little.
+pub const ROUND_WAIT_MS_MIN: u64 = 10;
+
+/// The same under the heaviest load, in milliseconds: longer than a full round takes on a small machine.
+pub const ROUND_WAIT_MS_MAX: u64 = 100;
+
+/// Share of the recent writers for which a round waits under load, in percent: their number varies, so waiting for all
+/// would often run into the limit.
+pub const ROUND_FILL_PERCENT: usize = 90;
+
+/// Longest wait for them, in milliseconds: a client that is just answered needs less to send its next write.
+pub const ROUND_LINGER_MS_MAX: u64 = 10;
+
+/// Rounds of which the fastest counts as free of load, in rounds: some seconds of a busy node.
+pub const PACED_ROUNDS_MAX: usize = 256;
+
+/// Rounds of which the median counts as typical, in rounds: few, so that waiting ends soon after the load.
+pub const TYPICAL_ROUNDS_MAX: usize = 7;
 
 /// Most writes in one round, in writes: they are proposed without a pause, and need one grant of timestamps.
 pub const ROUND_WRITES_MAX: usize = 1_024;

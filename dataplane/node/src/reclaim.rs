@@ -71,7 +71,7 @@ impl DiskReclaimer {
     pub(crate) async fn run(mut self) {
         let mut settled_deletion = None;
         loop {
-            sleep(Duration::from_millis(RECLAIM_INTERVAL_MS)).await;
+            self.replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
             // A compaction that reads a corrupt file fails all later writes, which stops the node.
             if self.engine.corruption().is_some() {
                 return;
@@ -143,7 +143,7 @@ pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
     let mut known_count = 0;
     let mut sweep_until = Instant::now();
     loop {
-        sleep(Duration::from_millis(RECLAIM_INTERVAL_MS)).await;
+        replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
         let Some(map) = replicas.map() else { continue };
         let (below, live) = map.live_containers();
         // Container numbers are never reused, so this count changes only with a deletion.

@@ -123,6 +123,7 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
     let config = GroupsConfig {
         allows_leases: true,
         lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
+        ticker: phoenixmldb_raft::Ticker::start(),
         own: Peer { raft_id: 1, name: "node1".to_owned(), address: String::new() },
         cluster_id,
         tuning: Tuning::default(),

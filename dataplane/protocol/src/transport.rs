@@ -141,6 +141,21 @@ pub struct ReadRequest<'a> {
     pub content: ContentWanted,
 }
 
+/// Several documents to read on one shard.
+#[derive(Clone, Debug)]
+pub struct BatchReadRequest {
+    /// The container of the documents, or the directory of that container.
+    pub container: ContainerId,
+    pub names: Vec<DocumentName>,
+    /// Names a timestamp, so that all shards read the same snapshot.
+    pub read: Read,
+    /// Limits the content of all documents together.
+    pub bytes_max: u64,
+}
+
+/// The documents of a batch that exist. One that exceeds the limit, or needs repair, has no content.
+pub type BatchRead = Vec<(Stored, Option<EncodedDocument>)>;
+
 /// How much of a document a read returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ContentWanted {
@@ -438,6 +453,15 @@ pub trait ShardTransport: Send + Sync + 'static {
         request: ReadRequest<'_>,
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
+
+    /// Error: [`TransportError::OlderRelease`] if the node does not know the call.
+    async fn get_many(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BatchReadRequest,
+        limit: Duration,
+    ) -> Result<BatchRead, TransportError>;
 
     /// Reads the first ones of the blocks, and at least one if any is asked for. Error: [`TransportError::Unreachable`] if the
     /// replica lacks the version.

@@ -62,11 +62,11 @@ pub const RESTORED_DOCUMENT_BYTES_MAX: usize = 8 * STREAMED_DOCUMENT_BYTES_MAX;
 /// Text in one message of such a stream, in bytes: gRPC clients of most languages take up to 4 MiB.
 pub const PIECE_BYTES: usize = 1024 * 1024;
 
-/// Most documents that are put in one call, in documents: enough that a shard writes its log for many at once, and few enough that
+/// Most documents that are put or read in one call, in documents: enough that a shard writes its log for many at once, and few enough that
 /// the caller sees progress.
 pub const BATCH_DOCUMENTS_MAX: usize = 1_000;
 
-/// Most text of the documents that are put in one call, in bytes: all of them may belong to one shard, whose log entry is larger
+/// Most text of the documents that are put or read in one call, in bytes: all of them may belong to one shard, whose log entry is larger
 /// than their text.
 pub const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 

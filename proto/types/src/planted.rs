@@ -112,6 +112,8 @@ bugs! {
     PromiseWhileVoting = "promise-while-voting",
     /// An answer without a promise, such as that of an earlier release, renews the lease.
     LeaseFromOldAnswer = "lease-from-old-answer",
+    /// A voter renews its promises for a repeated heartbeat, although it has since voted for another leader.
+    RenewAfterVote = "renew-after-vote",
     /// A transaction is reported as unknown while the entry that commits it is in flight.
     StatusPastWrites = "status-past-writes",
     /// A replica whose write-ahead log was lost takes part in elections as if it had everything that it acknowledged.

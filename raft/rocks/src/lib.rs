@@ -30,7 +30,7 @@ pub use loss::{is_lost, report_lost};
 use bytes::Bytes;
 use phoenixmldb_raft::drill_faults::write_delay;
 use phoenixmldb_raft::host::{DiskSpace, memory_share, write_buffer_bytes};
-use phoenixmldb_raft::log_engine::{Done, LogHead};
+use phoenixmldb_raft::log_engine::{Done, LogHead, Submission};
 use phoenixmldb_raft::meter::Histogram;
 use phoenixmldb_raft::{LogEngine, LogMetrics, LogOp, raise_priority};
 use phoenixmldb_types::GroupId;
@@ -119,7 +119,7 @@ enum Tag {
 }
 
 enum Message {
-    Op(GroupId, LogOp, Done),
+    Ops(Vec<Submission>),
     Stop,
 }
 
@@ -293,35 +293,34 @@ struct Writer {
 
 impl Writer {
     fn run(mut self, queue: &Receiver<Message>) {
+        let mut waiting = Vec::new().into_iter();
         let mut stopping = false;
         while !stopping {
-            let Ok(first) = queue.recv() else { return };
             let mut batch = WriteBatch::default();
             let mut callbacks = Vec::new();
             let mut sync = false;
             let mut purges = Vec::new();
-            let mut next = Some(first);
-            while let Some(message) = next {
-                match message {
-                    Message::Op(group, op, done) => {
-                        sync |= op.must_sync();
-                        match &op {
-                            LogOp::Purge(index, _) => purges.push((group, index + 1)),
-                            LogOp::Discard(_) => purges.push((group, u64::MAX)),
-                            _ => {}
-                        }
-                        self.add(&mut batch, group, op);
-                        callbacks.push(done);
+            while callbacks.len() < BATCH_OPS_MAX && batch.size_in_bytes() < BATCH_BYTES_MAX && !stopping {
+                let Some(Submission { group, op, done }) = waiting.next() else {
+                    let message = match callbacks.is_empty() {
+                        true => Some(queue.recv().unwrap_or(Message::Stop)),
+                        false => queue.try_recv().ok(),
+                    };
+                    match message {
+                        Some(Message::Ops(all)) => waiting = all.into_iter(),
+                        Some(Message::Stop) => stopping = true,
+                        None => break,
                     }
-                    Message::Stop => {
-                        stopping = true;
-                        break;
-                    }
+                    continue;
+                };
+                sync |= op.must_sync();
+                match &op {
+                    LogOp::Purge(index, _) => purges.push((group, index + 1)),
+                    LogOp::Discard(_) => purges.push((group, u64::MAX)),
+                    _ => {}
                 }
-                if callbacks.len() >= BATCH_OPS_MAX || batch.size_in_bytes() >= BATCH_BYTES_MAX {
-                    break;
-                }
-                next = queue.try_recv().ok();
+                self.add(&mut batch, group, op);
+                callbacks.push(done);
             }
             let ops = callbacks.len() as u64;
             self.write(batch, sync);
@@ -462,13 +461,17 @@ impl LogEngine for RocksLog {
     }
 
     fn submit(&self, group: GroupId, op: LogOp, done: Done) {
+        self.submit_all(vec![Submission { group, op, done }]);
+    }
+
+    fn submit_all(&self, all: Vec<Submission>) {
         let queue = self.queue.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        self.counters.queued.fetch_add(1, Ordering::Relaxed);
-        if let Err(refused) = queue.send(Message::Op(group, op, done))
-            && let Message::Op(_, _, done) = refused.0
+        self.counters.queued.fetch_add(all.len() as u64, Ordering::Relaxed);
+        if let Err(refused) = queue.send(Message::Ops(all))
+            && let Message::Ops(all) = refused.0
         {
-            self.counters.queued.fetch_sub(1, Ordering::Relaxed);
-            done(Err(io::Error::other("the Raft log is closed")));
+            self.counters.queued.fetch_sub(all.len() as u64, Ordering::Relaxed);
+            all.into_iter().for_each(|one| (one.done)(Err(io::Error::other("the Raft log is closed"))));
         }
     }
 
@@ -660,6 +663,24 @@ mod tests {
         drop(log);
         assert!(reclaim::stored_bytes(&path) < 2 << 20, "{}", reclaim::stored_bytes(&path));
         assert_eq!(RocksLog::open(&path).unwrap().read(GroupId(16), 0, 100).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn appends_that_are_submitted_together_share_one_sync() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = RocksLog::open(&folder.path().join("raftdb")).unwrap();
+        let (sender, results) = channel();
+        let append = |group| {
+            let sender = sender.clone();
+            Submission {
+                group: GroupId(group),
+                op: entries(1, 3),
+                done: Box::new(move |result| sender.send(result).unwrap()),
+            }
+        };
+        log.submit_all((16..116).map(append).collect());
+        results.iter().take(100).for_each(Result::unwrap);
+        assert_eq!((log.metrics().ops_total, log.metrics().sync.count()), (100, 1));
     }
 
     #[test]

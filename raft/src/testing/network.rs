@@ -48,6 +48,8 @@ struct NetworkState {
     firewalled: BTreeSet<u64>,
     weather: Weather,
     dice: Dice,
+    /// The requests that were sent, by the number of their kind.
+    requests: BTreeMap<u32, u64>,
 }
 
 impl SimNetwork {
@@ -63,6 +65,7 @@ impl SimNetwork {
                 firewalled,
                 weather,
                 dice: Dice::new(seed),
+                requests: BTreeMap::new(),
             }),
         })
     }
@@ -131,6 +134,12 @@ impl SimNetwork {
         let mut state = self.state.lock();
         state.cuts.clear();
         state.firewalled.clear();
+    }
+
+    /// How many requests of a kind all nodes have sent.
+    #[must_use]
+    pub fn requests(&self, kind: Kind) -> u64 {
+        self.state.lock().requests.get(&(kind as u32)).copied().unwrap_or(0)
     }
 
     pub fn set_weather(&self, weather: Weather) {
@@ -211,6 +220,7 @@ impl Transport for SimTransport {
         kind: Kind,
         body: Bytes,
     ) -> Result<Bytes, TransportError> {
+        *self.network.state.lock().requests.entry(kind as u32).or_default() += 1;
         self.network.connect(peer.raft_id).await;
         self.network.travel(self.own, peer.raft_id).await;
         let node = self.network.node(peer)?;

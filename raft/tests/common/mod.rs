@@ -137,6 +137,7 @@ impl Node {
         let config = GroupsConfig {
             allows_leases: true,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
+            ticker: phoenixmldb_raft::Ticker::start(),
             own: peer.clone(),
             cluster_id: settings.cluster_id.to_owned(),
             tuning: Tuning {

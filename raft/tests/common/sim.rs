@@ -193,6 +193,7 @@ impl Sim {
         let config = GroupsConfig {
             allows_leases: true,
             lease_clock: phoenixmldb_raft::testing::runtime_lease_clock(),
+            ticker: phoenixmldb_raft::Ticker::start(),
             own: peer(id),
             cluster_id: "sim".to_owned(),
             tuning: Tuning {

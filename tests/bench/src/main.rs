@@ -105,7 +105,7 @@ struct Args {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Which systems; etcd, BaseX and PostgreSQL are left out when they are not installed; tls is phoenixmldb with encrypted
-    /// connections, and unary is phoenixmldb without the multiplexed stream
+    /// connections, unary is phoenixmldb without the multiplexed stream, and one-shard is phoenixmldb with one shard
     #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex,postgresql")]
     systems: Vec<String>,
     /// Folder for the data, on the disk to measure [default: a temporary one]
@@ -219,6 +219,7 @@ async fn main() -> Result<()> {
             [
                 phoenixmldb::PhoenixmlDb::NAME,
                 phoenixmldb::UNARY,
+                phoenixmldb::ONE_SHARD,
                 encrypted::Encrypted::NAME,
                 etcd::Etcd::NAME,
                 basex::NAME,
@@ -237,7 +238,8 @@ async fn main() -> Result<()> {
     ensure!(args.idle || args.shards.len() == 1, "only --idle takes several numbers of shards");
     let shards = args.shards[0];
     if args.idle {
-        let report = Box::pin(idle::measure(folder.path(), &args.shards, length)).await?;
+        let with_etcd = args.systems.iter().any(|system| system == Etcd::NAME);
+        let report = Box::pin(idle::measure(folder.path(), &args.shards, args.rounds, length, with_etcd)).await?;
         return print(&args, &report, &report.table());
     }
     if let Some(documents) = args.bulk {
@@ -333,6 +335,10 @@ async fn main() -> Result<()> {
             if wanted(phoenixmldb::UNARY) {
                 let start = async |folder: &Path| start(folder).await?.without_multiplexing();
                 runs.extend(turn.measure(phoenixmldb::UNARY, start).await?);
+            }
+            if wanted(phoenixmldb::ONE_SHARD) {
+                let start = async |folder: &Path| PhoenixmlDb::start_with(folder, 3, 1).await;
+                runs.extend(turn.measure(phoenixmldb::ONE_SHARD, start).await?);
             }
             if wanted(Encrypted::NAME) {
                 runs.extend(turn.measure(Encrypted::NAME, async |folder: &Path| Encrypted::start(folder).await).await?);

@@ -118,6 +118,8 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
         row.push(figure(ratio));
         let unary = lines.iter().find(|line| line["system"] == "unary" && same_load(line));
         row.push(figure(number(unary.context("unary calls were not measured")?, "/ratio")?));
+        let one_shard = lines.iter().find(|line| line["system"] == "one-shard" && same_load(line));
+        row.push(figure(number(one_shard.context("one shard was not measured")?, "/ratio")?));
         rows.push(row);
         let ratios = if operation == "put" { &mut puts } else { &mut gets };
         ratios.push(ratio);
@@ -143,6 +145,7 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
         "etcd p99 (ms)",
         "Ratio",
         "Ratio with unary calls",
+        "Ratio with one shard",
     ];
     Ok(vec![
         paragraph(&format!(
@@ -152,8 +155,13 @@ fn throughput(report: &Value) -> Result<Vec<String>> {
              flight. The systems run alternately, each time from empty data directories. Figures are medians of \
              {rounds} rounds of {seconds} s, and the ratio is PhoenixmlDb's throughput divided by etcd's. The \
              Rust client [multiplexes](../develop/grpc.md#multiplexed-calls) its requests, whereas etcd is driven with \
-             unary calls, so the last column repeats the comparison without multiplexing."
+             unary calls, so one column repeats the comparison without multiplexing."
         )),
+        paragraph(
+            "The last column is the like-for-like comparison of replication: with one shard, all documents pass through \
+             one Raft log, as in etcd. More shards let a cluster grow beyond three nodes, and divide the same writes \
+             into smaller batches.",
+        ),
         table(&head, 1, &rows),
         paragraph(&format!("{leader} PhoenixmlDb reaches {puts} of etcd's throughput for puts and {gets} for gets.")),
     ])
@@ -260,15 +268,21 @@ fn scaling(report: &Value) -> Result<Vec<String>> {
 }
 
 fn idle(report: &Value) -> Result<Vec<String>> {
-    let row = |line: &Value| {
+    let row = |system: String, line: &Value| {
         let megabytes = whole(number(line, "/memory_bytes")? / 1e6);
-        Ok(vec![whole(number(line, "/shards")?), figure(number(line, "/cpu_percent")?), megabytes])
+        Ok::<_, anyhow::Error>(vec![system, figure(number(line, "/cpu_percent")?), megabytes])
     };
-    let rows = items(report, "/idle")?.iter().map(row).collect::<Result<Vec<_>>>()?;
+    let own = |line: &Value| row(format!("PhoenixmlDb, {} shards", whole(number(line, "/shards")?)), line);
+    let mut rows = items(report, "/idle")?.iter().map(own).collect::<Result<Vec<_>>>()?;
+    rows.push(row("etcd".to_owned(), &report["etcd"]).context("etcd was not measured")?);
+    let rounds = number(report, "/rounds")?;
     let seconds = number(report, "/seconds")?;
     Ok(vec![
-        paragraph(&format!("Three nodes store some documents, and then receive no requests for {seconds} s.")),
-        table(&["Shards", "CPU of all nodes (% of one core)", "Peak memory of the largest node (MB)"], 0, &rows),
+        paragraph(&format!(
+            "Three nodes store some documents, and then receive no requests. Figures are medians of {rounds} rounds of \
+             {seconds} s."
+        )),
+        table(&["System", "CPU of all nodes (% of one core)", "Peak memory of the largest node (MB)"], 1, &rows),
     ])
 }
 
@@ -506,7 +520,8 @@ mod tests {
     fn rows_and_sentences_come_from_the_figures() {
         let page = flat(&results());
         for expected in [
-            "| put | 64 | 2,000 | 20.0 | 50.0 | 4,000 | 10.0 | 30.0 | 0.50 | 0.40 |",
+            "| put | 64 | 2,000 | 20.0 | 50.0 | 4,000 | 10.0 | 30.0 | 0.50 | 0.40 | 1.20 |",
+            "| PhoenixmlDb, 16 shards | 5.00 | 100 | | etcd | 4.00 | 50 |",
             "| put | 6 | 1,800 | 140 | 1.80 |",
             "the oracle saturates at about 50 nodes",
             "| `export` | 2.00 | 500 |",

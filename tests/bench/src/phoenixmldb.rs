@@ -24,6 +24,9 @@ pub(crate) struct PhoenixmlDb {
 /// The name of the same cluster when its client uses unary calls, as that of etcd does.
 pub(crate) const UNARY: &str = "unary";
 
+/// The name of a cluster with one shard, and so one Raft group for all data, as etcd has.
+pub(crate) const ONE_SHARD: &str = "one-shard";
+
 impl PhoenixmlDb {
     pub(crate) async fn start_with(folder: &Path, nodes: usize, shards: usize) -> Result<Self> {
         let (cluster, client) = formed_with(folder, nodes, shards).await?;

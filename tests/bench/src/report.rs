@@ -4,7 +4,7 @@ use crate::encrypted::Encrypted;
 use crate::etcd::Etcd;
 use crate::load::{Operation, Sample, System};
 use crate::machine::Machine;
-use crate::phoenixmldb::{PhoenixmlDb, UNARY};
+use crate::phoenixmldb::{ONE_SHARD, PhoenixmlDb, UNARY};
 use anyhow::Result;
 use serde::Serialize;
 use std::fmt::Write;
@@ -106,15 +106,15 @@ impl Report {
                 let of = |run: &&Run| (run.system, run.operation, run.clients) == (system, operation, clients);
                 runs.iter().filter(of).map(|run| run.sample.clone()).collect()
             };
-            // Each is compared with the one before it, except that both of our clients are compared with etcd.
+            // Each is compared with the one before it, except that all variants of our cluster are compared with etcd.
             let mut other = None;
-            for system in [Etcd::NAME, UNARY, PhoenixmlDb::NAME, Encrypted::NAME, GRPC, HTTP] {
+            for system in [Etcd::NAME, UNARY, ONE_SHARD, PhoenixmlDb::NAME, Encrypted::NAME, GRPC, HTTP] {
                 let rounds = rounds(system);
                 if rounds.is_empty() {
                     continue;
                 }
                 let compared = Compared::new(rounds, other.as_ref());
-                if system != UNARY {
+                if system != UNARY && system != ONE_SHARD {
                     other = Some(compared.clone());
                 }
                 results.push(Line { operation, clients, system, compared });

@@ -1,4 +1,5 @@
-//! Many documents in one call: each is stored or refused by itself, and a repeated call changes nothing.
+//! Many documents in one call. Each is stored or refused by itself, and a repeated call changes nothing. A read returns
+//! what single reads would, as far as it fits.
 
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
@@ -56,8 +57,49 @@ async fn check_keyed_batches(client: &Client, address: &str) {
     assert_eq!(count(client, "keyed").await, "59");
 }
 
+/// Reads `names` in one call, compares the result with single reads, and returns the omitted names.
+async fn read_together(client: &Client, container: &str, names: Vec<String>, at: Option<u64>) -> Vec<String> {
+    let batch = client.get_documents(container, names.clone(), Consistency::Strong, at).await.unwrap();
+    let at = batch.read.unwrap().read_timestamp;
+    let mut expected = Vec::new();
+    for name in names.iter().filter(|name| !batch.omitted.contains(name)) {
+        match client.get_document_at(container, name, at, Consistency::Strong).await {
+            Ok(single) => expected.push(v1::GetDocumentResponse { read: None, ..single }),
+            Err(error) => assert_eq!(error.code(), Some(Code::DocumentNotFound)),
+        }
+    }
+    assert!(!expected.is_empty() && batch.documents == expected);
+    batch.omitted
+}
+
+async fn check_batch_reads(client: &Client) {
+    let numbered = |suffix: &str| (0..100).rev().map(|number| format!("{number}{suffix}")).collect::<Vec<_>>();
+    assert_eq!(read_together(client, "keyed", numbered(""), None).await, [""; 0]);
+    let before = client.put_document("c", "large.xml", format!("<a>{}</a>", "x".repeat(9 << 20))).await.unwrap();
+    client.delete_document("c", "5.xml", false).await.unwrap();
+    let names = [numbered(".xml"), ["large.xml", "j.json", "none.xml"].map(String::from).into()].concat();
+    for at in [None, Some(before.document.unwrap().version)] {
+        assert_eq!(read_together(client, "c", names.clone(), at).await, ["large.xml"]);
+    }
+    let read = async |container, names: Vec<String>, at| {
+        client.get_documents(container, names, Consistency::Strong, at).await.map(|batch| batch.documents.len())
+    };
+    assert_eq!(read("c", Vec::new(), None).await.unwrap(), 0);
+    assert_eq!(refusal(read("none", numbered(""), None).await).code, Code::ContainerNotFound);
+    let too_many = (0..1_001).map(|number| number.to_string()).collect();
+    for (names, at, reason) in [
+        (too_many, None, "exceed the limit of 1000"),
+        (vec!["a".to_owned(); 2], None, "more than once"),
+        (vec!["a?b".to_owned()], None, "a?b"),
+        (numbered(".xml"), Some(u64::MAX), "in the future"),
+    ] {
+        let refused = refusal(read("c", names, at).await);
+        assert!(refused.code == Code::InvalidArgument && refused.message.contains(reason), "{refused:?}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_documents_are_put_in_one_call() {
+async fn many_documents_are_put_and_read_in_one_call() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
@@ -107,4 +149,5 @@ async fn many_documents_are_put_in_one_call() {
         client.put_documents("none", vec![new("a", "<a/>")]).await.unwrap_err().code(),
         Some(Code::ContainerNotFound)
     );
+    Box::pin(check_batch_reads(&client)).await;
 }

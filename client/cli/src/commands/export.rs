@@ -1,6 +1,7 @@
 //! `export`: writes the documents of a container to files, from which `import` makes an equal container.
 
 use crate::command::Command;
+use crate::commands::backup::batches::{Batch, BatchReader, RESPONSE_BYTES_MAX, received_bytes};
 use crate::commands::backup::calls::{Calls, READS_MAX};
 use crate::commands::import::patient;
 use crate::consistency::{Reads, tell_age};
@@ -10,12 +11,13 @@ use crate::files::folder::Folder;
 use crate::files::listing::Refusal;
 use crate::files::settings::Settings;
 use crate::global::Global;
-use phoenixmldb_client::documents::ListOptions;
+use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::DocumentName;
 use serde_json::json;
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use tokio::sync::mpsc;
@@ -54,7 +56,8 @@ impl Command for Export {
         let own = Some(&settings).filter(|settings| !settings.is_default());
         folder.write_settings(own).map_err(|error| CliError::io(&error))?;
         let consistency = self.consistency.into();
-        let options = ListOptions { prefix: self.prefix, consistency, ..ListOptions::default() };
+        let options =
+            ListOptions { prefix: self.prefix, consistency, page_size: PAGE_ENTRIES, ..ListOptions::default() };
         let (fetched, to_write) = mpsc::channel(1);
         let writer = tokio::task::spawn_blocking(move || write_all(folder, to_write));
         let read = fetch_all(&client, &self.container, options, fetched).await;
@@ -108,6 +111,9 @@ struct Done {
 /// A document's name, and the result of reading it.
 type Fetched = (String, Result<GetDocumentResponse, ClientError>);
 
+/// Names in one page: several batches, so that the next is read while one is written.
+const PAGE_ENTRIES: u32 = 4_000;
+
 /// Documents are handed to the writer when they have this many bytes, or at the end of a page.
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -128,13 +134,24 @@ async fn fetch_all(
     mut options: ListOptions,
     writer: mpsc::Sender<Vec<Fetched>>,
 ) -> Result<ReadInfo, CliError> {
+    let reader = BatchReader::new(client);
     let mut first_read = None;
     loop {
         let page = client.list_documents_with(container, options.clone()).await?;
         let read = page.read.unwrap_or_default();
         let at = read.read_timestamp;
         let first_read = first_read.get_or_insert(read);
-        let mut listed = page.documents.into_iter().peekable();
+        let mut open = Batch::default();
+        let mut batches: VecDeque<_> = page
+            .documents
+            .into_iter()
+            .filter_map(|info| {
+                let bytes = info.bytes;
+                open.push(info, bytes, &reader)
+            })
+            .collect();
+        batches.extend(open.take());
+        let bytes = |batch: &Batch<_>| if batch.is_alone { batch.text_bytes } else { RESPONSE_BYTES_MAX };
         let mut calls = Calls::new(READS_MAX);
         loop {
             // Waiting here, and not after a read, keeps a large document from waiting beside the next one.
@@ -142,12 +159,15 @@ async fn fetch_all(
             let mut chunk = Vec::new();
             let mut chunk_bytes = 0;
             while chunk_bytes < CHUNK_BYTES {
-                while let Some(info) = listed.next_if(|info| calls.has_room(info.bytes)) {
-                    calls.add(info.bytes, fetch(client, info, at));
+                while let Some(batch) = batches.pop_front_if(|batch| calls.has_room(bytes(batch))) {
+                    calls.add(bytes(&batch), fetch(&reader, batch, at));
                 }
-                let Some((name, got)) = calls.next().await else { break };
-                chunk_bytes += got.as_ref().map_or(CHUNK_BYTES, |got| got.content.len());
-                chunk.push((name, got));
+                let Some((fetched, unread)) = calls.next().await.transpose()? else { break };
+                unread.into_iter().rev().for_each(|info| batches.push_front(Batch::alone(info.bytes, info)));
+                for (name, got) in fetched {
+                    chunk_bytes += got.as_ref().map_or(CHUNK_BYTES, |got| got.content.len());
+                    chunk.push((name, got));
+                }
             }
             if chunk.is_empty() {
                 break;
@@ -161,10 +181,36 @@ async fn fetch_all(
     }
 }
 
-/// Reads a document as it was at the timestamp. Returns its name, too.
-async fn fetch(client: &Client, info: DocumentInfo, at: u64) -> Fetched {
-    let got = client.get_document_at(&info.container, &info.name, at, Consistency::Unspecified).await;
-    (info.name, got)
+/// Reads documents as they were at the timestamp, and returns those too that do not fit into the memory of one batch.
+/// Error: the next ones could not be read either.
+async fn fetch(
+    reader: &BatchReader<'_>,
+    batch: Batch<DocumentInfo>,
+    at: u64,
+) -> Result<(Vec<Fetched>, Vec<DocumentInfo>), ClientError> {
+    let options = ReadOptions { at_timestamp: Some(at), ..ReadOptions::default() };
+    let Batch { items: listed, is_alone, .. } = batch;
+    let documents =
+        if is_alone { vec![None] } else { reader.read(&listed.iter().collect::<Vec<_>>(), &options).await? };
+    let mut fetched = Vec::with_capacity(listed.len());
+    let mut unread = Vec::new();
+    let mut bytes = 0;
+    for (info, got) in listed.into_iter().zip(documents) {
+        let got = match got {
+            Some(got) => Ok(got),
+            None if bytes >= RESPONSE_BYTES_MAX => {
+                unread.push(info);
+                continue;
+            }
+            None => match reader.client.get_document_with(&info.container, &info.name, options.clone()).await {
+                Err(error) if error.code() != Some(Code::Internal) => return Err(error),
+                got => got,
+            },
+        };
+        bytes += got.as_ref().map_or(0, received_bytes);
+        fetched.push((info.name, got));
+    }
+    Ok((fetched, unread))
 }
 
 impl Done {

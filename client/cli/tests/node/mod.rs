@@ -218,6 +218,10 @@ impl DocumentService for DocumentNode {
     }
 
     /// Like a node of an earlier release.
+    async fn get_documents(&self, _: Request<GetDocumentsRequest>) -> Answer<GetDocumentsResponse> {
+        Err(Status::unimplemented("GetDocuments"))
+    }
+
     async fn restore_documents(&self, _: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
         Err(Status::unimplemented("RestoreDocuments"))
     }

@@ -12,7 +12,6 @@ use phoenixmldb_types::{ClusterMap, RaftId};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 
 /// Disks of nodes in maintenance.
@@ -46,17 +45,14 @@ async fn hand_over(group: &RaftGroup, successors: &[u64]) {
 pub(crate) async fn hand_over_in_maintenance(
     groups: &Groups,
     own: RaftId,
-    maintained: watch::Receiver<Maintained>,
+    mut maintained: watch::Receiver<Maintained>,
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
 ) {
-    let mut pulse = tokio::time::interval(Duration::from_millis(HAND_OVER_INTERVAL_MS));
-    pulse.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        pulse.tick().await;
-        let maintained = maintained.borrow().clone();
-        if !maintained.contains(&own.0) {
-            continue;
-        }
+        // The link owns the sender, and outlives this future.
+        let Ok(maintained) = maintained.wait_for(|all| all.contains(&own.0)).await.map(|all| all.clone()) else {
+            return;
+        };
         let map = map.borrow().clone();
         let preferred = |group: &RaftGroup| {
             let shard = map.as_ref()?.shards.shard(group.id().as_shard()?)?;
@@ -71,6 +67,7 @@ pub(crate) async fn hand_over_in_maintenance(
             async move { hand_over(&group, &successors).await }
         });
         futures::future::join_all(handed).await;
+        groups.ticker().tick(HAND_OVER_INTERVAL_MS).await;
     }
 }
 

@@ -263,10 +263,10 @@ impl Link {
     }
 
     async fn send_heartbeats(&self, groups: &Groups, reporter: &mut dyn Reporter, mut registered: bool) {
-        let mut pulse = tokio::time::interval(Duration::from_millis(HEARTBEAT_INTERVAL_MS));
-        pulse.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut due = tokio::time::Instant::now();
         loop {
-            pulse.tick().await;
+            tokio::time::sleep_until(due).await;
+            due = groups.ticker().next(HEARTBEAT_INTERVAL_MS);
             let map = self.map.borrow().clone();
             let request = self.heartbeat(groups, map.as_deref(), reporter);
             let known = request.map_version;

@@ -18,7 +18,7 @@ pub(super) async fn recall_absentees(controller: &Controller) {
         for (recall, answer) in recalls.iter().zip(answers) {
             controller.record_recall(&recall.node, answer.unwrap_or_default());
         }
-        tokio::time::sleep(Duration::from_millis(RECALL_INTERVAL_MS)).await;
+        controller.ticker.tick(RECALL_INTERVAL_MS).await;
     }
 }
 

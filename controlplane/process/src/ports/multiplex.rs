@@ -4,12 +4,14 @@
 //! A revoked permission therefore applies to the next call, without the stream having to end.
 
 use super::connections::Multiplexing;
-use crate::limits::{MULTIPLEX_CLOSE_MS_MAX, MULTIPLEXED_CALLS_MAX, MULTIPLEXED_STREAMS_MAX};
+use crate::limits::{
+    MULTIPLEX_CLOSE_MS_MAX, MULTIPLEXED_CALLS_MAX, MULTIPLEXED_CALLS_PER_TASK_MAX, MULTIPLEXED_STREAMS_MAX,
+};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use http_body_util::BodyExt;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::multiplex::{MESSAGE_BYTES_MAX, PREFIX_BYTES, with_prefix, without_prefix};
@@ -21,7 +23,7 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::TcpConnectInfo;
@@ -45,6 +47,23 @@ struct Caller {
     router: Router,
     authorization: Option<HeaderValue>,
     connection: Option<Connection>,
+}
+
+type Responses = mpsc::Sender<Result<MultiplexResponse, Status>>;
+
+/// A call, and its place among those that a stream may have in progress.
+struct AdmittedCall {
+    call: MultiplexRequest,
+    place: OwnedSemaphorePermit,
+}
+
+/// Reads the next call whenever there is room for it.
+fn admit(requests: Streaming<MultiplexRequest>) -> impl Stream<Item = Result<AdmittedCall, Status>> {
+    let places = Arc::new(Semaphore::new(MULTIPLEXED_CALLS_MAX));
+    futures::stream::try_unfold((requests, places), |(mut requests, places)| async move {
+        let place = places.clone().acquire_owned().await.expect("the semaphore is never closed");
+        Ok(requests.message().await?.map(|call| (AdmittedCall { call, place }, (requests, places))))
+    })
 }
 
 fn failure(status: &Status) -> Outcome {
@@ -99,11 +118,22 @@ impl Caller {
         without_prefix(&data).map(Outcome::Message).ok_or_else(|| Status::internal("the call has no single response"))
     }
 
-    async fn respond(
-        self: Arc<Self>,
-        call: MultiplexRequest,
-        responses: mpsc::Sender<Result<MultiplexResponse, Status>>,
-    ) {
+    /// Starts calls that have arrived together, one after the other. Most reads finish at once, and then reuse the memory
+    /// of the one before, which is still in the processor's cache. Only a call that has to wait gets a task of its own.
+    async fn respond_all(self: Arc<Self>, mut calls: Vec<AdmittedCall>, responses: Responses) {
+        let Some(last) = calls.pop() else { return };
+        let mut waiting = JoinSet::new();
+        for call in calls {
+            let mut response = Box::pin(self.clone().respond(call, responses.clone()));
+            if futures::poll!(&mut response).is_pending() {
+                waiting.spawn(response);
+            }
+        }
+        Box::pin(self.respond(last, responses)).await;
+        while waiting.join_next().await.is_some() {}
+    }
+
+    async fn respond(self: Arc<Self>, AdmittedCall { call, place: _place }: AdmittedCall, responses: Responses) {
         let outcome = AssertUnwindSafe(self.call(&call)).catch_unwind().await;
         let outcome = outcome.unwrap_or_else(|_| Err(Status::internal("the call failed; see the log of the node")));
         let result = Some(outcome.unwrap_or_else(|status| failure(&status)));
@@ -115,8 +145,8 @@ impl Caller {
 /// Serves calls until the client has sent its last one. If the client goes away, its calls are cancelled.
 async fn serve(
     caller: Arc<Caller>,
-    mut requests: Streaming<MultiplexRequest>,
-    responses: mpsc::Sender<Result<MultiplexResponse, Status>>,
+    requests: Streaming<MultiplexRequest>,
+    responses: Responses,
     closing: Option<watch::Receiver<bool>>,
 ) {
     let mut calls = JoinSet::new();
@@ -128,24 +158,19 @@ async fn serve(
         tokio::time::sleep(Duration::from_millis(MULTIPLEX_CLOSE_MS_MAX)).await;
     });
     let mut is_gone = pin!(responses.closed());
+    let mut arrivals = pin!(admit(requests).ready_chunks(MULTIPLEXED_CALLS_PER_TASK_MAX));
     let mut error = None;
-    loop {
+    while error.is_none() {
         while calls.try_join_next().is_some() {}
-        let is_full = calls.len() >= MULTIPLEXED_CALLS_MAX;
-        tokio::select! {
+        let arrived = tokio::select! {
             biased;
             () = &mut is_gone => return,
             () = &mut is_overdue => break,
-            _ = calls.join_next(), if is_full => {}
-            request = requests.message(), if !is_full => match request {
-                Ok(Some(call)) => drop(calls.spawn(caller.clone().respond(call, responses.clone()))),
-                Ok(None) => break,
-                Err(status) => {
-                    error = Some(status);
-                    break;
-                }
-            },
-        }
+            arrived = arrivals.next() => arrived,
+        };
+        let Some(arrived) = arrived else { break };
+        let admitted = arrived.into_iter().filter_map(|call| call.map_err(|status| error = Some(status)).ok());
+        calls.spawn(caller.clone().respond_all(admitted.collect(), responses.clone()));
     }
     tokio::select! {
         () = is_gone => return,

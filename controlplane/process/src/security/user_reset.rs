@@ -4,12 +4,12 @@
 use crate::limits::RESET_POLL_MS;
 use phoenixmldb_controller::durable_file::write_durably;
 use phoenixmldb_controller::link::ControlClient;
+use phoenixmldb_raft::Ticker;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_tls::check_private;
 use phoenixmldb_types::user_reset::{USER_RESET_FILE, UserReset};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// What the file asks for. `None`: nothing, or it was answered.
 fn asked(file: &Path) -> Option<UserReset> {
@@ -38,13 +38,13 @@ async fn carry_out(file: &Path, asked: UserReset, client: &ControlClient) {
 }
 
 /// Goes on for as long as the process runs.
-pub(crate) async fn follow(folder: PathBuf, client: Arc<ControlClient>) {
+pub(crate) async fn follow(folder: PathBuf, client: Arc<ControlClient>, ticker: Ticker) {
     let file = folder.join(USER_RESET_FILE);
     loop {
         if let Some(asked) = asked(&file) {
             carry_out(&file, asked, &client).await;
         }
-        tokio::time::sleep(Duration::from_millis(RESET_POLL_MS)).await;
+        ticker.tick(RESET_POLL_MS).await;
     }
 }
 

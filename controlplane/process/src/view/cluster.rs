@@ -106,10 +106,10 @@ impl View {
     }
 
     /// Updates the last known view at intervals, and logs what happens to other nodes. Never returns.
-    pub async fn keep_fresh(self) {
+    pub async fn keep_fresh(self, ticker: phoenixmldb_raft::Ticker) {
         let mut log = ClusterLog::default();
         loop {
-            tokio::time::sleep(Duration::from_millis(VIEW_REFRESH_MS)).await;
+            ticker.tick(VIEW_REFRESH_MS).await;
             let lines = match self.view_of_leader().await {
                 Ok(cluster) => log.update(&cluster),
                 Err(error) => log.without_leader(self.client.silent_ms(), &error.message).into_iter().collect(),
@@ -245,8 +245,7 @@ mod tests {
     use phoenixmldb_controller::peers::TcpDialer;
     use phoenixmldb_types::{CallId, ClusterId, RaftId};
 
-    #[tokio::test(start_paused = true)]
-    async fn callers_who_wait_share_one_observation() {
+    fn view_without_controllers() -> View {
         let membership = Membership {
             cluster_id: ClusterId::parse("c").unwrap(),
             incarnation: "life".into(),
@@ -263,7 +262,21 @@ mod tests {
             new_call_id: Box::new(|| CallId(1)),
         }));
         let clock = Arc::new(phoenixmldb_types::clock::SystemClock);
-        let view = View::new(NodeName::parse("node1").unwrap(), client, watch::Sender::new(None).subscribe(), clock);
+        View::new(NodeName::parse("node1").unwrap(), client, watch::Sender::new(None).subscribe(), clock)
+    }
+
+    #[tokio::test]
+    async fn a_node_that_the_cluster_refuses_says_so() {
+        let problems = |code| view_without_controllers().last_known(&PublicError::new(code, "it was removed")).problems;
+        assert_eq!(problems(Code::ControlUnavailable), []);
+        let [refused] = &problems(Code::IdentityMismatch)[..] else { panic!("one problem") };
+        assert_eq!((&*refused.kind, &*refused.subject), ("identity", "node1"));
+        assert!(refused.text.ends_with("it was removed") && refused.next.contains("connect to another node"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_who_wait_share_one_observation() {
+        let view = view_without_controllers();
         let begun = Instant::now();
         let seen = futures::future::join_all((0..100).map(|_| view.recent())).await;
         assert!(seen.iter().all(|cluster| !cluster.quorum));

@@ -12,6 +12,7 @@
 //! | `write` | writes of one document on one shard, with pauses after conflicts |
 //! | `idempotency_keys` | detects reused keys, and retries a key after a conflict |
 //! | `read` | reads one document |
+//! | `read_batch` | reads many documents in one call |
 //! | `blocks` | fetches the blocks that a document only refers to |
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
@@ -31,6 +32,7 @@ pub(crate) mod list;
 pub(crate) mod names;
 pub(crate) mod put;
 pub(crate) mod read;
+mod read_batch;
 pub(crate) mod read_point;
 pub(crate) mod request;
 pub(crate) mod shard_key;
@@ -39,6 +41,7 @@ pub(crate) mod upload;
 pub(crate) mod write;
 
 pub use batch::{NewDocument, PutResult};
+pub use read_batch::{BatchEntry, GetManyRequest};
 pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswer};
 pub use upload::Pieces;
 

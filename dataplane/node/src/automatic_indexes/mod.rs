@@ -115,7 +115,7 @@ impl AutomaticIndexes {
     /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>, replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(INDEX_REVIEW_INTERVAL_MS)).await;
+            replicas.ticker().tick(INDEX_REVIEW_INTERVAL_MS).await;
             let Some(map) = replicas.map().filter(|map| map.supports(Feature::AutomaticIndexes)) else { continue };
             let mut proposals = self.proposals(&map);
             let mut used = std::mem::take(&mut *self.used.lock());

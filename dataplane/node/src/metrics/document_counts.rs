@@ -69,10 +69,8 @@ impl DocumentCounts {
 
     /// Counts the shards led here again and again, until the node stops.
     pub async fn run(self: Arc<Self>, replicas: Arc<Replicas>) {
-        let mut interval = tokio::time::interval(Duration::from_millis(COUNT_INTERVAL_MS_MIN / 2));
-        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            interval.tick().await;
+            replicas.ticker().tick(COUNT_INTERVAL_MS_MIN / 2).await;
             let led = replicas.led();
             self.shards.lock().retain(|shard, _| led.contains(shard));
             let is_current = |shard: &ShardId| {

@@ -30,6 +30,7 @@ mod read;
 mod reconcile;
 mod remove;
 mod resolved;
+mod round_pace;
 mod seed;
 mod write;
 pub(crate) mod write_queue;
@@ -211,6 +212,10 @@ impl Replicas {
     /// How far back reads at a timestamp go, in milliseconds.
     pub(crate) fn history_ms(&self) -> u64 {
         self.history_ms
+    }
+
+    pub(crate) fn ticker(&self) -> phoenixmldb_raft::Ticker {
+        self.groups.ticker()
     }
 
     pub(crate) fn maintenance(&self) -> &MaintenanceProgress {

@@ -13,9 +13,10 @@ use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
 use futures::FutureExt;
 use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
+use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, PageRequest, Read, Served, ShardPage,
-    Stored, TransportError,
+    BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
+    PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
 use phoenixmldb_shard::{meta, snapshot};
@@ -187,6 +188,31 @@ impl Replicas {
             }
         };
         Ok((Some((stored(name.clone(), &info), content)), served))
+    }
+
+    /// Reads several documents from one view. A damaged one is returned without content, and repaired when it is read alone.
+    pub async fn get_many(&self, shard: ShardId, request: &BatchReadRequest) -> Result<BatchRead, TransportError> {
+        let &BatchReadRequest { container, ref names, read, bytes_max } = request;
+        let PreparedRead { at, guard, .. } = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
+        let view = self.kv.snapshot();
+        check_view(&*view, &guard, (shard, container), at)?;
+        let mut versions = Vec::with_capacity(names.len());
+        for name in names {
+            let document = keyspace::document(shard, container, name);
+            let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
+            versions.extend(record.and_then(|record| record.into_put()).map(|info| (name, document, info)));
+        }
+        let mut bytes_left = usize::try_from(bytes_max).unwrap_or(usize::MAX);
+        let text_bytes: u64 = versions.iter().map(|(_, _, info)| info.text_bytes).sum();
+        let expected_bytes = bytes_left.min(usize::try_from(text_bytes).unwrap_or(usize::MAX));
+        let load = |(name, document, info): (&DocumentName, Vec<u8>, VersionInfo)| {
+            let may_fit = info.text_bytes <= bytes_left as u64;
+            let content = may_fit.then(|| content::load(&*view, &document, &info, bytes_left).ok()).flatten();
+            let content = content.filter(|content| content.is_whole() && content.encoded_bytes() <= bytes_left);
+            bytes_left -= content.as_ref().map_or(0, EncodedDocument::encoded_bytes);
+            (stored(name.clone(), &info), content)
+        };
+        Ok(run_blocking(expected_bytes, || versions.into_iter().map(load).collect()))
     }
 
     pub(crate) fn stored_version<'a>(

@@ -56,7 +56,9 @@ struct LastRound {
 impl LastRound {
     fn is_outdated(&self, inputs: RoundInputs, now: Instant) -> bool {
         let is_idle = self.inputs == inputs && self.is_idle.load(Ordering::Relaxed);
-        now >= self.begun + Duration::from_millis(if is_idle { IDLE_ROUND_INTERVAL_MS } else { RESOLVED_INTERVAL_MS })
+        let interval_ms = if is_idle { IDLE_ROUND_INTERVAL_MS } else { RESOLVED_INTERVAL_MS };
+        // Rounds begin on ticks, and the last one may have been later than this one.
+        now >= self.begun + Duration::from_millis(interval_ms - RECONCILE_MS / 2)
     }
 }
 
@@ -66,7 +68,7 @@ impl Replicas {
     pub async fn run(self: Arc<Self>, timestamps: Timestamps) -> Result<(), StateFault> {
         let mut map = self.map.clone();
         let mut rounds = HashMap::new();
-        let mut announced_at = None::<Instant>;
+        let mut next_second = Instant::now();
         let mut opened_version = None;
         self.serve_grants();
         loop {
@@ -77,15 +79,14 @@ impl Replicas {
                 if !self.seeds.is_transferring() {
                     self.remove_moved_copies(&known).await?;
                 }
-                let interval = Duration::from_millis(RESOLVED_INTERVAL_MS);
-                let is_new_second = announced_at.is_none_or(|at| at.elapsed() >= interval);
+                let is_new_second = Instant::now() >= next_second;
                 if is_new_second || opened_version != Some(known.version) {
                     opened_version = self.open_replicas(&known).await?.then_some(known.version);
                 }
                 let led = self.start_rounds(&known, &mut rounds, &timestamps);
                 let has_new_shard = led.iter().any(|(_, group)| group.watermark() == 0);
                 if is_new_second {
-                    announced_at = Some(Instant::now());
+                    next_second = self.ticker().next(RESOLVED_INTERVAL_MS);
                 }
                 let announces = known.supports(Feature::Leases) && !led.is_empty() && self.is_distributed(&known);
                 if announces && (is_new_second || has_new_shard) {
@@ -94,7 +95,7 @@ impl Replicas {
                 }
             }
             // Reacts to a changed map at once, and to everything else after a pause.
-            drop(tokio::time::timeout(Duration::from_millis(RECONCILE_MS), map.changed()).await);
+            drop(tokio::time::timeout_at(self.ticker().next(RECONCILE_MS), map.changed()).await);
         }
     }
 

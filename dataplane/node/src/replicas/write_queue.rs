@@ -4,11 +4,13 @@
 //!  writes that arrive during a round ─► registered as in flight ─► one range of timestamps ─► proposed back to back
 //! ```
 //!
-//! The entries of a round share one grant, one append per shard, and the messages and syncs of all shards. A write that
-//! finds no round under way starts one at once. A round that takes long does not hold up the next one.
+//! The entries of a round share one grant, one append per shard, and the messages and syncs of all shards. Without load, a
+//! write that finds no round under way starts one at once, and a round that takes long does not hold up the next one.
+//! Under load, both wait longer: `round_pace.rs`.
 
 use super::in_flight::{InFlight, Latch, Ticket};
-use crate::limits::{ROUND_WAIT_MS_MAX, ROUND_WRITES_MAX};
+use super::round_pace::{Linger, RoundPace};
+use crate::limits::ROUND_WRITES_MAX;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -19,8 +21,9 @@ use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_types::Timestamp;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::oneshot;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
 
 /// What has to be held until a write is decided, even if its caller goes away.
 #[derive(Default)]
@@ -55,13 +58,23 @@ type Waiting = (QueuedWrite, oneshot::Sender<Answer>);
 pub(crate) struct WriteQueue {
     /// `None` while no task runs rounds. Its length is bounded by the memory that callers reserve.
     waiting: Mutex<Option<VecDeque<Waiting>>>,
+    pace: Mutex<RoundPace>,
+    /// The number of waiting writes at which `filled` is notified.
+    awaited: AtomicUsize,
+    filled: Notify,
     runtime: tokio::runtime::Handle,
 }
 
 impl WriteQueue {
     /// Rounds run on `runtime`, which should be that of Raft.
     pub(crate) fn new(runtime: tokio::runtime::Handle) -> Arc<Self> {
-        Arc::new(Self { waiting: Mutex::default(), runtime })
+        Arc::new(Self {
+            waiting: Mutex::default(),
+            pace: Mutex::default(),
+            awaited: AtomicUsize::new(0),
+            filled: Notify::new(),
+            runtime,
+        })
     }
 
     /// Proposes a write in the next round. Dropping the future does not take it back.
@@ -70,7 +83,11 @@ impl WriteQueue {
         let is_idle = {
             let mut waiting = self.waiting.lock();
             let is_idle = waiting.is_none();
-            waiting.get_or_insert_default().push_back((write, reply));
+            let writes = waiting.get_or_insert_default();
+            writes.push_back((write, reply));
+            if writes.len() == self.awaited.load(Ordering::Relaxed) {
+                self.filled.notify_waiters();
+            }
             is_idle
         };
         if is_idle {
@@ -81,10 +98,32 @@ impl WriteQueue {
     }
 
     async fn run_rounds(self: Arc<Self>, timestamps: Timestamps) {
-        while let Some(writes) = self.next_round() {
-            let round = tokio::spawn(run_round(writes, timestamps.clone()));
-            drop(tokio::time::timeout(Duration::from_millis(ROUND_WAIT_MS_MAX), round).await);
+        loop {
+            self.linger().await;
+            let Some(writes) = self.next_round() else { return };
+            let count = writes.len();
+            let wait_max = self.pace.lock().wait_max();
+            let round = tokio::spawn(run_round(self.clone(), writes, timestamps.clone()));
+            drop(tokio::time::timeout(wait_max, round).await);
+            let arrived = self.len();
+            self.pace.lock().record_writers(count + arrived);
         }
+    }
+
+    /// Waits for the writers that have just been answered to come back.
+    async fn linger(&self) {
+        let Some(Linger { writes, limit }) = self.pace.lock().linger() else { return };
+        let expected = writes.min(ROUND_WRITES_MAX);
+        let filled = self.filled.notified();
+        self.awaited.store(expected, Ordering::Relaxed);
+        let before = self.len();
+        if before < expected && tokio::time::timeout(limit, filled).await.is_err() && self.len() == before {
+            self.pace.lock().forget_writers();
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.waiting.lock().as_ref().map_or(0, VecDeque::len)
     }
 
     fn next_round(&self) -> Option<Vec<Waiting>> {
@@ -95,7 +134,8 @@ impl WriteQueue {
     }
 }
 
-async fn run_round(mut writes: Vec<Waiting>, timestamps: Timestamps) {
+async fn run_round(queue: Arc<WriteQueue>, mut writes: Vec<Waiting>, timestamps: Timestamps) {
+    let begun = Instant::now();
     let mut count = 0;
     for (write, _) in writes.iter_mut().filter(|(write, _)| write.entry.needs_timestamp()) {
         let ticket = write.in_flight.register(&write.guards.latches);
@@ -112,13 +152,23 @@ async fn run_round(mut writes: Vec<Waiting>, timestamps: Timestamps) {
             Err(reason) => Err(WriteFailure::Clock(reason.clone())),
         };
         proposals.push(async move {
-            let answer = async { propose(write, commit_ts?).await };
+            let answer = async { propose(write, commit_ts?).await }.await;
+            let is_committed = answer.is_ok();
             // Fails if the caller has gone.
-            drop(reply.send(answer.await));
+            drop(reply.send(answer));
+            is_committed
         });
     }
     // Unconstrained, or the runtime would interrupt a large round, and its entries would miss their append.
-    tokio::task::coop::unconstrained(async { while proposals.next().await.is_some() {} }).await;
+    tokio::task::coop::unconstrained(async {
+        let mut is_recorded = false;
+        while let Some(is_committed) = proposals.next().await {
+            if is_committed && !std::mem::replace(&mut is_recorded, true) {
+                queue.pace.lock().record_duration(begun.elapsed());
+            }
+        }
+    })
+    .await;
 }
 
 async fn propose(write: QueuedWrite, commit_ts: Timestamp) -> Answer {

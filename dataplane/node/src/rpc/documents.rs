@@ -1,5 +1,6 @@
 //! `DocumentService`, through this node's coordinator.
 
+use super::document_batches::{batch_response, batch_status};
 use super::document_streams::{binary_pieces_of, next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
@@ -13,18 +14,19 @@ use crate::metrics::counters::{Method, NodeCounters, increment};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_access::Call;
-use phoenixmldb_coordinator::documents::DocumentInfo;
+use phoenixmldb_coordinator::documents::{DocumentInfo, GetManyRequest};
 use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
 };
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::document_service_server::DocumentService;
 use phoenixmldb_proto::v1::{
     self, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse,
-    GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, ListDocumentsRequest, ListDocumentsResponse,
-    PutDocumentPiece, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
+    GetDocumentPiece, GetDocumentRequest, GetDocumentResponse, GetDocumentsRequest, GetDocumentsResponse,
+    ListDocumentsRequest, ListDocumentsResponse, PutDocumentPiece, PutDocumentRequest, PutDocumentResponse,
+    PutDocumentsRequest, PutDocumentsResponse,
 };
+use phoenixmldb_proto::{InlineUpTo, PublicError};
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::clock::Clock;
@@ -168,10 +170,31 @@ impl DocumentRpc {
         Ok(Response::new(GetDocumentResponse { content: text.into(), ..head }))
     }
 
+    async fn get_all(&self, request: Request<GetDocumentsRequest>) -> Result<Response<GetDocumentsResponse>, Status> {
+        for at in 0..request.get_ref().names.len() {
+            note_document(&request, |asked| (&asked.container, &asked.names[at]));
+        }
+        let limit = limit(&request);
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let GetDocumentsRequest { container, names, consistency, at_timestamp } = request.into_inner();
+        let consistency = consistency_from_wire(consistency);
+        let asked = GetManyRequest { container: &container, names: &names, consistency, at: at_timestamp };
+        let (entries, served) = coordinator.get_documents(asked, limit).await.map_err(batch_status)?;
+        Ok(Response::new(GetDocumentsResponse { read: self.read_info(&served), ..batch_response(names, entries) }))
+    }
+
     async fn get_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {
         let (deadline, coordinator) = (Instant::now() + limit(&request), for_caller(&self.coordinator, &request)?);
         let range = request.get_ref().range.unwrap_or_default();
+        let inline = request.extensions().get::<InlineUpTo>().copied();
         let (head, document) = self.find(request).await?;
+        let (info, content) = &document;
+        if inline.is_some_and(|InlineUpTo(bytes)| content.is_whole() && content.encoded_bytes() <= bytes) {
+            let content = text_as(content, info.stored.name.as_str(), head.format())?.into();
+            let head = Some(GetDocumentResponse { content, ..head });
+            let only = GetDocumentPiece { head, is_last: true, ..GetDocumentPiece::default() };
+            return Ok(Response::new(futures::stream::iter([Ok(only)]).boxed()));
+        }
         if head.format() == v1::DocumentFormat::Binary {
             return Ok(Response::new(binary_pieces_of(coordinator, head, document, range, deadline)));
         }
@@ -312,6 +335,13 @@ impl DocumentService for DocumentRpc {
         request: Request<GetDocumentRequest>,
     ) -> Result<Response<GetDocumentResponse>, Status> {
         self.counters.observe(Method::Get, self.get(request)).await
+    }
+
+    async fn get_documents(
+        &self,
+        request: Request<GetDocumentsRequest>,
+    ) -> Result<Response<GetDocumentsResponse>, Status> {
+        self.counters.observe(Method::Get, self.get_all(request)).await
     }
 
     async fn put_document_stream(

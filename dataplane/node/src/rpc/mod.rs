@@ -4,6 +4,7 @@
 //! | file | service | port |
 //! |---|---|---|
 //! | `documents` | `DocumentService` | client |
+//! | `document_batches` | the responses to its batch reads | |
 //! | `document_streams` | the pieces of its streams | |
 //! | `page_token` | tokens of its lists | |
 //! | `admission` | memory for large requests, before they are received | client |
@@ -21,6 +22,7 @@
 
 mod admission;
 mod containers;
+mod document_batches;
 mod document_streams;
 mod documents;
 mod forwarded;

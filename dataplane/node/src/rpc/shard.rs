@@ -21,14 +21,14 @@ use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
     QueriesResponse, RequestContext, ScanRequest, ScanResponse, ShardBlocksRequest, ShardBlocksResponse,
-    ShardCountRequest, ShardCountResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
-    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
-    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
-    ShardTransactionRequest, ShardTransactionResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest,
-    TransactionsResponse, Voter,
+    ShardCountRequest, ShardCountResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest,
+    ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
+    ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
+    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
+    ShardWriteRequest, ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_protocol::blocking::catch_panic_async;
-use phoenixmldb_protocol::transport::{BlocksRequest, ContentWanted, FragmentStart, PageRequest};
+use phoenixmldb_protocol::transport::{BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -205,6 +205,27 @@ impl ShardService for ShardRpc {
             };
             let encoded = content.map(|content| Bytes::from(content.to_bytes())).unwrap_or_default();
             Ok(ShardGetResponse { info: Some(stored_to_wire(&stored)), encoded, read })
+        })
+        .await
+    }
+
+    async fn get_many(&self, request: Request<ShardGetManyRequest>) -> Result<Response<ShardGetManyResponse>, Status> {
+        let ShardGetManyRequest { context, shard, container, names, read_timestamp, stale, bytes_max } =
+            request.into_inner();
+        self.serve(context, async {
+            let request = BatchReadRequest {
+                container: ContainerId(container),
+                names: names.iter().map(|text| name(text)).collect::<Result<_, _>>()?,
+                read: read_from_wire(read_timestamp, stale),
+                bytes_max,
+            };
+            let found = self.replicas.get_many(ShardId(shard), &request).await?;
+            let documents = found.into_iter().map(|(stored, content)| ShardGetResponse {
+                info: Some(stored_to_wire(&stored)),
+                encoded: content.map(|content| Bytes::from(content.to_bytes())).unwrap_or_default(),
+                read: None,
+            });
+            Ok(ShardGetManyResponse { documents: documents.collect() })
         })
         .await
     }

@@ -36,13 +36,14 @@ use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
     KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
-    ShardGetRequest, ShardIndexCountsRequest, ShardListRequest, ShardRefreshRequest, ShardResolvedRequest,
-    ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
+    ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest, ShardListRequest,
+    ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
 };
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
-    BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart, FragmentStream, LostContact,
-    PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored, TransportError, Unfinished,
+    BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
+    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored,
+    TransportError, Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -168,6 +169,44 @@ impl ShardTransport for NodeTransport {
                 None
             };
             Ok((Some((stored_from_wire(info)?, content)), served))
+        })
+        .await
+    }
+
+    async fn get_many(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BatchReadRequest,
+        limit: Duration,
+    ) -> Result<BatchRead, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.get_many(shard, request)).await;
+        }
+        let limit = stale_limit(request.read, limit);
+        let (read_timestamp, stale) = read_to_wire(request.read);
+        let request = ShardGetManyRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: request.container.0,
+            names: request.names.iter().map(ToString::to_string).collect(),
+            read_timestamp,
+            stale,
+            bytes_max: request.bytes_max,
+        };
+        let document = |found: ShardGetResponse| {
+            let content = (!found.encoded.is_empty()).then(|| EncodedDocument::from_bytes(&found.encoded));
+            let content = content.transpose().map_err(|error| failed(&error))?;
+            Ok((stored_from_wire(found.info.unwrap_or_default())?, content))
+        };
+        // On the connections of queries, so that no write waits behind megabytes of documents.
+        let mut client = self.peers.query_client(&node.peer_address)?;
+        self.call_remote(shard, limit, async move {
+            match client.get_many(request).await {
+                Ok(answer) => answer.into_inner().documents.into_iter().map(document).collect(),
+                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
+                Err(status) => Err(error_from_wire(&status)),
+            }
         })
         .await
     }

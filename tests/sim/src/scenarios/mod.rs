@@ -41,7 +41,9 @@ const SCRIPT_LIMIT: Duration = Duration::from_secs(120);
 pub fn run(bug: Bug) -> Option<Vec<String>> {
     Some(match bug {
         Bug::ReadWithoutBarrier => play(PLAIN_SEED, leases::a_deposed_leader_serves_no_read),
-        Bug::PromiseWhileVoting => play(PLAIN_SEED, leases::a_voter_that_is_voting_renews_no_lease),
+        Bug::PromiseWhileVoting | Bug::RenewAfterVote => {
+            play(PLAIN_SEED, leases::a_voter_that_is_voting_renews_no_lease)
+        }
         Bug::LeaseFromOldAnswer => play(NO_PROMISES_SEED, leases::an_answer_without_a_promise_renews_no_lease),
         Bug::ReadPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_a_write_in_flight),
         Bug::StatusPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_an_anchor_commit_in_flight),

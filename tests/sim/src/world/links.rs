@@ -14,8 +14,8 @@ use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
-    BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest, ReadRequest, Served, ShardPage,
-    Stored, Unfinished,
+    BatchRead, BatchReadRequest, BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest,
+    ReadRequest, Served, ShardPage, Stored, Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -157,6 +157,18 @@ impl ShardTransport for Links {
         let get =
             move |replicas: Arc<Replicas>, _| async move { replicas.get(shard, container, &name, read, content).await };
         self.ask(&node.name, limit, get).await
+    }
+
+    async fn get_many(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &BatchReadRequest,
+        limit: Duration,
+    ) -> Result<BatchRead, TransportError> {
+        let request = request.clone();
+        let read = move |replicas: Arc<Replicas>, _| async move { replicas.get_many(shard, &request).await };
+        self.ask(&node.name, limit, read).await
     }
 
     async fn blocks(

@@ -91,6 +91,7 @@ impl World {
             // In a fifth of the seeds, one node answers heartbeats without promises.
             allows_leases: !self.seed.is_multiple_of(5) || node.id != 2,
             lease_clock: Arc::new(move || clock.monotonic() * rate_percent / 100),
+            ticker: phoenixmldb_raft::Ticker::start(),
             own: node.peer(),
             cluster_id: "sim".to_owned(),
             tuning: tuning(&settings),

@@ -15,6 +15,7 @@
 //! | `interruption` | Ctrl-C; also for `restore` |
 //! | `progress` | how far a long command is; also for `restore` |
 
+pub(crate) mod batches;
 pub(crate) mod calls;
 pub(crate) mod containers;
 pub(crate) mod download;

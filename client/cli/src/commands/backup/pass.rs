@@ -12,6 +12,7 @@
 //! several snapshots, and another pass has to follow. That pass also replaces any document that was read in a later
 //! version than was listed, because it finds the listed version outdated.
 
+use super::batches::{Batch, BatchReader, RESPONSE_BYTES_MAX, received_bytes};
 use super::calls::{Calls, READS_MAX};
 use super::containers::known;
 use super::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
@@ -24,6 +25,7 @@ use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, DocumentInfo, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
 use phoenixmldb_types::DocumentName;
+use std::collections::VecDeque;
 use std::io::Write;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -93,6 +95,9 @@ enum Fetched {
     Deferred(DocumentInfo),
 }
 
+/// The call that reads a batch of changes.
+type Reading<'r> = futures::future::BoxFuture<'r, Result<Vec<Fetched>, Unread>>;
+
 /// How far the listing of a container is.
 struct Listing {
     options: ListOptions,
@@ -133,13 +138,14 @@ impl<W: Write> Pass<'_, '_, W> {
     }
 
     async fn changes(&mut self, container: &Container) -> Result<End, Unread> {
-        let client = self.client;
+        let reader = BatchReader::new(self.client);
         self.writer.begin(container.clone())?;
         let mut known = self.earlier.begin(container.id).peekable();
         let ReadOptions { consistency, at_timestamp, .. } = self.read_options();
         let options = ListOptions { page_size: PAGE_ENTRIES, consistency, at_timestamp, ..ListOptions::default() };
         let mut listing = Listing { options, last: None, resumes_after: None, has_ended: false };
         let mut calls = Calls::new(READS_MAX);
+        let mut open = Batch::default();
         let mut documents = 0;
         let mut bytes = 0;
         while !listing.has_ended {
@@ -149,23 +155,25 @@ impl<W: Write> Pass<'_, '_, W> {
                 let listed = Version { name: parse(&info.name)?, version: info.version };
                 self.earlier.record(&listed)?;
                 while let Some(gone) = known.next_if(|known| !matches!(known, Ok(known) if known.name >= listed.name)) {
-                    let gone = Change::Gone(gone?.name);
-                    self.make_room(&mut calls, 0).await?;
-                    calls.add(0, fetch(client, gone, self.read_options()));
+                    if let Some(batch) = open.push(Change::Gone(gone?.name), 0, &reader) {
+                        self.start(&mut calls, &reader, batch).await?;
+                    }
                 }
                 let same = known.next_if(|known| matches!(known, Ok(known) if known.name == listed.name));
                 if matches!(same, Some(Ok(known)) if known.version == listed.version) {
                     continue;
                 }
-                let message_bytes = message_bytes_max(info.bytes) as u64;
-                self.make_room(&mut calls, message_bytes).await?;
-                if !self.is_fixed && self.renew_after.is_some_and(|limit| self.chosen.elapsed() >= limit) {
-                    self.renew().await?;
+                let text_bytes = info.bytes;
+                if let Some(batch) = open.push(Change::New(info), text_bytes, &reader) {
+                    self.start(&mut calls, &reader, batch).await?;
                 }
-                calls.add(message_bytes, fetch(client, Change::New(info), self.read_options()));
             }
+            if let Some(batch) = open.take() {
+                self.start(&mut calls, &reader, batch).await?;
+            }
+            // The next page would have to share the connection with responses that nobody reads.
+            while self.write_oldest(&mut calls).await? {}
         }
-        while self.write_oldest(&mut calls).await? {}
         for gone in known {
             self.add(&Document::deletion(gone?.name))?;
         }
@@ -209,33 +217,37 @@ impl<W: Write> Pass<'_, '_, W> {
         Ok(page.documents)
     }
 
-    /// Writes the oldest lines until a response of this size has room among the calls.
-    async fn make_room<F>(&mut self, calls: &mut Calls<F>, bytes: u64) -> Result<(), Unread>
-    where
-        F: Future<Output = Result<Fetched, Unread>>,
-    {
+    /// Starts to read a batch, after writing the oldest lines until its response has room among the calls.
+    async fn start<'r>(
+        &mut self,
+        calls: &mut Calls<Reading<'r>>,
+        reader: &'r BatchReader<'_>,
+        batch: Batch<Change>,
+    ) -> Result<(), Unread> {
+        let bytes = if batch.is_alone { message_bytes_max(batch.text_bytes) as u64 } else { RESPONSE_BYTES_MAX };
         while !calls.has_room(bytes) {
             self.write_oldest(calls).await?;
         }
+        if !self.is_fixed && self.renew_after.is_some_and(|limit| self.chosen.elapsed() >= limit) {
+            self.renew().await?;
+        }
+        calls.add(bytes, Box::pin(fetch_batch(reader, batch, self.read_options())));
         Ok(())
     }
 
     /// Writes the result of the oldest call. Returns false if there is none.
-    async fn write_oldest<F>(&mut self, calls: &mut Calls<F>) -> Result<bool, Unread>
-    where
-        F: Future<Output = Result<Fetched, Unread>>,
-    {
+    async fn write_oldest(&mut self, calls: &mut Calls<Reading<'_>>) -> Result<bool, Unread> {
         let Some(oldest) = calls.next().await.transpose()? else { return Ok(false) };
-        let takes_long = match &oldest {
-            Fetched::Line(line) => self.writer.is_about_to_write(line),
-            Fetched::Deferred(_) => true,
-        };
-        let mut ready = vec![oldest];
-        // Calls that nobody polls would time out, and their unread responses would stall the connection.
-        while takes_long && let Some(next) = calls.next().await {
-            ready.push(next?);
-        }
-        for fetched in ready {
+        let mut ready = VecDeque::from(oldest);
+        while let Some(fetched) = ready.pop_front() {
+            let takes_long = match &fetched {
+                Fetched::Line(line) => self.writer.is_about_to_write(line),
+                Fetched::Deferred(_) => true,
+            };
+            // Calls that nobody polls would time out, and their unread responses would stall the connection.
+            while takes_long && let Some(next) = calls.next().await {
+                ready.extend(next?);
+            }
             match fetched {
                 Fetched::Line(line) => self.add(&line)?,
                 Fetched::Deferred(info) => Box::pin(self.add_deferred(&info)).await?,
@@ -296,18 +308,59 @@ fn invalid_text(info: &DocumentInfo) -> CliError {
     CliError::new(Exit::Failed, format!("{}: the node returned invalid UTF-8", path(info)))
 }
 
-/// The line for a change, if one message of limited size can deliver it.
-async fn fetch(client: &Client, change: Change, options: ReadOptions) -> Result<Fetched, Unread> {
-    let info = match change {
-        Change::New(info) if info.bytes > MESSAGE_DOCUMENT_BYTES_MAX => return Ok(Fetched::Deferred(info)),
-        Change::New(info) => info,
-        Change::Gone(name) => return Ok(Fetched::Line(Document::deletion(name))),
+/// The lines for some changes, as far as they fit into the memory of one batch.
+async fn fetch_batch(
+    reader: &BatchReader<'_>,
+    batch: Batch<Change>,
+    options: ReadOptions,
+) -> Result<Vec<Fetched>, Unread> {
+    let Batch { items: changes, is_alone, .. } = batch;
+    let new = changes.iter().filter_map(|change| match change {
+        Change::New(info) => Some(info),
+        Change::Gone(_) => None,
+    });
+    let new: Vec<&DocumentInfo> = if is_alone { Vec::new() } else { new.collect() };
+    let container = new.first().map_or("", |info| &info.container);
+    let mut documents = match reader.read(&new, &options).await.map_err(|error| unread(error, container)) {
+        Err(Unread::Late(_)) => Vec::new().into_iter(),
+        documents => documents?.into_iter(),
     };
+    let mut fetched = Vec::with_capacity(changes.len());
+    let mut bytes = 0;
+    for change in changes {
+        let info = match change {
+            Change::New(info) => info,
+            Change::Gone(name) => {
+                fetched.push(Fetched::Line(Document::deletion(name)));
+                continue;
+            }
+        };
+        let got = match documents.next().flatten() {
+            None if bytes < RESPONSE_BYTES_MAX => fetch(reader.client, &info, options.clone()).await?,
+            got => got,
+        };
+        bytes += got.as_ref().map_or(0, received_bytes);
+        fetched.push(match got {
+            Some(got) => Fetched::Line(line(&info, got)?),
+            None => Fetched::Deferred(info),
+        });
+    }
+    Ok(fetched)
+}
+
+/// Reads a document, if one message of limited size can deliver it at the timestamp.
+async fn fetch(
+    client: &Client,
+    info: &DocumentInfo,
+    options: ReadOptions,
+) -> Result<Option<GetDocumentResponse>, Unread> {
+    if info.bytes > MESSAGE_DOCUMENT_BYTES_MAX {
+        return Ok(None);
+    }
     let got = client.get_document_within(&info.container, &info.name, options, message_bytes_max(info.bytes)).await;
-    match got.map_err(|error| unread(error, &path(&info))) {
-        Ok(Some(got)) => Ok(Fetched::Line(line(&info, got)?)),
-        Ok(None) | Err(Unread::Late(_) | Unread::Missing(_)) => Ok(Fetched::Deferred(info)),
-        Err(failure) => Err(failure),
+    match got.map_err(|error| unread(error, &path(info))) {
+        Err(Unread::Late(_) | Unread::Missing(_)) => Ok(None),
+        got => got,
     }
 }
 
