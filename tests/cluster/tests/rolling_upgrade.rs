@@ -33,6 +33,25 @@ async fn round(client: &Client, names: &[String; 2], number: u64) -> Result<(), 
     client.get_document("pairs", "old.xml", Consistency::Stale).await.map(drop)
 }
 
+/// Documents that `export` and `backup` read in one batch, on every shard.
+const ARCHIVED_DOCUMENTS: usize = 100;
+
+/// Exports and backs up through each node, which may not know batch reads, or may ask a shard that does not.
+fn check_bulk_reads(endpoints: &[String]) {
+    for endpoint in endpoints.chunks(1) {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+        let expected = format!("{ARCHIVED_DOCUMENTS} documents");
+        for command in [
+            vec!["export", "archive", &path("files")],
+            vec!["backup", "--container", "archive", "--to", &path("backup.tar")],
+        ] {
+            let summary = ok(&cli(endpoint, &command));
+            assert!(summary.contains(&expected), "{summary}");
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_upgrade_under_load_fails_no_call() {
     let Some(previous) = std::env::var_os("PHOENIXMLDB_PREVIOUS_SERVER") else {
@@ -43,8 +62,11 @@ async fn a_rolling_upgrade_under_load_fails_no_call() {
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone().into()));
     let client = formed(&mut cluster).await;
-    for container in ["drill", "pairs"] {
+    for container in ["drill", "pairs", "archive"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
+    }
+    for number in 0..ARCHIVED_DOCUMENTS {
+        client.put_document("archive", &format!("{number}.xml"), "<a/>").await.unwrap();
     }
     client.put_document("pairs", "old.xml", "<old/>").await.unwrap();
     let is_visible = || async { client.get_document("pairs", "old.xml", Consistency::Stale).await.is_ok() };
@@ -71,7 +93,9 @@ async fn a_rolling_upgrade_under_load_fails_no_call() {
         until("the application has made progress", has_served).await;
     };
     serve_rounds().await;
+    let endpoints = cluster.endpoints();
     for node in &mut cluster.nodes {
+        tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
         tokio::task::block_in_place(|| node.stop().unwrap());
         node.set_program(sibling("phoenixmldb-server").unwrap());
         node.start().unwrap();
