@@ -51,8 +51,8 @@ async fn a_membership_change_goes_on_when_its_caller_gives_up() {
 async fn a_new_leader_finishes_the_membership_change_of_the_old_one() {
     let (mut sim, leads) = three_of_four(42).await;
     let wanted = with_the_fourth(&sim, leads).await;
-    // The joint configuration then lasts long enough to be seen.
-    sim.net.set_weather(Weather { delay_ms: (10, 10), ..Weather::default() });
+    // A learner that is still catching up would receive the first step after the others have the second.
+    pass(200).await;
     let group = sim.group(leads);
     let asked = tokio::spawn({
         let wanted = wanted.clone();
