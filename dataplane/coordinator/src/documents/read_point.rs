@@ -71,7 +71,7 @@ impl Coordinator {
             ReadConsistency::Stale => consistency,
             ReadConsistency::Auto | ReadConsistency::Strong => match self.now(limit).await {
                 Ok(now) if at > now.0 => {
-                    return refused(format!("{at} is in the future; the current timestamp is {now}"));
+                    return refused(format!("{at} is in the future; the current timestamp is {}", now.0));
                 }
                 Ok(_) => consistency,
                 Err(error) if falls_back_to_stale(&error, consistency) => ReadConsistency::Stale,
