@@ -66,6 +66,11 @@ pub fn change_votes(nodes: &[ControlNode]) -> VoteChanges {
     if !added.is_empty() || staying.is_empty() {
         return VoteChanges { added, removed: Vec::new() };
     }
+    // A leader that can commit while half of the voters seem lost is itself unreachable, and must not become the only voter.
+    let lost = going.iter().filter(|node| node.future == Future::Lost).count();
+    if staying.len() == 1 && lost * 2 > going.len() {
+        return VoteChanges::default();
+    }
     // Without another vote the group would bear no loss. So the vote waits for a node that could take it and does not answer now;
     // and a lost node, which may come back, keeps its own.
     let is_awaited = |node: &ControlNode| !node.votes && node.may_vote && node.future == Future::Stays;
@@ -130,6 +135,14 @@ mod tests {
         let VoteChanges { added, removed } = change_votes(&nodes);
         let text = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(" ");
         (text(&added), text(&removed))
+    }
+
+    #[test]
+    fn a_leader_that_hears_no_other_voter_takes_no_votes_away() {
+        for nodes in ["v l", "v l l", "v l l f", "v l l l l", "v r l l"] {
+            assert_eq!(change(nodes), (String::new(), String::new()), "{nodes}");
+        }
+        assert_eq!(change("v r l").1, "n2 n3", "the node that is being removed makes up the quorum");
     }
 
     #[test]
