@@ -8,8 +8,8 @@ use phoenixmldb_proto::admin::{
     CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest, GetSecurityRequest, LastBackup,
     ListEventsRequest, LocateRequest, LocateResponse, RebalanceRequest, RebuildNodeRequest, RebuildNodeResponse,
     RecordBackupRequest, RemoveNodeRequest, RemoveNodeResponse, SecurityView, SetMaintenanceRequest,
-    SetSecurityLevelRequest, ShardCheck, ShardLeft, Topology, TransferLeadershipRequest, WatchClusterRequest,
-    WatchClusterResponse,
+    SetSecurityLevelRequest, ShardCheck, ShardLeft, SplitShardRequest, SplitShardResponse, Topology,
+    TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
 };
 use phoenixmldb_proto::v1::Consistency;
 use phoenixmldb_proto::{OPERATOR, PublicError};
@@ -333,6 +333,19 @@ impl Client {
         self.run(None, |channel| {
             let request = self.signed(request);
             async move { Ok(cluster(channel).rebalance(request).await?.into_inner().balance.unwrap_or_default()) }
+        })
+        .await
+    }
+
+    /// Starts splitting shards, and returns the plan immediately. The operation `split` in
+    /// [`ClusterSnapshot::operations`] reports progress. The request can instead ask for the plan only, or cancel.
+    ///
+    /// Errors: `INVALID_ARGUMENT` for an unknown shard or an invalid count; `REFUSED` while another split is running,
+    /// replicas are down or moving, disk space is short, or an upgrade is unfinished.
+    pub async fn split_shard(&self, request: SplitShardRequest) -> Result<SplitShardResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.signed(request);
+            async move { Ok(cluster(channel).split_shard(request).await?.into_inner()) }
         })
         .await
     }

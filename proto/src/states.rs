@@ -109,6 +109,7 @@ spelled! {
         Rebalance = "rebalance",
         Copies = "copies",
         Index = "index",
+        Split = "split",
     }
 }
 

@@ -8,7 +8,7 @@ use crate::limits::{HOLD_MS, SLOW_WRITE_MS, WITHOUT_CONTROLLERS_MS};
 use crate::minority;
 use crate::safety::trouble;
 use crate::stage::{Stage, Undo, ms};
-use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, SplitShardRequest};
 use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_types::drill::Faults;
 use tokio::time::sleep;
@@ -49,6 +49,7 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
             Ok(())
         }
         Drill::AddNode => add_node(stage).await.map(drop),
+        Drill::Split => split(stage).await,
         Drill::RemoveNode => {
             let name = add_node(stage).await?;
             // What counts is the removal.
@@ -57,6 +58,18 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
             stage.remove(&name).await
         }
     }
+}
+
+async fn split(stage: &Stage<'_>) -> Result<(), DrillError> {
+    let parent = stage.plan.shard;
+    stage.client.split_shard(SplitShardRequest { shard: parent, ..SplitShardRequest::default() }).await?;
+    let is_split = |cluster: &ClusterSnapshot| {
+        cluster.shards.iter().all(|shard| Some(shard.id) != parent) && trouble(cluster).is_none()
+    };
+    stage.watcher.until(is_split).await;
+    (stage.tell)("two new shards have taken its place");
+    sleep(ms(HOLD_MS)).await;
+    Ok(())
 }
 
 /// Returns a while after other nodes have taken over.

@@ -16,6 +16,7 @@ pub enum Drill {
     RemoveNode,
     Partition,
     SlowDisk,
+    Split,
 }
 
 /// A drill as `drill ls` lists it.
@@ -42,6 +43,7 @@ pub const DRILLS: &[Row] = &[
     row(Drill::RemoveNode, "remove-node", "a node that was added for the drill is removed"),
     row(Drill::Partition, "partition", "the node leading the most shards is partitioned from the others"),
     row(Drill::SlowDisk, "slow-disk", "the node leading the most shards gets 2 s of extra disk latency"),
+    row(Drill::Split, "split", "the smallest shard is split in two, permanently; not included in all"),
 ];
 
 impl Drill {
@@ -53,6 +55,12 @@ impl Drill {
     #[must_use]
     pub fn name(self) -> &'static str {
         self.row().name
+    }
+
+    /// False for a drill whose effect stays, and which therefore runs only when it is named.
+    #[must_use]
+    pub fn is_reversible(self) -> bool {
+        self != Self::Split
     }
 
     #[must_use]
@@ -67,7 +75,7 @@ mod tests {
 
     #[test]
     fn every_drill_has_a_row_with_the_name_that_reports_have() {
-        let last = Drill::SlowDisk as usize;
+        let last = Drill::Split as usize;
         assert_eq!(DRILLS.iter().map(|row| row.drill as usize).collect::<Vec<_>>(), (0..=last).collect::<Vec<_>>());
         for row in DRILLS {
             assert_eq!(serde_json::to_value(row.drill).unwrap(), row.name);

@@ -15,6 +15,8 @@ pub struct Plan {
     pub drill: Drill,
     /// The nodes that are stopped, or that get leaderships. For a node that joins: the one on whose disk it will be.
     pub nodes: Vec<String>,
+    /// The shard that is split.
+    pub shard: Option<u32>,
     /// Completes the sentence "This …".
     pub does: String,
 }
@@ -30,7 +32,12 @@ impl Plan {
             | Drill::ZoneLoss
             | Drill::Partition
             | Drill::SlowDisk => &self.nodes,
-            Drill::Leadership | Drill::Rebalance | Drill::Restore | Drill::AddNode | Drill::RemoveNode => &[],
+            Drill::Leadership
+            | Drill::Rebalance
+            | Drill::Restore
+            | Drill::AddNode
+            | Drill::RemoveNode
+            | Drill::Split => &[],
         }
     }
 }
@@ -90,13 +97,18 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
             let does = format!("partitions {}, {}, from the other nodes", victim.name, leading(victim, cluster));
             (vec![victim.name.clone()], does)
         }
+        Drill::Split => {
+            let shard = shard_to_split(cluster).ok_or("the cluster has no shards yet")?;
+            let does = format!("splits shard {shard} in two, which cannot be undone");
+            return Ok(Plan { drill, nodes: Vec::new(), shard: Some(shard), does });
+        }
         Drill::SlowDisk => {
             let victim = busiest(cluster, reachable)?;
             let does = format!("delays every disk write on {}, {}", victim.name, leading(victim, cluster));
             (vec![victim.name.clone()], does)
         }
     };
-    let plan = Plan { drill, nodes, does };
+    let plan = Plan { drill, nodes, shard: None, does };
     let is_lost = lost_without(cluster, plan.stops());
     let is_uncontrolled = || match drill {
         Drill::ControllersDown => None,
@@ -108,6 +120,11 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
         Some(why) => Err(why),
         None => Ok(plan),
     }
+}
+
+/// The oldest of the smallest shards, because it is copied soonest.
+fn shard_to_split(cluster: &ClusterSnapshot) -> Option<u32> {
+    cluster.shards.iter().min_by_key(|shard| shard.bytes).map(|shard| shard.id)
 }
 
 fn data_nodes(cluster: &ClusterSnapshot) -> impl Iterator<Item = &NodeView> {
@@ -201,7 +218,7 @@ mod tests {
     fn without_processes_drills_work_by_leadership_alone() {
         let can_run = |row: &&crate::catalogue::Row| plan(row.drill, &cluster(), &BTreeSet::new()).is_ok();
         let names: Vec<&str> = DRILLS.iter().filter(can_run).map(|row| row.name).collect();
-        assert_eq!(names, ["leadership", "rebalance", "restore"]);
+        assert_eq!(names, ["leadership", "rebalance", "restore", "split"]);
     }
 
     #[test]

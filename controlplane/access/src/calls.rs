@@ -131,6 +131,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("AcceptDataLoss", cluster(Operate)),
             ("ChangeSettings", cluster(Operate)),
             ("Rebalance", cluster(Operate)),
+            ("SplitShard", cluster(Operate)),
             ("GetSecurity", cluster(Monitor)),
             ("GetNodeMetrics", cluster(Monitor)),
             ("SetSecurityLevel", cluster(Admin)),

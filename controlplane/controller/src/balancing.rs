@@ -166,6 +166,9 @@ impl Balancer<'_> {
         if let Some(name) = state.nodes.keys().find(|name| state.is_in_maintenance(name)) {
             return Some(format!("{name} is in maintenance"));
         }
+        if let Some(split) = &state.shards.split {
+            return Some(format!("shard {} is being split", split.parent));
+        }
         let wanted = (state.settings.replication_factor as usize).min(state.staying().count());
         state.shards.groups().find_map(|(group, _)| {
             let name = subject(group);

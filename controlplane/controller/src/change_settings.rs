@@ -5,6 +5,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, ClusterSetting};
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
+use phoenixmldb_types::Feature;
 use phoenixmldb_types::{Code, Settings, boxed};
 
 /// The settings with these changes. Error: an unknown key, or a value that breaks a rule.
@@ -48,6 +49,18 @@ impl Controller {
         self.confirm_leader().await?;
         let old = self.state.borrow().settings.clone();
         let new = changed(&old, request)?;
+        let state = self.state.borrow().clone();
+        if new.shard_count != old.shard_count && state.shards.is_formed() {
+            let message = format!("sharding.shardCount is the initial number of shards, and stays {}", old.shard_count);
+            let help = format!("to add shards: phoenixmldb-cluster split-shard --total {}", new.shard_count);
+            return Err(PublicError::new(Code::InvalidArgument, message).help(help));
+        }
+        // A controller of an earlier release would drop the setting.
+        if new.max_shard_bytes != old.max_shard_bytes && state.cluster_generation() < Feature::ShardSplits.generation()
+        {
+            let error = PublicError::new(Code::Refused, "a node runs a version that cannot split shards");
+            return Err(error.help("upgrade all nodes; see: phoenixmldb-cluster members -o wide"));
+        }
         if new != old {
             self.propose(&Command::SetSettings { settings: new.clone(), now_ms: self.clock.wall_ms() }).await?;
         }

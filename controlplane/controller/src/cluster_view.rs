@@ -12,6 +12,7 @@ use phoenixmldb_proto::admin::{
 use phoenixmldb_proto::states::{ControlRole, NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Backup, ClusterState, Move, NodeRecord, NodeState};
+use phoenixmldb_types::ShardMap;
 use phoenixmldb_types::intent::STANDALONE_NODE;
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{Access, GroupId, SecurityLevel, Settings};
@@ -106,7 +107,7 @@ pub fn snapshot(
             })
             .collect(),
         events: events(state, 0, EVENTS_SHOWN),
-        settings: Some(settings_view(&state.settings)),
+        settings: Some(settings_view(&state.settings, &state.shards)),
         view_from: viewpoint.from.to_owned(),
         view_age_ms: 0,
         leaderless_ms: 0,
@@ -182,10 +183,11 @@ pub fn events(state: &ClusterState, after_id: u64, count: usize) -> Vec<Event> {
 
 /// The settings that the public API shows.
 #[must_use]
-pub fn settings_view(settings: &Settings) -> SettingsView {
+pub fn settings_view(settings: &Settings, shards: &ShardMap) -> SettingsView {
     let ms = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
     SettingsView {
-        shard_count: settings.shard_count,
+        // Splits only ever add shards.
+        shard_count: settings.shard_count.max(u32::try_from(shards.shards.len()).unwrap_or(u32::MAX)),
         replication_factor: settings.replication_factor,
         rebalance_threshold: settings.rebalance_threshold,
         election_timeout_min_ms: ms(settings.election_timeout_min_ms),

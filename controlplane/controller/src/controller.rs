@@ -329,9 +329,11 @@ impl Controller {
                 now: viewpoint.now,
             });
             cluster.balance = Some(BalanceView { steps: Vec::new(), ..balance });
+            cluster.operations.extend(self.ask_splitter(&state, |splitter| splitter.operation(viewpoint.wall_ms)));
         }
         crate::cluster_view::note_leader_changes(&mut cluster);
         cluster.problems.extend(self.failed_moves.lock().problems());
+        cluster.problems.extend(self.ask_splitter(&state, |splitter| splitter.problems(self.now_ms())));
         self.absentees.lock().annotate(&mut cluster.nodes);
         cluster
     }

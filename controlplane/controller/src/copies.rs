@@ -310,7 +310,11 @@ impl Planner<'_> {
         // New copies need a leader to copy from, and repairs are more urgent than growth.
         let is_calm =
             !placed.is_empty() && placed.iter().all(|one| one.report.is_some()) && self.state.moves.is_empty();
-        if is_calm && room > 0 { self.growth(placed, &nodes, room, now_ms) } else { None }
+        if is_calm && room > 0 && self.state.shards.split.is_none() {
+            self.growth(placed, &nodes, room, now_ms)
+        } else {
+            None
+        }
     }
 
     /// Moves whose new copy has no vote yet, and for whose old and new copy `is_futile` is true: they are turned back, and
@@ -396,7 +400,7 @@ impl Planner<'_> {
     }
 
     fn is_free(&self, one: &PlacedGroup<'_>) -> bool {
-        one.report.is_some() && !self.state.moves.contains_key(&one.group)
+        one.report.is_some() && !self.state.moves.contains_key(&one.group) && !self.state.is_splitting(one.group)
     }
 
     fn is_to_go(&self, copy: &Replica) -> bool {

@@ -71,8 +71,8 @@ impl Controller {
         let (mut left, mut plans) = (Vec::new(), Vec::new());
         for &shard in shards {
             let copies = state.shards.copies(GroupId::shard(shard));
-            if copies.is_empty() {
-                let message = format!("shard {shard} does not exist; the shard count is {}", state.shards.shards.len());
+            if state.shards.shard(shard).is_none() {
+                let message = state.shards.why_missing(shard);
                 return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster shards"));
             }
             let before = state.shards.alone_since(GroupId::shard(shard)).and(copies.first());

@@ -73,7 +73,7 @@ impl Heartbeat {
             [node, user, address, call, code].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));
         }
         let is_ours = |group: GroupId| match group.as_shard() {
-            Some(shard) => state.shards.shard(shard).is_some(),
+            Some(shard) => state.shards.placed(shard).is_some(),
             None => group == GroupId::CONTROL || group == GroupId::CLOCK,
         };
         self.groups.retain(|group, _| is_ours(GroupId(*group)));
@@ -85,6 +85,7 @@ impl Heartbeat {
             report.voters.truncate(state.nodes.len());
             report.containers.truncate(state.containers.len());
             report.index_builds.truncate(state.containers.len());
+            report.split.iter_mut().for_each(|split| shorten(&mut split.waits_for, NOTE_BYTES_MAX));
         }
         self
     }

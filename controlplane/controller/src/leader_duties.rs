@@ -6,6 +6,7 @@ use crate::heartbeats::{Health, election_report};
 use crate::index_builds::outdated_data_node;
 use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS, FOLLOWER_CHECK_INTERVAL_MS};
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
+use crate::splits::Splitter;
 use crate::trends::Trends;
 use phoenixmldb_placement::{PlacementNode, clock_voters, place};
 use phoenixmldb_proto::PublicError;
@@ -77,6 +78,7 @@ impl Controller {
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
         self.record_problems(&found, &state, now_ms).await?;
+        self.advance_splits().await?;
         self.age_indexes(&state, now_ms).await
     }
 
@@ -168,6 +170,7 @@ impl Controller {
         trends.update(state, &heartbeats, &self.group.status(), now, now_ms);
         let mut found = problems(&Observations { state, heartbeats: &heartbeats, trends: &trends, now });
         found.extend(self.failed_moves.lock().problems());
+        found.extend(Splitter { state, heartbeats: &heartbeats, now }.problems(self.now_ms()));
         found
     }
 

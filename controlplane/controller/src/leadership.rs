@@ -64,7 +64,7 @@ impl Controller {
         }
         let all = &state.shards.shards;
         if let Some(unknown) = wanted.iter().find(|id| state.shards.shard(**id).is_none()) {
-            let message = format!("shard {unknown} does not exist; the shard count is {}", all.len());
+            let message = state.shards.why_missing(*unknown);
             return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster shards"));
         }
         let is_there = |shard: &Shard| shard.replicas.iter().any(|replica| replica.node == *to);

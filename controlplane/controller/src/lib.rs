@@ -13,6 +13,7 @@
 //! | `leader_duties` | what the leader does on its own |
 //! | `leadership` | operators move the leadership of the control group and of shards |
 //! | `copies`, `mover` | which groups need other copies, pure; and how they get them, also when a node is removed |
+//! | `splits`, `split_requests` | when shards are split, pure; and how operators ask for it |
 //! | `capacity` | which nodes have the disk space for another replica; pure |
 //! | `change_settings` | operators change settings of the running cluster |
 //! | [`removal`] | operators remove nodes, and replace lost disks |
@@ -80,6 +81,8 @@ mod restores;
 mod security;
 mod security_view;
 pub mod service;
+mod split_requests;
+mod splits;
 mod stalls;
 pub mod state_file;
 pub mod time_span;

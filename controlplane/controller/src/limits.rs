@@ -194,3 +194,13 @@ pub const HAND_OVER_INTERVAL_MS: u64 = 300;
 
 /// Largest message of the control plane, in bytes: the cluster map and snapshots are sent whole.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+
+/// The rate from which the duration of a split is estimated before it has begun, in bytes of documents per second: twice
+/// what `docs/operate/scaling.md` reports for three busy nodes that share two cores.
+pub const SPLIT_ASSUMED_BYTES_PER_S: u64 = 10_000_000;
+
+/// From when on the estimate uses the rate of the running split, in milliseconds: its start is then a small part.
+pub const SPLIT_MEASURED_AFTER_MS: u64 = 10_000;
+
+/// What a split takes apart from copying, in milliseconds: elections in the children, and several heartbeats.
+pub const SPLIT_OVERHEAD_MS: u64 = 2_000;

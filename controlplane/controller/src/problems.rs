@@ -20,7 +20,7 @@ use std::time::Duration;
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 6] = ["copies", "members", "timestamps", "disk", "clock", "corruption"];
+pub const KINDS: [&str; 7] = ["copies", "members", "timestamps", "disk", "clock", "corruption", "shard-size"];
 
 /// The cause of a node that is down after it reported corruption.
 pub(crate) const CORRUPT_DATA: &str = "corrupt data";

@@ -130,6 +130,8 @@ impl Controller {
         }
         let is_here = |replicas: &[Replica]| replicas.iter().any(|copy| copy.node == *node);
         let here = state.shards.groups().filter(|(_, replicas)| is_here(replicas)).map(|(group, _)| group);
+        // The children of a running split share the fate of their parent.
+        let here = here.filter(|group| group.as_shard().is_none_or(|shard| state.shards.shard(shard).is_some()));
         let without: Vec<GroupId> = here.filter(|group| heartbeats.leader(*group, now).is_none()).collect();
         let Some(first) = without.first() else { return Ok(()) };
         let more = if without.len() > 1 { format!(" (and {} more)", without.len() - 1) } else { String::new() };

@@ -10,9 +10,10 @@ use crate::limits::{CALLS_MAX, CONTAINERS_MAX};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use crate::split_goal::PlannedSplit;
 use crate::{
     access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, renames,
-    restores, settings,
+    restores, settings, splitting,
 };
 use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
@@ -141,6 +142,14 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::BeginMoves { moves, reason, now_ms } => moving::begin(state, moves, reason, *now_ms),
         Command::EndMove { group, from, now_ms } => Ok(moving::end(state, *group, from, *now_ms)),
         Command::SetDraining { node, draining, now_ms } => moving::set_draining(state, node, *draining, *now_ms),
+        Command::RequestSplit { goal, now_ms } => splitting::request(state, *goal, *now_ms),
+        Command::BeginSplit { shard, into, goal, reason, now_ms } => {
+            splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, *goal, reason, *now_ms)
+        }
+        Command::CancelSplit { by_operator, reason, now_ms } => {
+            Ok(splitting::cancel(state, *by_operator, reason, *now_ms))
+        }
+        Command::EndSplit { epoch, is_complete, now_ms } => Ok(splitting::end(state, *epoch, *is_complete, *now_ms)),
         Command::Forget { node, now_ms } => nodes::forget(state, node, *now_ms),
         Command::SetBalancing { balancing, text, by, now_ms } => {
             Ok(balancing::set(state, *balancing, text, by, *now_ms))

@@ -7,6 +7,7 @@ use crate::limits::{EVENT_TEXT_BYTES_MAX, EVENTS_MAX};
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use crate::split_goal::SplitGoal;
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
@@ -76,6 +77,30 @@ pub struct Move {
     pub since_ms: u64,
 }
 
+/// An operator's request for splits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SplitRequest {
+    pub goal: SplitGoal,
+    /// The number of shards when the request was made.
+    pub shards_before: u32,
+    /// In milliseconds since 1970.
+    pub since_ms: u64,
+}
+
+/// What is known of splits beyond the shard map. Times are in milliseconds since 1970.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Splitting {
+    pub request: Option<SplitRequest>,
+    /// When the running split began.
+    pub begun_ms: u64,
+    /// No automatic split begins before this time.
+    pub paused_until_ms: u64,
+}
+
+fn is_idle(splitting: &Splitting) -> bool {
+    *splitting == Splitting::default()
+}
+
 /// The copies of a shard differ.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Inconsistency {
@@ -117,6 +142,8 @@ pub struct ClusterState {
     /// Copies that move, by group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moves: BTreeMap<GroupId, Move>,
+    #[serde(default, skip_serializing_if = "is_idle")]
+    pub splitting: Splitting,
     /// The last leader of each group that was recorded, so that a change is one event. Who leads now is known from
     /// heartbeats.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -336,6 +363,11 @@ impl ClusterState {
             if Some(from) == to.as_ref() || !to.iter().chain([from]).all(|replica| copies.contains(replica)) {
                 return Err(format!("{group} has a move between replicas that it does not have"));
             }
+        }
+        if let Some(split) = &self.shards.split
+            && (self.shards.shard(split.parent).is_none() || self.moves.keys().any(|group| self.is_splitting(*group)))
+        {
+            return Err(format!("shard {} is being split, but is missing or has a replica that moves", split.parent));
         }
         if let Some(shard) = self.inconsistent.keys().find(|shard| self.shards.shard(**shard).is_none()) {
             return Err(format!("shard {shard} is marked inconsistent but does not exist"));

@@ -4,10 +4,11 @@ use crate::access_change::AccessChange;
 use crate::balancing_mode::Balancing;
 use crate::encoding::{DecodeError, decode, encode};
 use crate::node_state::{Level, NodeState};
+use crate::split_goal::SplitGoal;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
-    CallId, ClusterId, ContainerId, ContainerName, GroupId, Index, IndexChange, MapNode, NodeName, SecurityLevel,
-    Settings, ShardId, ShardKeyPath, UnfinishedRestore,
+    CallId, ClusterId, ContainerId, ContainerName, Epoch, GroupId, Index, IndexChange, MapNode, NodeName,
+    SecurityLevel, Settings, ShardId, ShardKeyPath, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -73,7 +74,7 @@ pub enum Command {
     },
     /// Groups have new leaders.
     LeadersChanged { changes: Vec<LeaderChange>, now_ms: u64 },
-    /// Replaces all settings. The number of shards is fixed once they are placed.
+    /// Replaces all settings. The initial number of shards is fixed once they are placed.
     SetSettings { settings: Settings, now_ms: u64 },
     Record {
         level: Level,
@@ -219,6 +220,22 @@ pub enum Command {
     },
     /// Every data node has stored this version of the cluster map, so the names that were vacated up to it are free.
     ReleaseNames { map_version: u64 },
+    /// An operator asks for splits. The control leader begins them one by one.
+    RequestSplit { goal: SplitGoal, now_ms: u64 },
+    /// Plans the children of a shard. The shard's leader does the rest.
+    BeginSplit {
+        shard: ShardId,
+        into: u32,
+        /// The request that the split belongs to; `None` for an automatic one.
+        goal: Option<SplitGoal>,
+        /// In words: `it holds 5.2 GiB`.
+        reason: String,
+        now_ms: u64,
+    },
+    /// Asks the parent of the running split to stop, unless it is sealed.
+    CancelSplit { by_operator: bool, reason: String, now_ms: u64 },
+    /// All children of the split that began in `epoch` are open, or else its parent has stopped.
+    EndSplit { epoch: Epoch, is_complete: bool, now_ms: u64 },
 }
 
 /// A backup of all containers.
@@ -317,6 +334,9 @@ impl Command {
             Self::ChangeAccess { .. } => 9,
             Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
             Self::RenameContainer { .. } | Self::ReleaseNames { .. } => 11,
+            Self::RequestSplit { .. } | Self::BeginSplit { .. } | Self::CancelSplit { .. } | Self::EndSplit { .. } => {
+                12
+            }
         }
     }
 
@@ -351,6 +371,10 @@ impl Command {
             | Self::BeginRestore { .. }
             | Self::EndRestore { .. }
             | Self::ReleaseNames { .. }
+            | Self::RequestSplit { .. }
+            | Self::BeginSplit { .. }
+            | Self::CancelSplit { .. }
+            | Self::EndSplit { .. }
             | Self::AcceptDataLoss { .. }
             | Self::CompleteIndexes { .. }
             | Self::TrustAuthorities { .. }

@@ -19,6 +19,7 @@
 //! | [`command`], [`outcome`], [`refusal`] | log entries, their results, and why one changed nothing |
 //! | [`apply`](mod@apply) | carries out a command; containers, leaders, settings |
 //! | `nodes`, `placing`, `moving` | commands about nodes, about where copies are, and about copies that move |
+//! | `splitting`, `split_goal` | commands that split shards; which splits lead to what an operator has asked for |
 //! | `lost_disks` | what a lost disk is called until its copies are made again |
 //! | `controllers` | commands about who votes in the control group |
 //! | `balancing` | commands about evening out the nodes |
@@ -62,6 +63,8 @@ pub mod refusal;
 pub mod renames;
 mod restores;
 pub mod settings;
+mod split_goal;
+mod splitting;
 mod units;
 
 #[cfg(test)]
@@ -71,7 +74,7 @@ pub use access_change::{AccessChange, AccessRefusal};
 pub use apply::apply;
 pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;
-pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord};
+pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord, SplitRequest};
 pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, GENERATION, LeaderChange, Relocation};
 pub use encoding::DecodeError;
 pub use indexes::change_container;
@@ -80,3 +83,4 @@ pub use maintenance::other_leaders;
 pub use node_state::{Level, NodeState};
 pub use outcome::Outcome;
 pub use refusal::Refusal;
+pub use split_goal::{PlannedSplit, SplitGoal};

@@ -34,3 +34,11 @@ pub const ROLES_MAX: usize = 1_000;
 
 /// Most keys of one user, in keys: one for each program that uses the name, and a second one while the first is replaced.
 pub const KEYS_PER_USER_MAX: usize = 16;
+
+/// How long automatic splits pause after an operator has canceled a split, in milliseconds: otherwise the same split would
+/// begin again at once. An hour is enough to change `sharding.maxShardBytes`.
+pub const AUTOMATIC_SPLITS_PAUSE_MS: u64 = 3_600_000;
+
+/// Smallest value of `sharding.maxShardBytes`, in bytes: a number without its unit must not split a cluster into thousands
+/// of shards.
+pub const MAX_SHARD_BYTES_MIN: u64 = 1_000_000;

@@ -63,6 +63,10 @@ pub(crate) fn accept_data_loss(
             }
         };
         state.moves.remove(&group);
+        // The children were on the same lost nodes.
+        if state.is_splitting(group) {
+            state.shards.drop_split();
+        }
         state.shards.leave_alone(*shard, copy.clone());
         state.version += 1;
         state.record(now_ms, Level::Warn, &subject(group), &text, "operator");

@@ -23,6 +23,9 @@ use std::collections::BTreeSet;
 fn check(state: &ClusterState, plan: &Relocation, now_ms: u64) -> Result<Move, String> {
     let Relocation { group, from, replicas } = plan;
     let (name, copies) = (subject(*group), state.shards.copies(*group));
+    if state.is_splitting(*group) {
+        return Err(format!("{name} is being split"));
+    }
     if !copies.contains(from) {
         return Err(format!("{name} has no replica on {}", from.node));
     }

@@ -51,6 +51,9 @@ pub(crate) fn arrange(
             return Err(Refusal::BadPlan(format!("shard {shard} would be led by the replica being removed")));
         }
         if new > 0 {
+            if state.is_splitting(GroupId::shard(*shard)) {
+                return Err(Refusal::BadPlan(format!("shard {shard} is being split")));
+            }
             if replicas.len() > most {
                 return Err(Refusal::BadPlan(format!(
                     "shard {shard} would have {} replicas; the limit is {most}",

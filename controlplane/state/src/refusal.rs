@@ -92,6 +92,11 @@ pub enum Refusal {
     NameReserved(String),
     #[error("the restore of container {0:?} is unfinished")]
     RestoreUnfinished(String),
+    /// The rule that the numbers of a split break.
+    #[error("{0}")]
+    BadSplit(String),
+    #[error("another split is running")]
+    SplitRunning,
 }
 
 impl Refusal {
@@ -99,7 +104,7 @@ impl Refusal {
     pub const fn code(&self) -> Code {
         match self {
             Self::NotFormed => Code::Forming,
-            Self::BadSettings(_) | Self::BadNode { .. } => Code::InvalidArgument,
+            Self::BadSettings(_) | Self::BadNode { .. } | Self::BadSplit(_) => Code::InvalidArgument,
             Self::IdentityMismatch { .. } | Self::NameMismatch { .. } | Self::NameTaken { .. } => {
                 Code::IdentityMismatch
             }
@@ -121,6 +126,7 @@ impl Refusal {
             | Self::NoAuthority
             | Self::NameReserved(_)
             | Self::RestoreUnfinished(_)
+            | Self::SplitRunning
             | Self::Placed
             | Self::BadPlan(_) => Code::Refused,
         }
@@ -161,6 +167,8 @@ impl Refusal {
                 "start or remove the nodes that are down, then retry; see: phoenixmldb-cluster members".to_owned()
             }
             Self::RestoreUnfinished(_) => "finish the restore first: repeat its command".to_owned(),
+            Self::BadSplit(_) => "phoenixmldb-cluster shards".to_owned(),
+            Self::SplitRunning => "wait for it with: phoenixmldb-cluster ops wait split".to_owned(),
             Self::NoAuthority => "phoenixmldb-cluster secure tls".to_owned(),
             Self::Access(refusal) => refusal.help(),
             Self::NodeRemoved(_) => "empty its data directory and join again: phoenixmldb-cluster join".to_owned(),

@@ -6,7 +6,9 @@
 //! lists them by section.
 
 use crate::limits::COPY_BYTES_PER_S_MIN;
+use crate::limits::MAX_SHARD_BYTES_MIN;
 use crate::units::{byte_rate, duration, duration_ms, duration_range_ms, percentage, share, shown_rate};
+use crate::units::{shown_size, size_or_off};
 use phoenixmldb_types::Settings;
 use phoenixmldb_types::limits::{REPLICATION_FACTOR_MAX, SHARDS_MAX};
 use std::fmt;
@@ -51,7 +53,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting {
         key: "sharding.shardCount",
         flag: "shards",
-        help: "Number of shards, fixed when the cluster is bootstrapped [default: 16]",
+        help: "Number of shards that the cluster is bootstrapped with; splits add more [default: 16]",
         read: Read::U32(|settings, count| settings.shard_count = count),
         show: |settings| settings.shard_count.to_string(),
         check: |settings| at_most(settings.shard_count, SHARDS_MAX),
@@ -103,6 +105,19 @@ pub const SETTINGS: &[Setting] = &[
             let rate = settings.copy_bytes_per_s;
             rule(rate == 0 || rate >= COPY_BYTES_PER_S_MIN, || {
                 format!("{} is below the minimum of {}", shown_rate(rate), shown_rate(COPY_BYTES_PER_S_MIN))
+            })
+        },
+    },
+    Setting {
+        key: "sharding.maxShardBytes",
+        flag: "max-shard-bytes",
+        help: "Size of a shard's documents above which it is split automatically, such as 10GB, or off [default: 4GB]",
+        read: Read::Text(|settings, text| size_or_off(text).map(|bytes| settings.max_shard_bytes = bytes)),
+        show: |settings| shown_size(settings.max_shard_bytes),
+        check: |settings| {
+            let bytes = settings.max_shard_bytes;
+            rule(bytes == 0 || bytes >= MAX_SHARD_BYTES_MIN, || {
+                format!("{} is below the minimum of {}", shown_size(bytes), shown_size(MAX_SHARD_BYTES_MIN))
             })
         },
     },
@@ -256,7 +271,7 @@ pub(crate) fn changes(old: &Settings, new: &Settings) -> String {
     }
     let all = list!(
         shard_count replication_factor rebalance_threshold election_timeout_min_ms election_timeout_max_ms heartbeat_ms
-        snapshot_threshold max_log_entries expect_data_nodes repair_after_ms copy_bytes_per_s
+        snapshot_threshold max_log_entries expect_data_nodes repair_after_ms copy_bytes_per_s max_shard_bytes
     );
     all.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
@@ -293,6 +308,7 @@ mod tests {
         wrong(|s| s.snapshot_threshold = 0, "raft.snapshotThreshold: must be at least 1");
         wrong(|s| s.copy_bytes_per_s = 999_000, "sharding.copyRate: 999kB/s is below the minimum of 4MB/s");
         wrong(|s| s.repair_after_ms = 0, "sharding.repairAfter: must be greater than 0");
+        wrong(|s| s.max_shard_bytes = 4, "sharding.maxShardBytes: 4B is below the minimum of 1MB");
         wrong(|s| s.max_log_entries = 9_999, "raft.maxLogEntries: 9999 is less than snapshotThreshold, 10000");
     }
 
@@ -309,6 +325,7 @@ mod tests {
             max_log_entries: 9,
             repair_after_ms: 90_000,
             copy_bytes_per_s: 12_500_000,
+            max_shard_bytes: 0,
             ..Settings::default()
         };
         for settings in [Settings::default(), other] {

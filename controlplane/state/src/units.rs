@@ -55,6 +55,25 @@ pub(crate) fn shown_rate(bytes_per_s: u64) -> String {
     }
 }
 
+/// Reads a size in bytes: `4GB`, `500MiB`, or `off`, which is 0.
+pub(crate) fn size_or_off(text: &str) -> Result<u64, String> {
+    let text = text.trim();
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(0);
+    }
+    units::size_bytes(text).map_err(|_| format!("{text:?} is not a size such as 4GB, or off"))
+}
+
+/// Writes a size in the largest unit that it is a multiple of.
+pub(crate) fn shown_size(bytes: u64) -> String {
+    let units = [(1_000_000_000, "GB"), (1 << 30, "GiB"), (1_000_000, "MB"), (1 << 20, "MiB")];
+    match units.into_iter().find(|(unit, _)| bytes.is_multiple_of(*unit)) {
+        _ if bytes == 0 => "off".to_owned(),
+        Some((unit, name)) => format!("{}{name}", bytes / unit),
+        None => format!("{bytes}B"),
+    }
+}
+
 /// Reads a share: `10%` or `0.1`, above 0 and at most 1.
 pub(crate) fn share(text: &str) -> Result<f64, String> {
     let (number, scale) = text.strip_suffix('%').map_or((text, 1.0), |number| (number, 100.0));

@@ -15,6 +15,7 @@ pub fn progress(operation: &OperationView) -> String {
     match operation.kind() {
         OperationKind::Maintenance => format!("{} transferred", of("leader")),
         OperationKind::Index => of("document"),
+        OperationKind::Split => format!("{} added", of("shard")),
         _ => of("replica"),
     }
 }
@@ -41,7 +42,14 @@ pub fn detail(operation: &OperationView) -> String {
     let more = if moving.len() > STEPS_NAMED_MAX { ", …" } else { "" };
     let moving = moving.into_iter().take(STEPS_NAMED_MAX).collect::<Vec<_>>().join(", ") + more;
     let first = if operation.waits_for.is_empty() { &moving } else { &operation.waits_for };
-    [first, &operation.warning].into_iter().filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join("; ")
+    let is_estimated = operation.estimated_ms > 0 && operation.waits_for.is_empty();
+    let left = if is_estimated { format!("about {} left", span(operation.estimated_ms)) } else { String::new() };
+    [first, &left, &operation.warning]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .cloned()
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 /// All of it in one line: `remove-node4: waiting for 3m12s, 9 of 16 replicas; shard 7: it has no leader to copy from`.

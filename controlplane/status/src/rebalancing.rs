@@ -2,6 +2,7 @@
 
 use crate::format::plural;
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, ClusterSnapshot, MoveView, ShardView};
+use phoenixmldb_proto::states::OperationKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Assumed rate at which a node sends replicas without `sharding.copyRate`, in bytes per second: half of a gigabit link.
@@ -12,6 +13,12 @@ const MOVE_MS: u64 = 2_000;
 
 /// Time in which all leaders of a plan are transferred, in milliseconds: they move together.
 const LEADER_TRANSFERS_MS: u64 = 2_000;
+
+/// Fewest shards for each data node, in shards: with fewer, one node leads twice as many as another, or none.
+const SHARDS_PER_NODE_MIN: usize = 2;
+
+/// Advised number of shards for each data node, in shards: it leaves room for as many nodes again.
+const SHARDS_PER_NODE_ADVISED: usize = 4;
 
 fn is_copy(step: &&BalanceStep) -> bool {
     step.kind == "copy"
@@ -55,6 +62,23 @@ pub fn estimated_ms(cluster: &ClusterSnapshot, steps: &[BalanceStep], concurrent
     let rounds = (moves as u64).div_ceil(u64::from(concurrent_moves.max(1)));
     let leaders_ms = if moves < steps.len() { LEADER_TRANSFERS_MS } else { 0 };
     sending_ms.saturating_add(rounds * MOVE_MS + leaders_ms)
+}
+
+/// Advises more shards if there are too few to spread the load over all data nodes.
+#[must_use]
+pub fn split_advice(cluster: &ClusterSnapshot) -> Option<String> {
+    let shards = cluster.shards.len();
+    let nodes = cluster.nodes.iter().filter(|node| node.data).count();
+    let is_splitting = cluster.operations.iter().any(|one| one.kind() == OperationKind::Split);
+    if nodes < 2 || shards == 0 || shards >= nodes * SHARDS_PER_NODE_MIN || is_splitting {
+        return None;
+    }
+    // A multiple, so that the new shards are of equal size.
+    let total = (nodes * SHARDS_PER_NODE_ADVISED).next_multiple_of(shards);
+    Some(format!(
+        "{} cannot spread the load evenly over {nodes} data nodes; to add shards: phoenixmldb-cluster split-shard --total {total}",
+        plural(shards, "shard")
+    ))
 }
 
 /// Counts moves as they complete. The plan changes while it runs, so its length does not show what has been done.
@@ -112,6 +136,15 @@ mod tests {
         assert_eq!(count.update(&cluster, &balance), "1 of 3 replicas moved, 0 in progress");
         balance.steps.clear();
         assert_eq!(count.update(&cluster, &balance), "1 of 1 replica moved; transferring leaders");
+    }
+
+    #[test]
+    fn a_split_is_advised_below_two_shards_per_node() {
+        let mut cluster = fixture::healthy();
+        cluster.shards.truncate(6);
+        assert_eq!(split_advice(&cluster), None);
+        cluster.shards.truncate(5);
+        assert!(split_advice(&cluster).unwrap().ends_with("split-shard --total 15"));
     }
 
     #[test]

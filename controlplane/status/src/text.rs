@@ -8,7 +8,7 @@ use crate::facts::{announced, lag_entries, warnings};
 use crate::format::span;
 use crate::operations;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
-use phoenixmldb_proto::states::NodeStatus;
+use phoenixmldb_proto::states::{NodeStatus, OperationKind};
 use std::fmt::Write;
 
 /// `0.4 s`, `41 s`
@@ -65,6 +65,10 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
     }
     if cluster.formed && !cluster.shards.is_empty() {
         line(format!("Shards: {} ({})", cluster.shards.len(), shards_state(cluster)));
+    }
+    for split in cluster.operations.iter().filter(|one| one.kind() == OperationKind::Split) {
+        let parts = [operations::progress(split), operations::detail(split)];
+        line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
     for Attention { what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
         line(format!("Attention: {what}. Next: {next}"));

@@ -57,6 +57,8 @@ pub struct Coordinator {
     has_stale_fallback: bool,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
+    /// The shard that has the uploaded blocks of the put. Its children do not.
+    upload_shard: Option<ShardId>,
     idempotency_key: Option<IdempotencyKey>,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
     call: Call,
@@ -82,6 +84,7 @@ impl Coordinator {
             pauses_for_engine: false,
             has_stale_fallback: false,
             is_verbatim: false,
+            upload_shard: None,
             idempotency_key: None,
             call: Call::unrestricted(),
         }
@@ -362,6 +365,14 @@ impl Coordinator {
             return Err(CoordinatorError::ContainerNotFound { name: name.to_string() });
         }
         work(container).await
+    }
+
+    pub(crate) fn with_upload_shard(&self, upload_shard: Option<ShardId>) -> Self {
+        Self { upload_shard, ..self.clone() }
+    }
+
+    pub(crate) fn upload_shard(&self) -> Option<ShardId> {
+        self.upload_shard
     }
 
     /// The name of a container, or of the container that a directory belongs to, for error messages.

@@ -303,3 +303,6 @@ pub const BULK_NAMES_PAGE_BYTES: usize = 256 << 10;
 
 /// Longest time between two progress messages of a bulk update, in milliseconds: a person sees that it is alive.
 pub const BULK_PROGRESS_MS: u64 = 1_000;
+
+/// Shortest pause before the child of a split is asked again whether it is open, in milliseconds: about one log entry.
+pub(crate) const OPENING_POLL_MS: u64 = 4;

@@ -84,6 +84,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::TransactionTimeout { txn, .. }
         | CoordinatorError::TransactionAborted { txn, .. } => public.with("transaction", txn),
         CoordinatorError::WrongEpoch { shard, epoch } => public.with("shard", shard).with("epoch", epoch),
+        CoordinatorError::ShardSplit { shard, .. } => public.with("shard", shard),
         CoordinatorError::Denied(denied) => public.with("needs", denied.grant()),
         // The message says everything.
         CoordinatorError::Name(_)

@@ -18,6 +18,7 @@
 //! | `automatic_indexes` | asks for indexes on the paths that queries repeatedly filter on |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot` | sends the state of a shard to another node, and installs one |
+//! | `split` | copies a shard to its children, seals it, and opens them |
 //! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
 //! | `seed` | builds new replicas from a staged backup |
@@ -48,6 +49,7 @@ pub mod replicas;
 pub mod rpc;
 mod seed;
 mod snapshot;
+mod split;
 mod statistics;
 pub mod timestamps;
 mod transactions;

@@ -345,3 +345,44 @@ pub const FIRST_ENTRY_WAIT_MS: u64 = 10_000;
 /// Text of a container in one shard from which its indexes of earlier releases are made covering, in bytes: the documents of a
 /// smaller one stay in the cache, and covers would save little.
 pub const COVERED_SHARD_BYTES_MIN: u64 = 2 << 20;
+
+/// How long a pass of a split may take for the seal to follow it, in milliseconds. The last pass, during which the shard
+/// is unavailable, takes about as long.
+pub const SPLIT_LAST_PASS_MS: u64 = 100;
+
+/// The same for passes that have stopped getting shorter, in milliseconds: with the drain, still under a second.
+pub const SPLIT_LAST_PASS_MS_MAX: u64 = 500;
+
+/// How long a split holds new commits back while it waits for unfinished ones, in milliseconds: many times what a healthy
+/// commit takes, and short enough that the held ones are only delayed.
+pub const SPLIT_DRAIN_MS_MAX: u64 = 300;
+
+/// Pause between two looks at the unfinished commits of a draining shard, in milliseconds: about one log entry.
+pub const SPLIT_DRAIN_POLL_MS: u64 = 2;
+
+/// Pause after a drain that failed, in milliseconds: commits are then held back less than a quarter of the time.
+pub const SPLIT_RETRY_MS: u64 = 1_000;
+
+/// How long a split postpones its seal for streamed puts, which fail if it interrupts them, in milliseconds: enough for
+/// the largest document on a slow link. A shard that always has such a put must still be split.
+pub const SPLIT_UPLOAD_WAIT_MS_MAX: u64 = 30_000;
+
+/// How long one import waits for its child, in milliseconds: several elections. Then the split reports why and retries.
+pub const SPLIT_IMPORT_MS_MAX: u64 = 5_000;
+
+/// Pause before an import is sent again, in milliseconds: short, because the parent may be sealed.
+pub const SPLIT_IMPORT_RETRY_MS: u64 = 50;
+
+/// How often a scanning split logs its position, in milliseconds: a new leader repeats at most this much work.
+pub const SPLIT_RECORD_INTERVAL_MS: u64 = 1_000;
+
+/// How long the replica of a shard that was split stays at least, in milliseconds: it tells nodes that have missed the
+/// newest map where to go.
+pub const RETIRED_KEPT_MS_MIN: u64 = 2_000;
+
+/// How long that replica stays for queries that are still reading it, in milliseconds: the longest deadline of a query.
+pub const RETIRED_KEPT_MS_MAX: u64 = 600_000;
+
+/// How often an oversized shard is searched for a dominant shard key, in milliseconds: the search reads every version
+/// record, and its result changes slowly.
+pub const LARGEST_KEY_INTERVAL_MS: u64 = 300_000;

@@ -10,6 +10,7 @@ use phoenixmldb_executor::StateChanges;
 use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_shard::clock::ClockState;
+use phoenixmldb_shard::split::SplitCommand;
 use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply};
 use phoenixmldb_store::apply_cache::ApplyCache;
@@ -53,7 +54,15 @@ impl ShardMachine {
     fn write(&mut self, batch: Batch) -> Result<(), KvError> {
         self.cache.record(&batch);
         self.installer.changes.record(&batch);
-        if self.kv.write_now(&batch)? { Ok(()) } else { blocking(|| self.kv.write(batch)) }
+        let written = self.installer.changes.dirty_keys().select(&batch);
+        if !self.kv.write_now(&batch)? {
+            blocking(|| self.kv.write(batch))?;
+        }
+        // Only now, because a split that takes these keys has to find their values.
+        if !written.is_empty() {
+            self.installer.changes.dirty_keys().add(written);
+        }
+        Ok(())
     }
 }
 
@@ -81,6 +90,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::IndexDocuments(_)
         | ShardCommand::UpdateSegments(_)
         | ShardCommand::StartTallies
+        | ShardCommand::Split(_)
         | ShardCommand::Upload(_)
         | ShardCommand::ForgetSessions { .. } => true,
         ShardCommand::Write { .. }
@@ -123,6 +133,7 @@ impl ReplicatedState for ShardMachine {
                 ShardCommand::Transaction(step) => {
                     participant::is_large(&overlay, self.shard, step).map_err(&broken)?
                 }
+                ShardCommand::Split(SplitCommand::Import(import)) => !import.is_urgent,
                 _ => false,
             };
             has_large_step |= is_large;

@@ -120,7 +120,7 @@ impl DiskReclaimer {
     fn find_garbage(&mut self, map: &ClusterMap) -> Result<Vec<Garbage>, KvError> {
         let mut all = Vec::new();
         let is_first_search = self.deleted.is_empty();
-        for shard in map.shards.shards.iter().map(|shard| shard.id) {
+        for shard in (0..map.shards.numbers_used()).map(ShardId) {
             let runs = deleted_containers(&self.engine, shard)?;
             let mut garbage = garbage_in(&self.engine, &key_ranges(shard, &runs));
             let has_new_deletion = !is_first_search && self.deleted.get(&shard) != Some(&runs);

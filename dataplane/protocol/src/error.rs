@@ -123,6 +123,13 @@ pub enum CoordinatorError {
     /// The shard has a newer shard map, which did not reach this node in time.
     #[error("shard {shard} has advanced to epoch {epoch}")]
     WrongEpoch { shard: ShardId, epoch: Epoch },
+    /// The router now knows the children of the shard. Callers continue there, so clients see this only after an upload.
+    #[error("shard {shard} was split during the request")]
+    ShardSplit {
+        shard: ShardId,
+        /// The answer to an earlier attempt was lost, so the shard may have carried out the write before it was split.
+        is_in_doubt: bool,
+    },
     #[error("the deadline of {} ms was exceeded", limit.as_millis())]
     Deadline { limit: Duration },
     /// The timestamp was computed from a time of day, and may select the state of another time.
@@ -342,7 +349,7 @@ impl CoordinatorError {
             Self::NoQuorum { .. } => Code::NoQuorum,
             Self::ShardUnavailable { .. } | Self::WriteInDoubt { .. } => Code::ShardUnavailable,
             Self::ClockUnavailable { .. } => Code::ClockUnavailable,
-            Self::WrongEpoch { .. } => Code::WrongEpoch,
+            Self::WrongEpoch { .. } | Self::ShardSplit { .. } => Code::WrongEpoch,
             Self::Deadline { .. } => Code::DeadlineExceeded,
             Self::TooOld { .. } => Code::TimestampTooOld,
             Self::Query { code, .. } if code == phoenixmldb_xquery::query::ENGINE_FAULT.0 => Code::Internal,
@@ -438,6 +445,7 @@ impl CoordinatorError {
                 return format!("phoenixmldb-cluster shards {shard}");
             }
             Self::ClockUnavailable { .. } => "read with --consistency stale; phoenixmldb-cluster status",
+            Self::ShardSplit { .. } => "send the request again",
             Self::WrongEpoch { .. } | Self::Overloaded { .. } => "retry shortly",
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",

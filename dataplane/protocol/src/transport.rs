@@ -15,7 +15,9 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{
+    ContainerId, DocumentName, Epoch, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId,
+};
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
 use phoenixmldb_xdm::{QName, Tree};
 use phoenixmldb_xquery::distribute::SortKeys;
@@ -45,6 +47,12 @@ pub enum TransportError {
     /// The node holds no replica of the shard.
     #[error("no replica on this node")]
     NoReplica,
+    /// The shard has handed its hashes over to the children of the split that began in this epoch. Nothing has happened.
+    #[error("the shard has been split")]
+    Sealed { epoch: Epoch },
+    /// The shard is a child of a split, and is about to be opened. Nothing has happened.
+    #[error("the shard is not open yet")]
+    Opening,
     /// The node could not get a timestamp of the clock group.
     #[error("no timestamp: {0}")]
     Clock(String),
@@ -94,6 +102,8 @@ impl TransportError {
             | Self::NotLeader { .. }
             | Self::NoQuorum { .. }
             | Self::NoReplica
+            | Self::Sealed { .. }
+            | Self::Opening
             | Self::Clock(_)) => CoordinatorError::ShardUnavailable { shard, tried: error.to_string() },
         }
     }

@@ -11,12 +11,14 @@ use crate::meta::{configuration, put_configuration, put_timestamp, raise_last_co
 use crate::outcome::{Outcome, Refusal, Written};
 use crate::safe_point;
 use crate::session;
+use crate::split::{self, SplitState};
 use crate::txn::{lock, participant};
 use crate::uploads;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{EncodedDocument, KvError};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Epoch, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
@@ -25,7 +27,11 @@ use std::collections::BTreeSet;
 /// A write that breaks a rule is refused, and the refusal is an [`Outcome`]. An error means that the state is damaged:
 /// the replica has to stop.
 pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) -> Result<Outcome, KvError> {
+    if let Some(outcome) = SplitState::load(overlay, shard)?.and_then(|state| outcome_during_split(&state, command)) {
+        return Ok(outcome);
+    }
     match command {
+        ShardCommand::Split(step) => split::apply(overlay, shard, step),
         ShardCommand::Write { epoch, container, commit_ts, session, ops } => {
             let write = Write { epoch: *epoch, container: *container, commit_ts: *commit_ts, ops };
             apply_write(overlay, shard, &write, session.as_ref())
@@ -40,6 +46,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
         ShardCommand::Configure { epoch, range } => {
             if configuration(overlay, shard)?.is_none_or(|(known, _)| known < *epoch) {
                 put_configuration(overlay, shard, *epoch, *range);
+                split::thaw(overlay, shard)?;
             }
             Ok(Outcome::Done)
         }
@@ -85,6 +92,22 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             session::store_answer(overlay, shard, session, *at, &outcome)?;
             Ok(outcome)
         }
+    }
+}
+
+/// The outcome of a command that a split keeps from being carried out.
+fn outcome_during_split(state: &SplitState, command: &ShardCommand) -> Option<Outcome> {
+    match (state, command) {
+        (_, ShardCommand::Split(_)) | (SplitState::Closed(_), ShardCommand::UpdateSegments(_)) => None,
+        (SplitState::Frozen { .. }, ShardCommand::CollectGarbage { .. }) if planted::on(Bug::CollectWhileCopying) => {
+            None
+        }
+        // They would change versions that have been copied.
+        (SplitState::Frozen { .. }, ShardCommand::CollectGarbage { .. } | ShardCommand::IndexDocuments(_)) => {
+            Some(Outcome::Done)
+        }
+        (SplitState::Sealed { .. }, ShardCommand::Write { .. }) if planted::on(Bug::WriteAfterSeal) => None,
+        _ => state.refusal().map(Outcome::Refused),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::change::{SessionStamp, WriteOp};
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
 use crate::indexes::{IndexList, IndexPage};
 use crate::outcome::Outcome;
+use crate::split::SplitCommand;
 use crate::txn::command::TxnCommand;
 use crate::uploads::UploadCommand;
 use phoenixmldb_store::KvError;
@@ -69,6 +70,8 @@ pub enum ShardCommand {
     UpdateSegments(SegmentUpdate),
     /// Counts the documents of each container. From then on, commits keep the counts up to date.
     StartTallies,
+    /// One step of splitting a shard, on the parent or on a child.
+    Split(SplitCommand),
 }
 
 impl ShardCommand {
@@ -108,6 +111,7 @@ impl ShardCommand {
             Self::Recall(stamp) => SessionStamp::write_last(Some(*stamp), writer.u8(12)).finish(),
             Self::UpdateSegments(update) => update.write(writer.u8(13)).finish(),
             Self::StartTallies => writer.u8(14).finish(),
+            Self::Split(step) => step.write(writer.u8(15)).finish(),
         }
     }
 
@@ -160,6 +164,7 @@ impl ShardCommand {
             12 => Self::Recall(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?),
             13 => Self::UpdateSegments(SegmentUpdate::read(&mut reader)?),
             14 => Self::StartTallies,
+            15 => Self::Split(SplitCommand::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

@@ -69,6 +69,7 @@ impl ShardCommand {
             Self::IndexDocuments(page) if !page.additions.is_empty() => Some(Feature::CoveringIndexes),
             Self::UpdateSegments(_) => Some(Feature::TextSegments),
             Self::StartTallies => Some(Feature::StoredTallies),
+            Self::Split(_) => Some(Feature::ShardSplits),
             // A leader derives these from stored documents, and from indexes that the control plane has admitted by
             // the same generation.
             Self::CollectGarbage { .. } | Self::DefineIndexes(_) | Self::IndexDocuments(_) => None,

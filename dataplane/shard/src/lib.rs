@@ -19,6 +19,7 @@
 //! | [`containers`] | a deleted container stays deleted |
 //! | [`clock`] | the clock group, which gives out timestamps |
 //! | [`snapshot`] | copies a shard to another replica |
+//! | [`split`] | hands a shard's state over to new, smaller shards |
 //! | [`meta`] | timestamps and hash range of the shard itself |
 //! | `encoding` | fields that several encodings share |
 //! | [`limits`] | bounds |
@@ -44,6 +45,7 @@ pub mod read;
 pub mod safe_point;
 pub mod session;
 pub mod snapshot;
+pub mod split;
 pub mod txn;
 pub mod uploads;
 

@@ -75,3 +75,13 @@ pub const UPLOAD_LIFETIME_MS: u64 = 1_200_000;
 
 /// Most uploads that one command forgets, in uploads: applying the command must not hold up the writes behind it.
 pub const UPLOADS_FORGOTTEN_MAX: usize = 1_024;
+
+/// Size at which a page of a split ends, in bytes for one child. Applying it must not hold up other shards for long.
+pub const SPLIT_CHUNK_BYTES: usize = 256 * 1024;
+
+/// Most keys that one page of a split looks at, in keys: a page of small documents ends after some milliseconds too.
+pub const SPLIT_PAGE_KEYS_MAX: usize = 1_024;
+
+/// Memory for the keys that are written while a shard is copied, in bytes: about half a million keys. Beyond it the
+/// leader scans the shard for newer versions instead.
+pub const SPLIT_DIRTY_BYTES_MAX: usize = 64 * 1024 * 1024;

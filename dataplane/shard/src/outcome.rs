@@ -99,6 +99,10 @@ pub enum Refusal {
         /// When the shard stored this answer, if the coordinator asked for that by sending any value.
         at: Option<Timestamp>,
     },
+    /// The shard has handed its hashes over to the children of the split that began in this epoch.
+    Sealed(Epoch),
+    /// The shard is a child of a split, and is not open yet.
+    Closed,
 }
 
 impl Refusal {
@@ -111,6 +115,8 @@ impl Refusal {
             | Self::Epoch(_)
             | Self::Locked { .. }
             | Self::Moved(_)
+            | Self::Sealed(_)
+            | Self::Closed
             | Self::ContainerDropped(_) => true,
             Self::Exists(_)
             | Self::NotFound(_)
@@ -180,6 +186,8 @@ impl Outcome {
                 writer.u8(24).u64(winner.0).u64(version.0).u64(at.0).finish()
             }
             Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
+            Self::Refused(Refusal::Sealed(epoch)) => writer.u8(25).u64(epoch.0).finish(),
+            Self::Refused(Refusal::Closed) => writer.u8(26).finish(),
             Self::Committed(committed) => {
                 committed.write(writer.u8(if committed.has_result() { 4 } else { 3 })).finish()
             }
@@ -235,6 +243,8 @@ impl Outcome {
                 Self::Refused(Refusal::GivenUp { winner, version, at })
             }
             23 => Self::Refused(Refusal::Reused),
+            25 => Self::Refused(Refusal::Sealed(Epoch(reader.u64()?))),
+            26 => Self::Refused(Refusal::Closed),
             30 => Self::Prepared,
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {

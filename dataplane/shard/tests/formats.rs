@@ -4,11 +4,15 @@
 //! data of an old one.
 
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
+use phoenixmldb_shard::split::{Fence, Import, Inheritance, Item, Progress, SplitCommand};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
+use phoenixmldb_store::Cf;
+use phoenixmldb_store::mvcc::Record;
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
+use phoenixmldb_store::transfer::CopiedVersion;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, IndexKey, SessionId, ShardId, Timestamp, TxnId};
 use std::fmt::Write;
@@ -219,6 +223,8 @@ fn outcomes_keep_their_bytes() {
         (Refusal::Epoch(Epoch(1)), "0E 0000000000000001".to_owned()),
         (Refusal::ContainerDropped(container), "0F 0000000000000007".to_owned()),
         (Refusal::Forgotten, "10".to_owned()),
+        (Refusal::Sealed(Epoch(1)), "19 0000000000000001".to_owned()),
+        (Refusal::Closed, "1A".to_owned()),
         (Refusal::Locked { container, name: name(), holder }, format!("11 {DOCUMENT} {TXN_BYTES}")),
         (
             Refusal::Conflict { container, name: name(), version: at, writer: Timestamp(3) },
@@ -282,4 +288,32 @@ fn fingerprints_and_idempotent_commits_keep_their_bytes() {
     let decision = ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp });
     check(&decision, &format!("01 05 0C {TXN_BYTES} {commit_bytes} 01 07 {STAMP_BYTES} {fingerprint}"));
     assert_eq!(decision.feature(), Some(phoenixmldb_types::Feature::StoredResults));
+}
+
+#[test]
+fn steps_of_a_split_keep_their_bytes() {
+    const TWO: &str = "0000000000000002";
+    let epoch = Epoch(2);
+    let at = Timestamp(2);
+    let step = |step, expected: &str| check(&ShardCommand::Split(step), &format!("01 0F {expected}"));
+    step(SplitCommand::Freeze { epoch }, &format!("01 {TWO}"));
+    let progress = Progress { copied: at, until: at, scanned_from: vec![9], text_bytes: 2 };
+    step(SplitCommand::Record { epoch, progress }, &format!("02 {TWO} {TWO} {TWO} 01 09 {TWO}"));
+    step(SplitCommand::Seal { epoch }, &format!("03 {TWO}"));
+    step(SplitCommand::Abandon, "05");
+    let deletion = Box::new(CopiedVersion::bare(Record::Delete { writer: Timestamp::ZERO, commit_ts: at }));
+    let inheritance = Inheritance { resolved: at, safe_point: at, last_commit: at, record_watermark: at };
+    for (item, expected) in [
+        (Item::Pair { cf: Cf::Block, key: vec![1], value: Some(vec![2]) }, "01 02 01 01 01 02".to_owned()),
+        (Item::Pair { cf: Cf::Session, key: vec![1], value: None }, "02 05 01 01".to_owned()),
+        (
+            Item::Version { container: ContainerId(7), name: name(), version: deletion },
+            format!("03 {DOCUMENT} {TWO} 02 0100 00 00"),
+        ),
+        (Item::Containers { below: ContainerId(2), live: [].into() }, format!("04 {TWO} 00")),
+        (Item::Open { epoch, range: HashRange { first: 2, last: 2 }, inheritance }, format!("06 {}", TWO.repeat(7))),
+    ] {
+        let import = Import { fence: Fence { term: 2, attempt: at, page: 2 }, is_urgent: true, items: vec![item] };
+        step(SplitCommand::Import(import), &format!("04 {TWO} {TWO} {TWO} 01 01 {expected}"));
+    }
 }

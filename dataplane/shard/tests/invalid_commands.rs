@@ -103,7 +103,8 @@ fn a_wrong_anchor_does_not_resolve_a_lock() {
     let stranger = TxnId { anchor: ShardId(7), ..txn(60) };
     for commit_ts in [None, Some(Timestamp(70))] {
         let step = TxnCommand::Resolve { txn: stranger, commit_ts, last: false };
-        assert!(objection(&kv, &step).is_some());
+        // After a split, a healthy node can send a rollback with another anchor than the lock has.
+        assert_eq!(objection(&kv, &step).is_some(), commit_ts.is_some());
         let refused = run(&kv, &ShardCommand::Transaction(step));
         assert!(
             matches!(refused, Outcome::Refused(Refusal::Locked { holder, .. }) if holder == txn(60)),

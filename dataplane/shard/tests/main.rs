@@ -9,6 +9,7 @@ mod large_documents;
 mod model;
 mod scripts;
 mod shard_keys;
+mod splits;
 mod transactions;
 mod world;
 mod write_ids;

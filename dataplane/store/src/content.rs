@@ -1,7 +1,7 @@
 //! Reads the blocks of a version. Each is checked, so that a damaged one is never given out.
 
 use crate::document::{EncodedDocument, Placement};
-use crate::kv::{Cf, KvError, Snapshot};
+use crate::kv::{Caching, Cf, KvError, Snapshot};
 use crate::limits::{BLOCK_BYTES, CACHED_BLOCK_DISTANCE_BYTES, CACHED_DOCUMENT_BYTES_MAX};
 use crate::posting::Postings;
 use crate::references::{BlockReferences, BlockSource};
@@ -36,6 +36,27 @@ pub fn block(
 ) -> Result<Vec<u8>, DamagedBlock> {
     let is_cached =
         info.text_bytes <= CACHED_DOCUMENT_BYTES_MAX || place.is_multiple_of(CACHED_BLOCK_DISTANCE_BYTES / BLOCK_BYTES);
+    read_block(snapshot, document, info, place, if is_cached { Caching::Keep } else { Caching::Bypass })
+}
+
+/// As [`block()`], for a reader of a whole shard, which would displace everything else from the cache.
+pub fn uncached_block(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    info: &VersionInfo,
+    place: usize,
+) -> Result<Vec<u8>, DamagedBlock> {
+    read_block(snapshot, document, info, place, Caching::Bypass)
+}
+
+fn read_block(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    info: &VersionInfo,
+    place: usize,
+    caching: Caching,
+) -> Result<Vec<u8>, DamagedBlock> {
+    let is_cached = caching == Caching::Keep;
     let get =
         |key: Vec<u8>| if is_cached { snapshot.get(Cf::Block, &key) } else { snapshot.get_uncached(Cf::Block, &key) };
     let read = || {

@@ -70,7 +70,8 @@ impl IndexState {
         self.indexes.iter().find(|known| known.key == key)
     }
 
-    fn encode(&self) -> Vec<u8> {
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
         let writer = Writer::new().u8(FORMAT).u64(self.version).u64(self.written_at).varint(self.documents);
         let writer = writer.bytes(self.after.as_ref().map_or("", DocumentName::as_str).as_bytes());
         let write = |writer: Writer, index: &KnownIndex| {
@@ -86,7 +87,7 @@ impl IndexState {
         self.indexes.iter().fold(writer.varint(self.indexes.len() as u64), write).finish()
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, KvError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let mut reader = Reader::new("index state", bytes);
         reader.version(FORMAT)?;
         let (version, written_at, documents) = (reader.u64()?, reader.u64()?, reader.varint()?);

@@ -55,6 +55,8 @@ pub enum MetaTag {
     UploadWatermark = 10,
     /// The shard keeps tallies; with the number of a container behind it, that container's. See [`crate::tally`].
     Tallies = 11,
+    /// The shard is the parent or a child of a split in progress.
+    Split = 12,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.

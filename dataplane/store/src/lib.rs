@@ -12,6 +12,7 @@
 //! | [`visible`] | the same for many documents in a row |
 //! | `version` | the record of one version |
 //! | [`version_gc`] | removes versions that nobody can read any more |
+//! | [`transfer`] | copies a version, with its index entries, to another shard |
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
 //! | [`encode`] | parsed XML and JSON to blocks, and back |
 //! | [`projector`] | decodes only some elements and attributes of a document |
@@ -70,6 +71,7 @@ pub mod references;
 pub mod statistics;
 pub mod tally;
 pub mod text;
+pub mod transfer;
 pub mod unchanged;
 pub mod upload;
 pub mod verify;

@@ -160,7 +160,7 @@ pub fn start_tallies(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), Kv
 }
 
 /// Tells the container's tally and its text indexes that the newest version of a document has changed.
-fn record_change(
+pub(crate) fn record_change(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     old: Option<&VersionInfo>,
@@ -350,7 +350,7 @@ fn publish_after(
 }
 
 /// Empties the postings of a version that is being replaced, except those that are `rewritten` anyway.
-fn clear_inline_covers(
+pub(crate) fn clear_inline_covers(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     old: &VersionInfo,

@@ -1,9 +1,10 @@
 //! Size figures of a container on one shard. They are computed on demand, by a scan that holds one pair at a time.
 
 use crate::keyspace;
-use crate::kv::{Cf, KvError, Snapshot};
+use crate::kv::{Caching, Cf, KvError, Snapshot};
 use crate::posting;
 use crate::version::Record;
+use crate::visible::VisibleVersions;
 use bytes::Bytes;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 
@@ -80,6 +81,26 @@ impl ContainerStatistics {
             self.merge(&Self { documents: 1, text_bytes: info.text_bytes, nodes: info.nodes, ..Self::default() });
         }
     }
+}
+
+/// A lower bound on the size of the documents of a shard that share one hash, and so cannot be separated by a split. It
+/// exceeds half of the shard if one shard key or document has more than three quarters.
+pub fn largest_key_bytes(snapshot: &dyn Snapshot, shard: ShardId) -> Result<u64, KvError> {
+    // Boyer and Moore's majority vote, with weights.
+    let mut leader = None;
+    let mut lead_bytes = 0;
+    let mut versions = VisibleVersions::new(snapshot, keyspace::shard_range(shard), Timestamp::MAX, Caching::Bypass);
+    while let Some((_, info)) = versions.next_document()? {
+        if info.placed_by.is_some() && info.placed_by == leader {
+            lead_bytes += info.text_bytes;
+            continue;
+        }
+        if info.text_bytes > lead_bytes {
+            leader = info.placed_by;
+        }
+        lead_bytes = lead_bytes.abs_diff(info.text_bytes);
+    }
+    Ok(lead_bytes)
 }
 
 #[cfg(test)]

@@ -62,3 +62,15 @@ pub fn open_blocks(snapshot: &dyn Snapshot, document: &[u8], begun: Timestamp) -
         Some(Upload::Open { .. } | Upload::Closed) | None => None,
     })
 }
+
+/// Whether any document of the shard is still arriving.
+pub fn has_open(snapshot: &dyn Snapshot, shard: ShardId) -> Result<bool, KvError> {
+    for pair in
+        snapshot.scan(Cf::Meta, keyspace::upload(shard, Timestamp::ZERO)..keyspace::upload(shard, Timestamp::MAX))
+    {
+        if Upload::decode(&pair?.1)? != Upload::Closed {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -14,7 +14,7 @@
 //! stay equal.
 
 use crate::keyspace;
-use crate::kv::{Cf, KvError, Overlay, Snapshot};
+use crate::kv::{Cf, KvError, Overlay, Scan, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{Attachment, Posting};
 use phoenixmldb_types::planted::{self, Bug};
@@ -97,8 +97,7 @@ pub fn remove(
     below: Timestamp,
     versions_max: usize,
 ) -> Result<usize, KvError> {
-    // Newest first, as they are stored. One more version on either side, because it may share blocks with a removed
-    // one.
+    // Newest first, as they are stored.
     let seen = overlay.scan(Cf::Write, keyspace::versions(document, below)).take(versions_max + 2).map(|pair| {
         let (key, value) = pair?;
         Record::decode(&value, keyspace::parse_version(&key)?.2)
@@ -128,13 +127,44 @@ pub fn remove(
     for record in garbage {
         overlay.delete(Cf::Write, keyspace::version(document, record.commit_ts()));
     }
-    // A version takes over blocks from the version right before it only, so just the two neighbours can share some.
-    let neighbours = puts(&seen[..first]).into_iter().chain(puts(&seen[last..]));
-    let shared: BTreeSet<(u32, Timestamp)> = neighbours.flat_map(|info| info.blocks).collect();
+    let shared = match removed.last() {
+        Some(oldest) => blocks_of_neighbours(overlay, document, &seen[0], oldest.commit_ts)?,
+        None => BTreeSet::new(),
+    };
     for (label, version) in removed.into_iter().flat_map(|info| info.blocks).filter(|block| !shared.contains(block)) {
         overlay.delete(Cf::Block, keyspace::block(document, version, label));
     }
     Ok(garbage.len())
+}
+
+/// The blocks of the nearest remaining puts on either side of the removed versions. `visible` is what readers at the safe
+/// point see. A version takes over blocks only from the put before it, but after a split there can be a tombstone between
+/// the two: the document has been in another child meanwhile.
+fn blocks_of_neighbours(
+    snapshot: &dyn Snapshot,
+    document: &[u8],
+    visible: &Record,
+    oldest_removed: Timestamp,
+) -> Result<BTreeSet<(u32, Timestamp)>, KvError> {
+    let first_put = |records: Scan<'_>| -> Result<Option<VersionInfo>, KvError> {
+        for pair in records {
+            let (key, value) = pair?;
+            if let Record::Put(info) = Record::decode(&value, keyspace::split_version(&key)?.1)? {
+                return Ok(Some(info));
+            }
+        }
+        Ok(None)
+    };
+    let newer = match visible {
+        Record::Put(info) => Some(info.clone()),
+        Record::Delete { .. } if planted::on(Bug::CollectAcrossTombstone) => None,
+        Record::Delete { commit_ts, .. } => {
+            let above = keyspace::version(document, Timestamp::MAX)..keyspace::version(document, *commit_ts);
+            first_put(snapshot.scan_backwards(Cf::Write, above))?
+        }
+    };
+    let older = first_put(snapshot.scan(Cf::Write, keyspace::versions(document, oldest_removed)))?;
+    Ok(newer.into_iter().chain(older).flat_map(|info| info.blocks).collect())
 }
 
 /// Of these index entries, those that no version needs, apart from the removed ones.

@@ -21,7 +21,7 @@ zones: []
 
 # Settings with which the cluster is bootstrapped.
 cluster:
-  # Cannot be changed later.
+  # The initial number. To add shards later, run `phoenixmldb-cluster split-shard` and leave this value.
   shards: 16
   # To change it later, run `phoenixmldb-cluster config set` as well.
   replicationFactor: 3

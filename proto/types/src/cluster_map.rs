@@ -24,7 +24,7 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
-    /// Number of shards, fixed when the cluster forms.
+    /// Number of shards that the cluster forms with. Splits add to it.
     pub shard_count: u32,
     /// Number of copies of each shard.
     pub replication_factor: u32,
@@ -50,10 +50,17 @@ pub struct Settings {
     /// Most bytes per second that a node sends to make copies of shards on other nodes; 0: as many as it can.
     #[serde(skip_serializing_if = "is_zero")]
     pub copy_bytes_per_s: u64,
+    /// Size of a shard's documents above which it is split automatically, in bytes. 0: never, which is also what the
+    /// settings of earlier releases mean.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub max_shard_bytes: u64,
 }
 
 /// Five minutes: long enough to restart a machine, also if somebody has to come and look at it first.
 const REPAIR_AFTER_MS_DEFAULT: u64 = 300_000;
+
+/// A replica of this size is rebuilt on another node within a few minutes; see `docs/operate/scaling.md`.
+const MAX_SHARD_BYTES_DEFAULT: u64 = 4_000_000_000;
 
 /// The default is left out, so that maps look as they did before this setting existed.
 fn is_repair_default(ms: &u64) -> bool {
@@ -78,6 +85,7 @@ impl Default for Settings {
             expect_data_nodes: 0,
             repair_after_ms: REPAIR_AFTER_MS_DEFAULT,
             copy_bytes_per_s: 0,
+            max_shard_bytes: MAX_SHARD_BYTES_DEFAULT,
         }
     }
 }

@@ -56,6 +56,8 @@ pub enum Feature {
     TextSegments,
     /// Document counts that replicas store and keep up to date.
     StoredTallies,
+    /// Shards that are split while they serve.
+    ShardSplits,
 }
 
 impl Feature {
@@ -75,7 +77,7 @@ impl Feature {
             Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
             Self::BulkUpdates => 12,
-            Self::TextSegments | Self::StoredTallies => 12,
+            Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
         }
     }
 
@@ -104,6 +106,7 @@ impl Feature {
             Self::BulkUpdates => "a bulk update",
             Self::TextSegments => "a text index with word positions",
             Self::StoredTallies => "stored document counts",
+            Self::ShardSplits => "splitting a shard",
         }
     }
 }

@@ -41,6 +41,7 @@ pub mod name;
 pub mod planted;
 pub mod security;
 pub mod shard_map;
+pub mod shard_split;
 pub mod timestamp;
 pub mod units;
 pub mod user_reset;
@@ -72,7 +73,7 @@ pub use media_type::MediaType;
 pub use metadata::Metadata;
 pub use name::{ContainerName, DocumentName, NameError};
 pub use security::{Security, SecurityLevel};
-pub use shard_map::{Epoch, HashRange, Shard, ShardMap};
+pub use shard_map::{Epoch, HashRange, Shard, ShardMap, Split};
 pub use timestamp::Timestamp;
 
 /// Version of the public and internal APIs: the `v1` in the names of their packages. Nodes and clients work together

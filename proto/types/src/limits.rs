@@ -45,6 +45,9 @@ pub const SHARD_KEY_PATH_BYTES_MAX: usize = 1024;
 /// Most shards of a cluster, in shards: the shard map is sent as a whole and has to stay below 1 MiB.
 pub const SHARDS_MAX: u32 = 4096;
 
+/// Most children of one split, in shards: each gets all sessions of its parent, and all are filled at the same time.
+pub const SPLIT_CHILDREN_MAX: u32 = 16;
+
 /// Most copies of a shard, in replicas: 7 copies survive the loss of 3, and more only make every write slower.
 pub const REPLICATION_FACTOR_MAX: u32 = 7;
 

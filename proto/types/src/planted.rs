@@ -128,6 +128,38 @@ bugs! {
     GetPastWrites = "get-past-writes",
     /// A strong get ignores a pending transaction, which may already have its commit timestamp.
     GetPastDecision = "get-past-decision",
+    /// A shard serves reads after it was sealed for a split.
+    ReadAfterSeal = "read-after-seal",
+    /// A sealed shard applies the writes that follow the seal in its log.
+    WriteAfterSeal = "write-after-seal",
+    /// The epoch that cancels a split does not keep the parent from being sealed.
+    CancelWithoutFence = "cancel-without-fence",
+    /// A sealed shard confirms that the reads of a serializable transaction are unchanged.
+    RefreshAfterSeal = "refresh-after-seal",
+    /// A shard is sealed although transactions hold locks on it.
+    SealOverLocks = "seal-over-locks",
+    /// A sealed shard keeps announcing resolved timestamps.
+    AnnounceAfterSeal = "announce-after-seal",
+    /// A child of a split announces resolved timestamps before it has all versions.
+    AnnounceBeforeOpen = "announce-before-open",
+    /// Garbage collection continues while a shard is copied to its children.
+    CollectWhileCopying = "collect-while-copying",
+    /// A split places documents by the current name of a renamed container.
+    SplitByCurrentName = "split-by-current-name",
+    /// A split leaves a document in the child of its former shard key.
+    SplitWithoutTombstone = "split-without-tombstone",
+    /// Garbage collection overlooks blocks that two versions share across a tombstone.
+    CollectAcrossTombstone = "collect-across-tombstone",
+    /// After a split, a whole batch is sent to the child that has its first document.
+    BatchFollowsFirstDocument = "batch-follows-first-document",
+    /// A split leaves out sessions, so a repeated write is applied again.
+    SplitWithoutSessions = "split-without-sessions",
+    /// A child of a split accepts imports from a former leader of its parent.
+    ImportFromOldTerm = "import-from-old-term",
+    /// A child of a split accepts imports after it has been opened.
+    ImportAfterOpen = "import-after-open",
+    /// Recovery keeps asking a participant that has been split, instead of its children.
+    ResolveRetiredParticipant = "resolve-retired-participant",
 }
 
 impl Bug {

@@ -7,8 +7,8 @@
 //! The hash of a document never changes, because it decides where the document is looked for.
 //! `golden/document_hash.tsv` has examples, which a test compares.
 //!
-//! A shard holds a range of hashes, and not every n-th hash. So a later release can split one shard without touching
-//! the others.
+//! A shard holds a range of hashes, and not every n-th hash. So one shard can be [split](crate::shard_split) without
+//! touching the others.
 
 use crate::ids::{GroupId, NodeName, RaftId, ShardId};
 use crate::name::{ContainerName, DocumentName};
@@ -54,8 +54,26 @@ impl HashRange {
     #[must_use]
     pub fn even(count: u32) -> Vec<Self> {
         assert!(count > 0, "a cluster has at least one shard");
-        let bound = |i: u32| ((u128::from(i) << 64) / u128::from(count)) as u64;
-        let last = |i: u32| if i + 1 == count { u64::MAX } else { bound(i + 1) - 1 };
+        Self { first: 0, last: u64::MAX }.divide(count)
+    }
+
+    /// The number of hashes in the range.
+    #[must_use]
+    pub const fn width(self) -> u128 {
+        self.last.saturating_sub(self.first) as u128 + 1
+    }
+
+    /// True when a hash is in both ranges.
+    #[must_use]
+    pub const fn overlaps(self, other: Self) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+
+    /// Divides the range into `count` ranges, whose sizes differ by at most 1. `count` is at most its width.
+    #[must_use]
+    pub fn divide(self, count: u32) -> Vec<Self> {
+        let bound = |i: u32| self.first + (u128::from(i) * self.width() / u128::from(count)) as u64;
+        let last = |i: u32| if i + 1 == count { self.last } else { bound(i + 1) - 1 };
         (0..count).map(|i| Self { first: bound(i), last: last(i) }).collect()
     }
 }
@@ -83,6 +101,20 @@ pub struct Shard {
     pub epoch: Epoch,
 }
 
+/// A shard that is being replaced by several smaller ones.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug)]
+pub struct Split {
+    /// The shard that is split. It stays in [`ShardMap::shards`] until all children are open.
+    pub parent: ShardId,
+    /// The new shards, in the order of their ranges.
+    pub children: Vec<Shard>,
+    /// The epoch in which the split began.
+    pub epoch: Epoch,
+    /// The parent has been asked to stop. If it is already sealed, the split completes all the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_canceled: bool,
+}
+
 /// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have copies of it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug, Default)]
 pub struct ShardMap {
@@ -99,6 +131,15 @@ pub struct ShardMap {
     /// Shards that go on from a single copy, because all others are lost for good, and the epoch in which that was decided.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub alone: BTreeMap<ShardId, Epoch>,
+    /// The split that is in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<Split>,
+    /// Shards that have been split, with the hashes that they had.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub retired: BTreeMap<ShardId, HashRange>,
+    /// The number of the next new shard; `None` before the first split. Numbers are never reused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_shard: Option<ShardId>,
 }
 
 impl ShardMap {
@@ -114,10 +155,21 @@ impl ShardMap {
         self.shards.iter().find(|shard| shard.id == id)
     }
 
-    /// The groups of all shards and the clock group, with their copies. Empty while the cluster is forming.
+    /// The shards, and the children of a running split.
+    pub fn all_placed(&self) -> impl Iterator<Item = &Shard> {
+        self.shards.iter().chain(self.split.iter().flat_map(|split| &split.children))
+    }
+
+    /// As [`Self::shard`], but also finds a child of the running split.
+    #[must_use]
+    pub fn placed(&self, id: ShardId) -> Option<&Shard> {
+        self.all_placed().find(|shard| shard.id == id)
+    }
+
+    /// The groups of all placed shards and the clock group, with their replicas. Empty while the cluster is forming.
     pub fn groups(&self) -> impl Iterator<Item = (GroupId, &[Replica])> {
         let clock = (!self.clock.is_empty()).then_some((GroupId::CLOCK, &self.clock[..]));
-        self.shards.iter().map(|shard| (GroupId::shard(shard.id), &shard.replicas[..])).chain(clock)
+        self.all_placed().map(|shard| (GroupId::shard(shard.id), &shard.replicas[..])).chain(clock)
     }
 
     /// The copies of a shard's group or of the clock group. Empty for other groups, and for a shard that does not
@@ -125,7 +177,7 @@ impl ShardMap {
     #[must_use]
     pub fn copies(&self, group: GroupId) -> &[Replica] {
         match group.as_shard() {
-            Some(shard) => self.shard(shard).map_or(&[], |placed| &placed.replicas),
+            Some(shard) => self.placed(shard).map_or(&[], |placed| &placed.replicas),
             None if group == GroupId::CLOCK => &self.clock,
             None => &[],
         }
@@ -135,7 +187,7 @@ impl ShardMap {
     #[must_use]
     pub fn epoch_of(&self, group: GroupId) -> Epoch {
         match group.as_shard() {
-            Some(shard) => self.shard(shard).map_or(Epoch(0), |placed| placed.epoch),
+            Some(shard) => self.placed(shard).map_or(Epoch(0), |placed| placed.epoch),
             None => self.clock_epoch,
         }
     }

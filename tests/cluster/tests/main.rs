@@ -71,6 +71,7 @@ mod server_process;
 mod shard_keys;
 mod sign_in;
 mod single_node;
+mod splits;
 mod startup;
 mod status;
 mod storage_model;

@@ -415,7 +415,7 @@ async fn the_cluster_settings_override_those_of_a_node() {
     // The settings of the cluster change while it runs.
     let (code, error) = refused(&cli(&at, &["config", "set", "sharding.shardCount=32"]));
     assert_eq!(code, 2, "{error}");
-    assert!(error.contains("fixed once shards are placed"), "{error}");
+    assert!(error.contains("the initial number of shards"), "{error}");
     let copies = |count: usize| {
         let at = &at;
         move || async move {

@@ -16,6 +16,7 @@
 //! | `members` | moves replicas at random, in runs without a control plane |
 //! | `indexes` | rebuilds an index while clients write and use it |
 //! | `operator` | removes, drains and rebuilds nodes, in runs with a control plane |
+//! | `splitter` | splits shards, in the same runs |
 //! | [`monitor`] | checks the cluster while it runs |
 //! | [`invariants`] | the rules, one file for each |
 //! | [`history`] | the events of a run, and their digest |
@@ -38,6 +39,7 @@ pub mod panics;
 pub mod parallel;
 pub mod run;
 pub mod scenarios;
+mod splitter;
 pub mod world;
 
 pub use parallel::{cores, run_and_print, run_in_order};

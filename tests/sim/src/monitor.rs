@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | leaders, leases, logs, commits | 10 ms | [`leader`](crate::invariants::leader), [`lease`], [`log`](crate::invariants::log) |
 //! | maps and epochs, votes, broken disks | 100 ms | [`epochs`](crate::invariants::epochs), [`voters`], [`votes`], and that a process ends after a failed write |
+//! | parents and children of splits | 10 ms, contents 1 s | [`splits`](crate::invariants::splits) |
 //! | contents of copies | 1 s | [`copies`](crate::invariants::copies), [`postings`] |
 
 use crate::invariants::Broken;
@@ -11,6 +12,7 @@ use crate::invariants::copies::Copies;
 use crate::invariants::epochs::Epochs;
 use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
+use crate::invariants::splits::Splits;
 use crate::invariants::{lease, postings, voters, votes};
 use crate::world::World;
 use crate::world::controllers::CONTROLLERS;
@@ -41,6 +43,7 @@ struct Monitor {
     logs: Logs,
     epochs: Epochs,
     copies: Copies,
+    splits: Splits,
 }
 
 /// Checks the cluster until `stop` is set or a rule is broken. Returns the number of leaderships.
@@ -63,6 +66,7 @@ impl Monitor {
     fn check(&mut self, world: &World, round: u64) -> Result<(), Broken> {
         self.check_logs(world).map_err(|how| ("log", how))?;
         self.check_groups(world)?;
+        self.splits.check(world, round.is_multiple_of(100)).map_err(|how| ("split", how))?;
         if round.is_multiple_of(10) {
             self.check_epochs(world).map_err(|how| ("epochs", how))?;
             if world.config.controllers {

@@ -11,6 +11,7 @@ use phoenixmldb_types::{NodeName, RaftId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 /// Pause between two commands, in milliseconds.
@@ -36,8 +37,9 @@ impl Operator {
         Self { dice: Dice::new(world.seed() ^ 0x70_7e), world, stop }
     }
 
-    /// Gives commands until `stop` is set, and then waits until the control plane has nothing left to do.
-    pub(crate) async fn run(mut self) {
+    /// Gives commands until `stop` is set, and then waits until `splitter` has ended and the control plane has nothing
+    /// left to do.
+    pub(crate) async fn run(mut self, splitter: JoinHandle<()>) {
         while !self.stop.load(Ordering::Relaxed) {
             self.wait(PAUSE_MS).await;
             let at = self.world.any_place(&mut self.dice);
@@ -61,7 +63,7 @@ impl Operator {
         let mut busy_at = Instant::now();
         while busy_at.elapsed() < Duration::from_millis(SETTLED_MS) {
             self.look_after_disks().await;
-            if !self.world.is_settled() || !self.world.has_all_nodes() {
+            if !splitter.is_finished() || !self.world.is_settled() || !self.world.has_all_nodes() {
                 busy_at = Instant::now();
             }
         }

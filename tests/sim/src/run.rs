@@ -14,6 +14,7 @@ use crate::monitor::monitor;
 use crate::nemesis;
 use crate::operator::Operator;
 use crate::panics;
+use crate::splitter;
 use crate::world::{CONTAINER, ClusterConfig, World};
 use phoenixmldb_checker::Recorder;
 use phoenixmldb_coordinator::ReadConsistency;
@@ -64,6 +65,8 @@ pub struct Report {
     pub moved_votes: u64,
     /// Write-ahead logs that were deleted or cut short.
     pub lost_logs: u64,
+    /// Shards that were split.
+    pub splits: usize,
     /// The cluster generation at the end.
     pub generation: u32,
     pub violations: Vec<String>,
@@ -181,6 +184,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         lost_disks: world.lost_disks.load(Ordering::Relaxed),
         moved_votes: world.moved_votes.load(Ordering::Relaxed),
         lost_logs: world.lost_logs.load(Ordering::Relaxed),
+        splits: world.map().shards.retired.len(),
         generation,
         violations,
         digest: format!("{digest:016x}"),
@@ -209,7 +213,9 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().auditor(1)));
     let stop_changing = Arc::new(AtomicBool::new(false));
     let changing = if clients.world.config.controllers {
-        tokio::spawn(Operator::new(clients.world.clone(), stop_changing.clone()).run())
+        let splitting = splitter::run(clients.world.clone(), stop_changing.clone());
+        let operator = Operator::new(clients.world.clone(), stop_changing.clone());
+        tokio::spawn(operator.run(tokio::spawn(splitting)))
     } else {
         tokio::spawn(Members::new(clients.world.clone(), stop_changing.clone()).run())
     };
@@ -255,6 +261,7 @@ async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
     clients.world.late_requests_arrived().await;
     // This check comes first: reads would resolve locks that the recovery has to find.
     clients.check_locks(tokio::time::Instant::now() + limit).await?;
+    clients.check_unfinished(tokio::time::Instant::now() + limit).await?;
     let read = |name: String| async move {
         let running = clients.world.first_running().ok_or("every node is down")?;
         let deadline = tokio::time::Instant::now() + limit;

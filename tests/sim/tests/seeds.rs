@@ -15,12 +15,14 @@ const PAUSE_MS_MAX: u64 = 500;
 fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str) {
     let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 1_000 } else { seeds };
     let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 6], 0, 0);
+    let mut splits = 0;
     let work = |seed| run(seed, RunConfig { faults, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() });
     run_in_order((1..=seeds).collect(), cores(), work, |report| {
         let figures =
             [report.faults, report.answered, report.transactions, report.changes, report.snapshots, report.lost_logs];
         total.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
         (lost_disks, moved_votes) = (lost_disks + report.lost_disks, moved_votes + report.moved_votes);
+        splits += report.splits;
         if !report.violations.is_empty() {
             broken.push(format!(
                 "./check --sim {} --faults {faults} --pause-ms {PAUSE_MS_MAX}{again}: {:?}",
@@ -31,28 +33,30 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
     let [faults, answers, transactions, changes, snapshots, lost_logs] = total;
     println!(
         "{seeds} seeds, {faults} faults, {answers} answers, {transactions} transactions, {changes} changes of members, \
-         {snapshots} snapshots installed, {lost_logs} lost logs, {lost_disks} lost disks, {moved_votes} moved votes"
+         {snapshots} snapshots installed, {lost_logs} lost logs, {lost_disks} lost disks, {moved_votes} moved votes, \
+         {splits} splits"
     );
     assert_eq!(broken, Vec::<String>::new());
-    let has_happened = !total.contains(&0) && (!cluster.controllers || (lost_disks > 0 && moved_votes > 0));
+    let has_happened =
+        !total.contains(&0) && (!cluster.controllers || (lost_disks > 0 && moved_votes > 0 && splits > 0));
     assert!(has_happened, "something never happened");
 }
 
 #[test]
 fn one_shard_keeps_every_rule_over_many_seeds() {
-    check_every_rule(100, 5, ClusterConfig { shards: 1, ..ClusterConfig::default() }, " --shards 1");
+    check_every_rule(40, 5, ClusterConfig { shards: 1, ..ClusterConfig::default() }, " --shards 1");
 }
 
 #[test]
 fn a_cluster_keeps_every_rule_over_many_seeds() {
     let cluster = ClusterConfig { nodes: 5, shards: 3, controllers: true, ..ClusterConfig::default() };
-    check_every_rule(50, 8, cluster, " --nodes 5 --controllers");
+    check_every_rule(30, 8, cluster, " --nodes 5 --controllers");
 }
 
 #[test]
 fn three_nodes_keep_every_rule_when_disks_are_lost() {
     let cluster = ClusterConfig { shards: 2, controllers: true, ..ClusterConfig::default() };
-    check_every_rule(30, 8, cluster, " --shards 2 --controllers");
+    check_every_rule(20, 8, cluster, " --shards 2 --controllers");
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub(crate) struct Init {
     /// Data directory [default: $PHOENIXMLDB_DATA, or /data/<node-id>]
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Number of shards; cannot be changed later [default: 16]
+    /// Initial number of shards; split-shard adds more [default: 16]
     #[arg(long)]
     shards: Option<u32>,
     /// Replication factor: the number of replicas of each shard [default: 3]

@@ -45,6 +45,7 @@ pub(crate) mod rm;
 pub(crate) mod role;
 pub(crate) mod secure;
 pub(crate) mod shards;
+pub(crate) mod split_shard;
 pub(crate) mod status;
 pub(crate) mod token;
 pub(crate) mod transfer;

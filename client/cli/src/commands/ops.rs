@@ -9,8 +9,9 @@ use crate::output::Out;
 use crate::progress_line::ProgressLine;
 use crate::table::table;
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequest};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequest, SplitShardRequest};
 use phoenixmldb_client::states::{OperationKind, OperationStatus};
+use phoenixmldb_status::format::plural;
 use phoenixmldb_status::operations::{age, detail, line, progress, step};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// List, wait for or cancel background operations
 ///
-/// Background operations include node removal, rebuilds, maintenance, rebalancing and index builds.
+/// Background operations include node removal, rebuilds, maintenance, rebalancing, splits and index builds.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -79,7 +80,7 @@ impl Command for Ops {
                 }
                 tell(&out, &id, if out.json() { &result } else { success(&id, &result) })
             }
-            Self::Cancel { id } => cancel(&out, &client, &id).await,
+            Self::Cancel { id } => cancel(&out, &client, &id, global.timeout).await,
         }
     }
 }
@@ -89,6 +90,7 @@ fn success<'a>(id: &str, result: &'a str) -> &'a str {
     match id {
         "copies" => "finished: no replicas remain to be added or removed",
         "rebalance" => "finished: no rebalancing is in progress",
+        "split" => "finished: no split is in progress",
         _ => result,
     }
 }
@@ -184,14 +186,18 @@ fn check(id: &str) -> Result<(), CliError> {
     let is_about_one = ["remove-", "rebuild-", "maintenance-", "index-"]
         .iter()
         .any(|kind| id.len() > kind.len() && id.starts_with(kind));
-    if is_about_one || ["rebalance", "copies"].contains(&id) {
+    if is_about_one || ["rebalance", "split", "copies"].contains(&id) {
         return Ok(());
     }
     let why = format!(
         "{id:?} is not an operation ID; expected remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, \
-         rebalance or copies"
+         rebalance, split or copies"
     );
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
+}
+
+pub(crate) fn canceled_split(shards: usize) -> String {
+    format!("the split was canceled; the cluster has {}", plural(shards, "shard"))
 }
 
 /// Returns when an operation has ended, whoever leads the control group by then. Error: nothing has changed for as long as
@@ -200,16 +206,24 @@ pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration
     check(id)?;
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
     let mut shown = ProgressLine::new(out);
+    // A canceled split leaves the list like a finished one, but with fewer shards than it was to add.
+    let mut shards_wanted = 0;
     loop {
         let seen = snapshot(client).await;
-        if let Some(end) = seen.as_ref().ok().and_then(|cluster| end(cluster, id)) {
-            return Ok(end);
+        let shards = seen.as_ref().map_or(0, |cluster| cluster.shards.len());
+        match seen.as_ref().ok().and_then(|cluster| end(cluster, id)) {
+            Some(_) if shards < shards_wanted => return Ok(End::Undone(canceled_split(shards))),
+            Some(end) => return Ok(end),
+            None => {}
         }
         let known = seen.as_ref().ok().and_then(|cluster| cluster.operations.iter().find(|known| known.id == id));
         if let Some(known) = known {
-            // Without its age, which always changes.
-            let text = line(&OperationView { since_ms: 0, ..known.clone() }, 0);
-            shown.show(&text);
+            if known.kind() == OperationKind::Split {
+                shards_wanted = shards_wanted.max(shards + known.all.saturating_sub(known.done) as usize);
+            }
+            // Its age and its estimate change without any progress.
+            shown.show(&line(&OperationView { since_ms: 0, ..known.clone() }, 0));
+            let text = line(&OperationView { since_ms: 0, estimated_ms: 0, ..known.clone() }, 0);
             if text != last {
                 (deadline, last) = (Instant::now() + limit, text);
             }
@@ -225,7 +239,7 @@ pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration
     }
 }
 
-async fn cancel(out: &Out, client: &Client, id: &str) -> Result<Exit, CliError> {
+async fn cancel(out: &Out, client: &Client, id: &str, limit: Duration) -> Result<Exit, CliError> {
     check(id)?;
     let cluster = snapshot(client).await?;
     let Some(known) = cluster.operations.iter().find(|known| known.id == id) else {
@@ -245,6 +259,11 @@ async fn cancel(out: &Out, client: &Client, id: &str) -> Result<Exit, CliError> 
         OperationKind::Rebalance => {
             client.rebalance(RebalanceRequest { pause: true, ..RebalanceRequest::default() }).await?;
             tell(out, id, "rebalancing is paused; to resume: phoenixmldb-cluster rebalance --resume")
+        }
+        OperationKind::Split => {
+            client.split_shard(SplitShardRequest { cancel: true, ..SplitShardRequest::default() }).await?;
+            follow(out, client, id, limit).await?;
+            tell(out, id, "canceled; finished splits remain, and automatic splits are paused for an hour")
         }
         OperationKind::Index => {
             let container = id.strip_prefix("index-").unwrap_or(id);

@@ -12,7 +12,7 @@ use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, Re
 use phoenixmldb_client::states::BalanceStatus;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::{bytes, plural, span};
-use phoenixmldb_status::rebalancing::{MoveCount, estimated_ms, remaining_steps};
+use phoenixmldb_status::rebalancing::{MoveCount, estimated_ms, remaining_steps, split_advice};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -79,14 +79,17 @@ impl Command for Rebalance {
         if self.pause || self.resume {
             return tell(&out, &balance, if self.pause { "rebalancing is paused" } else { "rebalancing is resumed" });
         }
+        // The snapshot only adds detail to the plan, and the caller may lack the right to read it.
+        let cluster = snapshot(&client).await.unwrap_or_default();
+        if let Some(advice) = split_advice(&cluster) {
+            out.note(&advice);
+        }
         if !request.dry_run && balance.steps.is_empty() && balance.state() != BalanceStatus::Running {
             return match balance.balanced {
                 true => tell(&out, &balance, "already balanced"),
                 false => Err(unfinished(&balance, Exit::Failed)),
             };
         }
-        // The snapshot only adds detail to the plan, and the caller may lack the right to read it.
-        let cluster = snapshot(&client).await.unwrap_or_default();
         let steps = remaining_steps(&cluster, &balance);
         let estimated_ms = estimated_ms(&cluster, &steps, self.max_concurrent.unwrap_or(CONCURRENT_MOVES_DEFAULT));
         let text = plan(&balance, &steps, estimated_ms);

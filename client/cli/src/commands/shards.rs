@@ -31,7 +31,10 @@ impl Command for Shards {
         if let Some(only) = self.shard
             && shown.is_empty()
         {
-            let what = format!("shard {only} does not exist; the shard count is {}", cluster.shards.len());
+            let what = match cluster.shards.iter().any(|shard| shard.id > only) {
+                true => format!("shard {only} no longer exists: a split has replaced it"),
+                false => format!("shard {only} does not exist; the shard count is {}", cluster.shards.len()),
+            };
             return Err(CliError::usage(what).next("phoenixmldb-cluster shards"));
         }
         if out.json() {

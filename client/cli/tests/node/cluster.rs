@@ -3,6 +3,7 @@
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::*;
+use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse, SplitStep};
 use phoenixmldb_types::Code;
 use std::pin::Pin;
 use tokio_stream::Stream;
@@ -167,6 +168,15 @@ impl ClusterService for Cluster {
     ) -> Result<Response<TransferLeadershipResponse>, Status> {
         let TransferLeadershipRequest { to: leader, shards, .. } = request.into_inner();
         Ok(Response::new(TransferLeadershipResponse { leader, shards }))
+    }
+
+    /// Plans one split, and never carries it out.
+    async fn split_shard(&self, request: Request<SplitShardRequest>) -> Result<Response<SplitShardResponse>, Status> {
+        let SplitShardRequest { shard, into, .. } = request.into_inner();
+        let step = |shard| SplitStep { shard, into: into.unwrap_or(2), bytes: 3 << 30 };
+        let steps: Vec<SplitStep> = shard.map(step).into_iter().collect();
+        let shards_after = 16 + steps.iter().map(|step| step.into - 1).sum::<u32>();
+        Ok(Response::new(SplitShardResponse { steps, shards_before: 16, shards_after, estimated_ms: 324_000 }))
     }
 
     /// One copy is to move, and has moved as soon as somebody looks.

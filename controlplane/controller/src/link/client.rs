@@ -11,7 +11,9 @@ use phoenixmldb_proto::admin::{
     ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest,
     TransferLeadershipRequest,
 };
+use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::call_outcome::never_sent;
+use phoenixmldb_proto::internal::SplitRequest;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
@@ -470,6 +472,23 @@ impl ControlClient {
             .await?;
         BalanceView::decode(answer.balance)
             .map_err(|error| PublicError::new(Code::Internal, format!("reading the balance report: {error}")))
+    }
+
+    /// Starts, plans or cancels splits.
+    #[boxed]
+    pub async fn split_shard(&self, asked: &SplitShardRequest) -> Result<SplitShardResponse, PublicError> {
+        let answer = self
+            .ask(Self::search(), |mut client| {
+                let request = SplitRequest {
+                    cluster_id: self.cluster_id.clone(),
+                    incarnation: self.incarnation.clone(),
+                    request: asked.encode_to_vec().into(),
+                };
+                async move { client.split(request).await }
+            })
+            .await?;
+        SplitShardResponse::decode(answer.plan)
+            .map_err(|error| PublicError::new(Code::Internal, format!("reading the plan of a split: {error}")))
     }
 
     /// Changes settings of the cluster, and returns all of them.

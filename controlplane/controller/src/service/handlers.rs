@@ -11,6 +11,7 @@ use crate::link::{ControlClient, OwnController};
 use bytes::Bytes;
 use futures::Stream;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest, RefusedCall};
 use phoenixmldb_proto::internal::control_service_server::{ControlService, ControlServiceServer};
 use phoenixmldb_proto::internal::{
@@ -28,6 +29,7 @@ use phoenixmldb_proto::internal::{
     SetMaintenanceRequest, SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse,
     TransferControlRequest, TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
+use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
 use phoenixmldb_types::{CallId, Code, ContainerName, Epoch, Index, MapNode, NodeName, RaftId, ShardId, ShardKeyPath};
 use prost::Message;
@@ -415,6 +417,14 @@ impl ControlService for ControlRpc {
         let (map_version, missing) = controller.change_access(change, request.by).await?;
         let missing_nodes = missing.iter().map(ToString::to_string).collect();
         Ok(Response::new(ChangeAccessResponse { map_version, missing_nodes }))
+    }
+
+    async fn split(&self, request: Request<SplitRequest>) -> Result<Response<SplitResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let asked = SplitShardRequest::decode(request.request).map_err(invalid)?;
+        let plan = controller.split_shard(&asked).await?;
+        Ok(Response::new(SplitResponse { plan: plan.encode_to_vec().into() }))
     }
 
     async fn balance(&self, request: Request<BalanceRequest>) -> Result<Response<BalanceResponse>, Status> {

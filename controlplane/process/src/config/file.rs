@@ -302,6 +302,7 @@ impl FileConfig {
                     .push("sharding.enabled is false: shardCount is ignored and the cluster has one shard".to_owned());
             }
             self.settings.shard_count = 1;
+            self.settings.max_shard_bytes = 0;
             self.given.insert("sharding.shardCount".to_owned());
         }
         self.finish(section)

@@ -3,6 +3,7 @@
 use phoenixmldb_controller::problems::KINDS;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::NodeStatus;
+use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_types::exposition::Family;
 use std::collections::BTreeMap;
 
@@ -179,6 +180,16 @@ fn shards(snapshot: &ClusterSnapshot) -> Vec<Family> {
         states,
         leader,
         copies,
+        Family::gauge("phoenixmldb_shard_splits_pending", "Shards that running and requested splits will still add.")
+            .with(
+                &[],
+                snapshot
+                    .operations
+                    .iter()
+                    .filter(|one| one.kind() == OperationKind::Split)
+                    .map(|one| one.all.saturating_sub(one.done))
+                    .sum::<u32>(),
+            ),
         Family::gauge("phoenixmldb_copies_moving", "Shard replicas being moved to other nodes.")
             .with(&[], snapshot.moves.len()),
         each(

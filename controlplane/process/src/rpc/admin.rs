@@ -26,6 +26,7 @@ use phoenixmldb_proto::admin::{
     SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest,
     WatchClusterResponse, WatchTopologyRequest, WatchTopologyResponse,
 };
+use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::internal::{RemoveResponse, ReplaceDiskResponse, TransferControlResponse};
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{ClusterMap, Code, ContainerName, DocumentName, ShardId};
@@ -188,7 +189,7 @@ impl ClusterService for AdminRpc {
         let wanted = request.into_inner().shards;
         let map = self.view.known_map()?;
         if let Some(unknown) = wanted.iter().find(|id| map.shards.shard(ShardId(**id)).is_none()) {
-            let message = format!("shard {unknown} does not exist; the shard count is {}", map.shards.shards.len());
+            let message = map.shards.why_missing(ShardId(*unknown));
             return Err(PublicError::new(Code::InvalidArgument, message).into());
         }
         let permit = tokio::time::timeout_at(deadline, self.checks.acquire()).await;
@@ -318,6 +319,20 @@ impl ClusterService for AdminRpc {
             Verb::new(&request, "control", format!("rebalance{flag}")).carry_out(&self.view.client, balance).await?
         };
         Ok(Response::new(RebalanceResponse { balance: Some(balance) }))
+    }
+
+    async fn split_shard(&self, request: Request<SplitShardRequest>) -> Result<Response<SplitShardResponse>, Status> {
+        let asked = request.get_ref();
+        let plan = self.view.client.split_shard(asked);
+        let text = match *asked {
+            SplitShardRequest { cancel: true, .. } => "ops cancel split".to_owned(),
+            SplitShardRequest { dry_run: true, .. } => return Ok(Response::new(plan.await?)),
+            SplitShardRequest { shard: Some(shard), into, .. } => {
+                format!("split-shard {shard} --into {}", into.unwrap_or(2))
+            }
+            SplitShardRequest { total, .. } => format!("split-shard --total {}", total.unwrap_or(0)),
+        };
+        Ok(Response::new(Verb::new(&request, "control", text).carry_out(&self.view.client, plan).await?))
     }
 
     async fn set_maintenance(

@@ -192,7 +192,7 @@ impl View {
             formation: if map.shards.is_formed() { "formed" } else { "forming" }.to_owned(),
             epoch: map.shards.epoch.0,
             nodes: map.nodes.iter().map(node).collect(),
-            settings: Some(settings_view(&map.settings)),
+            settings: Some(settings_view(&map.settings, &map.shards)),
             security: map.security.level.to_string(),
             ..ClusterSnapshot::default()
         }

@@ -18,7 +18,7 @@ fn one_of_each() -> Vec<Command> {
         delete("old.orders", false),
         becomes("node1", NodeState::Healthy, 1_767_225_600_000),
         becomes("node2", NodeState::Down, 1_767_225_600_001),
-        set(Settings { shard_count: 4, rebalance_threshold: 0.3, ..Settings::default() }),
+        set(Settings { shard_count: 4, rebalance_threshold: 0.3, max_shard_bytes: 0, ..Settings::default() }),
         Command::Record {
             level: Level::Error,
             subject: "shard 7".into(),

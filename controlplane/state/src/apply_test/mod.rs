@@ -11,6 +11,7 @@ mod nodes;
 mod placing;
 mod renames;
 mod restores;
+mod splitting;
 
 use crate::limits::{CALLS_MAX, CONTAINERS_MAX, EVENT_TEXT_BYTES_MAX, EVENTS_MAX, NODES_MAX};
 use crate::{
@@ -30,7 +31,7 @@ fn name(text: &str) -> NodeName {
 }
 
 fn form() -> Command {
-    let settings = Settings { shard_count: 4, ..Settings::default() };
+    let settings = Settings { shard_count: 4, max_shard_bytes: 0, ..Settings::default() };
     let cluster_id = ClusterId::parse("my-cluster").unwrap();
     Command::Form { cluster_id, incarnation: "life".into(), settings, now_ms: 1 }
 }

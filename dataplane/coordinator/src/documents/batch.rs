@@ -7,9 +7,12 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::SingleWrite;
 use crate::fingerprint::Fingerprint;
 use crate::limits::BATCH_ENCODED_BYTES_MAX;
+use crate::shards::splits::Doubt;
 use futures::future::try_join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Stored;
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
+use phoenixmldb_shard::Written;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTION_BYTES_MAX};
@@ -36,7 +39,6 @@ pub type PutResult = Result<DocumentInfo, CoordinatorError>;
 /// A document that can be stored, and its place in the batch.
 struct Prepared {
     place: usize,
-    shard: ShardId,
     name: DocumentName,
     encoded: EncodedDocument,
 }
@@ -93,8 +95,7 @@ impl Coordinator {
         let options = self.parse_options(container);
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
         let mut seen = BTreeSet::new();
-        // The documents that commit together: those of one shard, or all of them under `None` if shard keys place them.
-        let mut groups = BTreeMap::<Option<ShardId>, Vec<Prepared>>::new();
+        let mut prepared = Vec::with_capacity(documents.len());
         let bytes_max = if container.is_keyed() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
         let mut encoded_bytes = 0;
         for (place, (document, result)) in documents.iter().zip(&mut results).enumerate() {
@@ -122,19 +123,16 @@ impl Coordinator {
                         let what = "the encoded batch";
                         return Err(CoordinatorError::TooLarge { what, bytes: encoded_bytes, max: bytes_max });
                     }
-                    let shard = self.router().locate_document(container, &name, &encoded)?.id;
-                    let group = encoded.placement.is_none().then_some(shard);
-                    groups.entry(group).or_default().push(Prepared { place, shard, name, encoded });
+                    prepared.push(Prepared { place, name, encoded });
                 }
                 Err(error) => *result = Some(Err(error)),
             }
         }
         self.check_names(&seen).await?;
-        if let Some(first) = groups.values().flatten().next() {
+        if let Some(first) = prepared.first() {
             self.claim_key(DocumentRef { container, name: &first.name }, stamp, deadline).await?;
         }
-        let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
-        for (place, result) in try_join_all(put).await?.into_iter().flatten() {
+        for (place, result) in self.put_groups(container, prepared, stamp, deadline).await? {
             results[place] = Some(result);
         }
         let missing = || CoordinatorError::Internal {
@@ -142,6 +140,55 @@ impl Coordinator {
             reason: "no result was returned for a document".to_owned(),
         };
         Ok(results.into_iter().map(|result| result.unwrap_or_else(|| Err(missing()))).collect())
+    }
+
+    /// Groups the documents that commit together: those of one shard, or all of them if shard keys place them.
+    #[boxed]
+    async fn put_groups(
+        &self,
+        container: &MapContainer,
+        all: Vec<Prepared>,
+        stamp: Option<SessionStamp>,
+        deadline: Instant,
+    ) -> Result<Vec<(usize, PutResult)>, CoordinatorError> {
+        // One map for all, because a shard would take a second group with the same stamp for a retry of the first.
+        let map = self.router().map()?;
+        let mut groups = BTreeMap::<Option<ShardId>, Vec<Prepared>>::new();
+        for one in all {
+            let shard = map.shards.locate(DocumentRef { container, name: &one.name }.name_hash());
+            groups
+                .entry(shard.filter(|_| one.encoded.placement.is_none()).map(|shard| shard.id))
+                .or_default()
+                .push(one);
+        }
+        let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
+        Ok(try_join_all(put).await?.into_iter().flatten().collect())
+    }
+
+    /// What a write did to these documents. For a group whose stored answer is that of a larger one, from before a split.
+    async fn written_at(
+        &self,
+        infos: &[(usize, DocumentInfo)],
+        container: &MapContainer,
+        commit_ts: Timestamp,
+        deadline: Instant,
+    ) -> Result<Vec<Written>, CoordinatorError> {
+        let mut changes = Vec::with_capacity(infos.len());
+        for (_, DocumentInfo { stored: Stored { name, .. }, .. }) in infos {
+            let hash = DocumentRef { container, name }.name_hash();
+            let read_as = |read| {
+                let request = ReadRequest { container: container.id, name, read, content: ContentWanted::Nothing };
+                self.read_stored(hash, request, deadline)
+            };
+            // A write can be retried for longer than its versions are kept.
+            let (found, ..) = match read_as(Read::At(commit_ts)).await {
+                Err(CoordinatorError::TooOld { .. }) => read_as(Read::Newest).await?,
+                answer => answer?,
+            };
+            let created_ts = found.map_or(commit_ts, |(stored, _)| stored.created.min(commit_ts));
+            changes.push(Written { existed: created_ts < commit_ts, created_ts });
+        }
+        Ok(changes)
     }
 
     /// Puts documents that commit together, all or none.
@@ -155,7 +202,8 @@ impl Coordinator {
         let first_placement = all.first().and_then(|first| first.encoded.placement);
         let mut documents = Vec::with_capacity(all.len());
         let mut infos = Vec::with_capacity(all.len());
-        for Prepared { place, shard, name, encoded } in all {
+        for Prepared { place, name, encoded } in all {
+            let shard = self.router().locate_document(container, &name, &encoded)?.id;
             let stored = Stored {
                 name: name.clone(),
                 version: Timestamp::ZERO,
@@ -175,6 +223,7 @@ impl Coordinator {
         let precondition = if self.is_verbatim() { Precondition::Absent } else { Precondition::Any };
         let Some((_, first)) = infos.first() else { return Ok(Vec::new()) };
         let name_hash = DocumentRef { container, name: &first.stored.name }.name_hash();
+        let given_stamp = stamp;
         let stamp = self.current_stamp(stamp, first_placement.map_or(name_hash, |to| to.hash), deadline).await?;
         let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let first = write(&first.stored.name);
@@ -182,17 +231,30 @@ impl Coordinator {
             Some(to) => Box::pin(self.put_keyed_batch(first, to, documents, deadline)).await?,
             None => {
                 let put = |(name, encoded)| WriteOp { name, precondition, change: Change::Put(encoded) };
-                let command = ShardCommand::Write {
+                let mut command = ShardCommand::Write {
                     epoch: Default::default(),
                     container: container.id,
                     commit_ts: Timestamp::ZERO,
                     session: stamp,
                     ops: documents.into_iter().map(put).collect(),
                 };
-                self.carry_out(first, command, deadline).await?
+                match (self.carry_out(first, &mut command, deadline).await, command) {
+                    (Err(CoordinatorError::ShardSplit { shard, is_in_doubt }), ShardCommand::Write { ops, .. }) => {
+                        let again = |((place, _), op): (&(usize, _), WriteOp)| match op.change {
+                            Change::Put(encoded) => Some(Prepared { place: *place, name: op.name, encoded }),
+                            Change::Delete => None,
+                        };
+                        let all = infos.iter().zip(ops).filter_map(again).collect();
+                        let mut doubt = Doubt::default();
+                        doubt.record(shard, is_in_doubt);
+                        let put = self.put_groups(container, all, given_stamp, deadline).await;
+                        return put.map_err(|error| doubt.qualify(error));
+                    }
+                    (outcome, _) => outcome?,
+                }
             }
         };
-        let Outcome::Written { commit_ts, changes } = outcome else {
+        let Outcome::Written { commit_ts, mut changes } = outcome else {
             // The reason holds for all of them, and each says it of itself.
             return infos
                 .iter()
@@ -203,6 +265,9 @@ impl Coordinator {
                 })
                 .collect();
         };
+        if changes.len() > infos.len() {
+            changes = Box::pin(self.written_at(&infos, container, commit_ts, deadline)).await?;
+        }
         let mut results = Vec::with_capacity(infos.len());
         for ((place, mut info), written) in infos.into_iter().zip(changes) {
             info.stored.version = commit_ts;

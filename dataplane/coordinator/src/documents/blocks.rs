@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentInfo;
 use crate::limits::{BLOCKS_PER_REQUEST_MAX, BLOCKS_WAIT_MS_MAX};
 use crate::shards::retry::ask_any;
+use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
@@ -36,22 +37,31 @@ impl Coordinator {
         let container = info.container_id;
         let name = info.stored.name.clone();
         let request = BlocksRequest { container, name, version, places, is_repair: false, wanted: None };
-        self.ask_for_blocks(info.shard, &request, deadline).await
+        self.ask_for_blocks(info, &request, deadline).await
     }
 
     /// The first ones of the blocks, and at least one.
     pub(crate) async fn ask_for_blocks(
         &self,
-        shard: ShardId,
+        info: &DocumentInfo,
         request: &BlocksRequest,
         deadline: Instant,
     ) -> Result<Vec<Vec<u8>>, CoordinatorError> {
-        ask_any(self.router(), shard, deadline, |node, left| async move {
-            let left = left.min(Duration::from_millis(BLOCKS_WAIT_MS_MAX));
-            match self.transport().blocks(&node, shard, request, left).await? {
-                blocks if (1..=request.places.len()).contains(&blocks.len()) => Ok(blocks),
-                _ => Err(TransportError::Failed("a replica returned blocks other than those requested".to_owned())),
-            }
+        let router = self.router();
+        follow_splits(|| async {
+            let shard = match info.stored.placed_by {
+                _ if !router.is_retired(info.shard) => info.shard,
+                Some(hash) => router.locate_hash(hash)?.id,
+                None => router.locate_by_id(info.container_id, &info.stored.name, &info.container)?.id,
+            };
+            ask_any(router, shard, deadline, |node, left| async move {
+                let left = left.min(Duration::from_millis(BLOCKS_WAIT_MS_MAX));
+                match self.transport().blocks(&node, shard, request, left).await? {
+                    blocks if (1..=request.places.len()).contains(&blocks.len()) => Ok(blocks),
+                    _ => Err(TransportError::Failed("a replica returned blocks other than those requested".to_owned())),
+                }
+            })
+            .await
         })
         .await
     }

@@ -4,6 +4,7 @@
 use crate::coordinator::Coordinator;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
 use crate::shards::retry::RequestKind;
+use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -140,14 +141,14 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let (transport, id) = (self.transport(), container.id);
         let indexes: &Vec<IndexKey> = &container.all_indexes().iter().map(|index| index.key).collect();
-        let counts = futures::stream::iter(self.router().shards()?).map(|shard| {
+        let count = |shard| {
             self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
                 transport.index_counts(&node, shard, id, indexes, left).await
             })
-        });
-        let counts: Vec<Vec<(u64, u64)>> = counts.buffer_unordered(FAN_OUT_MAX).try_collect().await?;
+        };
+        let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
         let of_index = |at: usize| {
-            let shards = counts.iter().filter_map(|shard| shard.get(at));
+            let shards = counts.iter().filter_map(|(_, shard)| shard.get(at));
             shards.fold((0, 0), |(unfit, unspecific), (more, others)| (unfit + more, unspecific + others))
         };
         Ok((0..indexes.len()).map(of_index).collect())
@@ -163,14 +164,13 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let transport = self.transport();
         let id = container.id;
-        let shards = self.router().shards()?;
-        let scans = futures::stream::iter(shards.clone()).map(|shard| {
+        let scan = |shard| {
             self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
                 transport.statistics(&node, shard, id, left).await
             })
-        });
-        let found: Vec<Option<ContainerStatistics>> = scans.buffered(STATISTICS_SCANS_MAX).try_collect().await?;
-        Ok(shards.into_iter().zip(found).map(|(shard, statistics)| Some((shard, statistics?))).collect())
+        };
+        let found = self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await?;
+        Ok(found.into_iter().map(|(shard, statistics)| Some((shard, statistics?))).collect())
     }
 
     /// Tells every shard which containers exist. The shards then drop the documents of all other containers.
@@ -185,16 +185,17 @@ impl Coordinator {
             return Ok(());
         }
         let command = &ShardCommand::RetainContainers { below, live };
-        let told = futures::stream::iter(self.router().shards()?).map(|shard| async move {
-            let told = self.send_idempotent(shard, command, deadline).await;
-            told.map_err(|error| {
+        let tell = &|shard| self.send_idempotent(shard, command, deadline);
+        let told =
+            futures::stream::iter(self.router().shards()?).map(|shard| ask_successors(self.router(), shard, tell));
+        // Waits for all shards, even after one has failed.
+        let told: Vec<(ShardId, Result<Outcome, _>)> = told.buffer_unordered(FAN_OUT_MAX).concat().await;
+        told.into_iter().try_for_each(|(shard, told)| {
+            told.map(drop).map_err(|error| {
                 let tried = format!("{error}; the shard has not received the updated container list yet");
                 CoordinatorError::ShardUnavailable { shard, tried }
             })
-        });
-        // Waits for all shards, even after one has failed.
-        let told: Vec<Result<Outcome, CoordinatorError>> = told.buffer_unordered(FAN_OUT_MAX).collect().await;
-        told.into_iter().find_map(Result::err).map_or(Ok(()), Err)
+        })
     }
 
     /// A container, the number of its documents, and the bytes of their texts.
@@ -204,16 +205,13 @@ impl Coordinator {
         let transport = self.transport();
         let count = |container: MapContainer| async move {
             let id = container.id;
-            let counts: Vec<(u64, u64)> = futures::stream::iter(self.router().shards()?)
-                .map(|shard| {
-                    self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
-                        transport.count(&node, shard, id, left).await
-                    })
+            let count = |shard| {
+                self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
+                    transport.count(&node, shard, id, left).await
                 })
-                .buffer_unordered(FAN_OUT_MAX)
-                .try_collect()
-                .await?;
-            let total = counts.iter().fold((0, 0), |(documents, bytes), (d, b)| (documents + d, bytes + b));
+            };
+            let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
+            let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));
             Ok((container, total))
         };
         self.with_container(&ContainerName::parse(name)?, count).await

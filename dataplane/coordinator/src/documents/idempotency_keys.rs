@@ -36,7 +36,7 @@ impl Coordinator {
         let Some(stamp) = stamp.filter(|stamp| is_needed && stamp.fingerprint.is_some()) else { return Ok(()) };
         // A session of its own, because the write may store its answer on the same shard.
         let session = SessionStamp { session: SessionId(!stamp.session.0), ..stamp };
-        let shard = self.router().locate_hash(session_hash(session.session, session.sequence))?.id;
+        let hash = session_hash(session.session, session.sequence);
         let claim = ShardCommand::GiveUp {
             container: document.container.id,
             name: document.name.clone(),
@@ -44,7 +44,7 @@ impl Coordinator {
             session,
             outcome: Outcome::Done,
         };
-        match Box::pin(self.send_idempotent(shard, &claim, deadline)).await? {
+        match Box::pin(self.send_to_hash(hash, &claim, deadline)).await? {
             Outcome::Refused(Refusal::Reused) => Err(CoordinatorError::WriteIdReused),
             _ => Ok(()),
         }
@@ -71,9 +71,8 @@ impl Coordinator {
         hash: u64,
         deadline: Instant,
     ) -> Result<SessionStamp, CoordinatorError> {
-        let shard = self.router().locate_hash(hash)?.id;
         while let Outcome::Refused(Refusal::GivenUp { at: Some(given_up), .. }) =
-            self.stored_answer(shard, stamp, deadline).await?
+            self.stored_answer(hash, stamp, deadline).await?
         {
             let now = self.now(deadline.saturating_duration_since(Instant::now())).await?;
             // Measured at the arrival of the request: one that was under way during the conflict must share its answer.

@@ -13,6 +13,7 @@ use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::documents::request::DocumentInfo;
 use crate::documents::shard_pages::{self, merge_pages};
 use crate::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
+use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{PageRequest, ReadConsistency, Served, ShardPage};
 use phoenixmldb_types::folders::Folders;
@@ -193,7 +194,8 @@ impl Coordinator {
                 transport.list(&node, shard, PageRequest { count, ..request }, left).await
             })
         };
-        shard_pages::gather(self.router().shards()?, folders, request.count, read).await
+        follow_splits(|| async { shard_pages::gather(self.router().shards()?, folders, request.count, read).await })
+            .await
     }
 }
 

@@ -9,6 +9,7 @@
 use crate::coordinator::Coordinator;
 use crate::documents::read_point::falls_back_to_stale;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
+use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
@@ -224,12 +225,16 @@ impl Coordinator {
         request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served, ShardId), CoordinatorError> {
-        let (transport, shard) = (self.transport(), self.router().locate_hash(hash)?.id);
-        let (found, served) = self
-            .ask_reader(shard, deadline, request.read, |node, left| async move {
-                transport.get(&node, shard, request, left).await
-            })
-            .await?;
-        Ok((found, served, shard))
+        let transport = self.transport();
+        follow_splits(|| async {
+            let shard = self.router().locate_hash(hash)?.id;
+            let (found, served) = self
+                .ask_reader(shard, deadline, request.read, |node, left| async move {
+                    transport.get(&node, shard, request, left).await
+                })
+                .await?;
+            Ok((found, served, shard))
+        })
+        .await
     }
 }

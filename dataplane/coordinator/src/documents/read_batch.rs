@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::limits::FAN_OUT_MAX;
+use crate::shards::splits::follow_splits;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{BatchReadRequest, Read, ReadConsistency, Served, Stored};
@@ -70,7 +71,8 @@ impl Coordinator {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
         let read_at = |container: MapContainer, point: ReadPoint| async move {
-            Ok::<_, CoordinatorError>((this.read_entries(&container, names, point.read, deadline).await?, point.served))
+            let entries = follow_splits(|| this.read_entries(&container, names, point.read, deadline)).await?;
+            Ok::<_, CoordinatorError>((entries, point.served))
         };
         let read = |container: MapContainer| async move {
             if consistency != ReadConsistency::Stale {

@@ -13,6 +13,7 @@
 use crate::coordinator::Coordinator;
 use crate::limits::{FAN_OUT_MAX, LEADER_POLL_MS_MAX};
 use crate::shards::retry::{RequestKind, ask_any, lost_quorum};
+use crate::shards::splits::ask_successors;
 use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, Served};
@@ -101,14 +102,14 @@ impl Coordinator {
         {
             return Ok((self.strong_point(at.or(Some(now.0)), Duration::ZERO).await?, Vec::new()));
         }
-        let asked =
-            futures::stream::iter(shards.to_vec()).map(|shard| async move {
-                let answer = ask_any(router, shard, deadline, |node, left| async move {
+        let resolved =
+            &|shard| {
+                ask_any(router, shard, deadline, move |node, left| async move {
                     transport.resolved(&node, shard, left).await
-                });
-                (shard, answer.await)
-            });
-        let answers: Vec<_> = asked.buffer_unordered(FAN_OUT_MAX).collect().await;
+                })
+            };
+        let asked = futures::stream::iter(shards.to_vec()).map(|shard| ask_successors(router, shard, resolved));
+        let answers: Vec<_> = asked.buffer_unordered(FAN_OUT_MAX).concat().await;
         let mut served: Option<Served> = None;
         let (mut missing, mut failure) = (Vec::new(), None);
         for (shard, answer) in answers {

@@ -86,8 +86,15 @@ impl Coordinator {
         let (encoded, begun) = encoded.await.map_err(internal)??;
         let stamp = self.stamped_for_shards(request.stamp, || fingerprint.lock().finish());
         let request = PutRequest { stamp, ..request };
+        let this = self.with_upload_shard(begun.map(|(shard, _)| shard));
         let put =
-            self.put_encoded(DocumentRef { container: &container, name: &name }, encoded, &request, deadline).await;
+            this.put_encoded(DocumentRef { container: &container, name: &name }, encoded, &request, deadline).await;
+        let put = put.map_err(|error| match error {
+            CoordinatorError::ShardSplit { shard, is_in_doubt: true } => {
+                CoordinatorError::WriteInDoubt { shard, tried: "it was split".to_owned() }
+            }
+            error => error,
+        });
         // Also after a success, which may be that of an earlier attempt with blocks of its own. Not while the write may still happen.
         let is_open = matches!(
             put,

@@ -17,8 +17,10 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{CONFLICT_MS_MAX, CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN, CONFLICT_TIME_PERCENT};
 use crate::shards::retry::RequestKind;
+use crate::shards::splits::Doubt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Timestamp, TxnHandle};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -92,6 +94,8 @@ impl SingleWrite<'_> {
                 | Refusal::Conflict { .. }
                 | Refusal::Ended
                 | Refusal::Expired
+                | Refusal::Sealed(_)
+                | Refusal::Closed
                 | Refusal::Epoch(_),
             )
             | Outcome::Done
@@ -119,6 +123,8 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
             | Refusal::Version(..)
             | Refusal::WriteTooOld(_)
             | Refusal::Epoch(_)
+            | Refusal::Sealed(_)
+            | Refusal::Closed
             | Refusal::ContainerDropped(_)
             | Refusal::Forgotten
             | Refusal::Reused
@@ -183,22 +189,22 @@ impl Coordinator {
         change: Change,
         deadline: Instant,
     ) -> Result<(Timestamp, Written), CoordinatorError> {
-        write.answer(self.carry_out(write, write.command(change), deadline).await?)
+        write.answer(self.carry_out(write, &mut write.command(change), deadline).await?)
     }
 
     /// Carries out a command on the shard that the document's name decides, and returns its final outcome. The command may write
-    /// other documents of that shard as well.
+    /// other documents of that shard as well. Error: [`CoordinatorError::ShardSplit`] if a split has separated them.
     pub(crate) async fn carry_out(
         &self,
         write: SingleWrite<'_>,
-        mut command: ShardCommand,
+        command: &mut ShardCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         let document = write.document;
         let place = AnswerPlace { hash: document.name_hash(), container: document.container.id };
         let mut backoff = ConflictBackoff::new(deadline);
         loop {
-            let attempt = self.attempt_write(write, &mut command, place.hash, deadline).await;
+            let attempt = self.attempt_write(write, command, place.hash, deadline).await;
             let outcome = attempt.map_err(|error| self.attempt_error(&backoff, write, place.hash, error))?;
             let Some(conflict) = conflict_refusal(&outcome) else { return Ok(outcome) };
             if !backoff.pause().await {
@@ -217,22 +223,35 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         let kind = if write.stamp.is_some() { RequestKind::IdempotentWrite } else { RequestKind::PlainWrite };
+        let mut doubt = Doubt::default();
         loop {
             let shard = self.router().locate_hash(hash)?;
-            if let ShardCommand::Write { epoch, .. } = command {
+            if let Some(uploaded_to) = self.upload_shard().filter(|uploaded_to| *uploaded_to != shard.id) {
+                return Err(doubt.qualify(CoordinatorError::ShardSplit { shard: uploaded_to, is_in_doubt: false }));
+            }
+            if let ShardCommand::Write { epoch, ops, .. } = command {
                 *epoch = shard.epoch;
+                // Shards do not check hashes.
+                let is_here =
+                    |op: &WriteOp| shard.range.contains(DocumentRef { name: &op.name, ..write.document }.name_hash());
+                if ops.len() > 1 && !ops.iter().all(is_here) && !planted::on(Bug::BatchFollowsFirstDocument) {
+                    return Err(doubt.qualify(CoordinatorError::ShardSplit { shard: shard.id, is_in_doubt: false }));
+                }
             }
             let (transport, command) = (self.transport(), &*command);
             self.check_generation(command).await?;
-            let outcome = self
-                .ask_leader(shard.id, deadline, kind, |node, left| async move {
-                    transport.write(&node, shard.id, command, left).await
-                })
-                .await?;
-            let Outcome::Refused(Refusal::Epoch(epoch)) = outcome else { return Ok(outcome) };
-            let left = deadline.saturating_duration_since(Instant::now());
-            if !self.router().wait_epoch(epoch, left).await {
-                return Err(CoordinatorError::WrongEpoch { shard: shard.id, epoch });
+            let asked = self.ask_leader(shard.id, deadline, kind, |node, left| async move {
+                transport.write(&node, shard.id, command, left).await
+            });
+            match asked.await {
+                Ok(Outcome::Refused(Refusal::Epoch(epoch))) => {
+                    let left = deadline.saturating_duration_since(Instant::now());
+                    if !self.router().wait_epoch(epoch, left).await {
+                        return Err(doubt.qualify(CoordinatorError::WrongEpoch { shard: shard.id, epoch }));
+                    }
+                }
+                Err(CoordinatorError::ShardSplit { shard, is_in_doubt }) => doubt.record(shard, is_in_doubt),
+                answer => return answer.map_err(|error| doubt.qualify(error)),
             }
         }
     }
@@ -257,6 +276,9 @@ impl Coordinator {
             return error;
         }
         let tried = match error {
+            CoordinatorError::ShardSplit { shard, .. } => {
+                return CoordinatorError::ShardSplit { shard, is_in_doubt: true };
+            }
             CoordinatorError::ShardUnavailable { tried, .. } | CoordinatorError::WriteInDoubt { tried, .. } => tried,
             error => error.to_string(),
         };
@@ -282,15 +304,18 @@ impl Coordinator {
         if let Outcome::Refused(Refusal::GivenUp { at, .. }) = &mut outcome {
             *at = self.retryable_key().map(|_| Timestamp::ZERO);
         }
-        let shard = self.router().locate_hash(place.hash)?.id;
         let open = |error| self.may_still_happen(place.hash, error);
         let (container, name, at) = (place.container, write.document.name.clone(), Timestamp::ZERO);
         let command = ShardCommand::GiveUp { container, name, at, session, outcome };
         loop {
-            let answer = self.send_idempotent(shard, &command, deadline).await.map_err(open)?;
+            let answer = self.send_to_hash(place.hash, &command, deadline).await.map_err(open)?;
             let Outcome::Refused(Refusal::Locked { holder, .. }) = answer else { return Ok(answer) };
             // An attempt has prepared its transaction here. The outcome of that transaction is the answer.
-            self.finish_transaction(shard, holder, deadline).await.map_err(open)?;
+            match self.finish_transaction(self.router().locate_hash(place.hash)?.id, holder, deadline).await {
+                // A shard is sealed only when its transactions have finished.
+                Ok(()) | Err(CoordinatorError::ShardSplit { .. }) => {}
+                Err(error) => return Err(open(error)),
+            }
         }
     }
 }

@@ -111,7 +111,9 @@ impl ClusterReader {
     /// As [`Self::existing`], but like `fn:doc` it finds nothing outside the shard to which the query is restricted.
     pub(super) fn visible(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
         let only = self.restricted_shard(&self.container_at(address)?)?;
-        Ok(self.existing(address, wanted)?.filter(|(info, _)| only.is_none_or(|only| only == info.shard)))
+        Ok(self
+            .existing(address, wanted)?
+            .filter(|(info, _)| only.is_none_or(|only| self.coordinator.router().are_related(only, info.shard))))
     }
 
     /// A visible document with its content. Error: [`CoordinatorError::DocumentNotFound`].

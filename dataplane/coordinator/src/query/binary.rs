@@ -3,7 +3,8 @@
 use crate::documents::request::DocumentRef;
 use crate::limits::{FAN_OUT_MAX, PAGE_ENTRIES_MAX};
 use crate::query::reader::{ClusterReader, Fetched};
-use futures::{StreamExt, TryStreamExt};
+use crate::shards::splits::ask_successors;
+use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, PageRequest};
 use phoenixmldb_protocol::trees::unreadable;
@@ -110,13 +111,21 @@ impl ClusterReader {
             None => self.coordinator.router().shards()?,
         };
         shards.retain(|shard| !self.statistics.lock().missing.contains(shard));
-        let lists = futures::stream::iter(shards.clone()).map(|shard| self.binary_names_on(shard, container, prefix));
-        let mut names: Vec<DocumentName> = lists.buffer_unordered(FAN_OUT_MAX).try_concat().await?;
+        let router = self.coordinator.router();
+        let list = &|shard| self.binary_names_on(shard, container, prefix);
+        let lists = futures::stream::iter(shards.clone()).map(|shard| ask_successors(router, shard, list));
+        let mut names = Vec::new();
+        for (_, listed) in lists.buffer_unordered(FAN_OUT_MAX).concat().await {
+            names.extend(listed?);
+        }
         names.retain(|name| !self.scope.writes.contains_key(&DocumentRef { container, name }.key()));
         for (key, write) in self.scope.writes.iter().filter(|(key, _)| key.container == container.id) {
             let Change::Put(put) = &write.change else { continue };
             let shard = self.coordinator.router().locate_document(container, &key.name, put)?.id;
-            if put.media_type.is_some() && key.name.as_str().starts_with(prefix) && shards.contains(&shard) {
+            if put.media_type.is_some()
+                && key.name.as_str().starts_with(prefix)
+                && shards.iter().any(|listed| router.are_related(*listed, shard))
+            {
                 names.push(key.name.clone());
             }
         }

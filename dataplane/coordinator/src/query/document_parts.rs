@@ -47,7 +47,7 @@ impl Coordinator {
             let wanted = Some(WantedNames { inside: projector.inside(), ..names.clone() });
             let (name, version) = (stored.name.clone(), stored.version);
             let request = BlocksRequest { container, name, version, places, is_repair: false, wanted };
-            let blocks = match self.ask_for_blocks(info.shard, &request, deadline).await {
+            let blocks = match self.ask_for_blocks(info, &request, deadline).await {
                 Err(CoordinatorError::OlderRelease) => return Ok(None),
                 blocks => blocks?,
             };

@@ -4,6 +4,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::query::previous_release;
+use crate::shards::splits::ask_successors;
 use futures::FutureExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -16,7 +17,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
-    /// Returns the stream of each shard, in the order of `shards`, or the reason why no replica serves it.
+    /// Returns the stream of each shard, in the order of `shards`, or the reason why no replica serves it. A shard
+    /// that has been split is replaced by its children.
     pub(crate) async fn start_fragments(
         &self,
         shards: &[ShardId],
@@ -30,19 +32,23 @@ impl Coordinator {
             first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
         }
         let attempts = shards.iter().map(|&shard| {
-            let first = Mutex::new(first_attempts.remove(&shard));
+            let first = Mutex::new(first_attempts.remove(&shard).map(|(node, start)| (node, shard, start)));
             async move {
-                let attempt = |node: MapNode, left: Duration| {
-                    let sent = first.lock().take().filter(|(asked, _)| *asked == node.name);
-                    match sent {
-                        Some((_, start)) => start,
-                        None => self.send_fragments(&node, &[shard], request, left).remove(0),
-                    }
+                let first = &first;
+                let start_on = |shard: ShardId| {
+                    let attempt = move |node: MapNode, left: Duration| {
+                        let sent = first.lock().take().filter(|(asked, of, _)| *asked == node.name && *of == shard);
+                        match sent {
+                            Some((.., start)) => start,
+                            None => self.send_fragments(&node, &[shard], request, left).remove(0),
+                        }
+                    };
+                    self.ask_reader(shard, deadline, request.read, attempt)
                 };
-                (shard, self.ask_reader(shard, deadline, request.read, attempt).await)
+                ask_successors(self.router(), shard, start_on).await
             }
         });
-        join_all(attempts.collect::<Vec<_>>()).await
+        join_all(attempts.collect::<Vec<_>>()).await.into_iter().flatten().collect()
     }
 
     /// Groups shards by the node that [`Self::ask_reader`] asks first.

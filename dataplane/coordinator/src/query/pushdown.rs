@@ -7,6 +7,7 @@ use crate::query::request::Summary;
 use crate::query::requests::Target;
 use crate::query::results::{Grouping, Merge, PartialColumn, Partials, cut_off};
 use crate::query::statistics::Work;
+use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentPart, FragmentRequest, Output, SelectedDocument};
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
@@ -167,19 +168,29 @@ impl ClusterReader {
         }
         let (read, transport, charge) = (self.scope.read, self.coordinator.transport(), &self.held.new_charge());
         let by_shard = futures::stream::iter(names).map(|(shard, names)| async move {
+            let names = &names;
             let listed = &Vec::from_iter(names.iter().cloned());
-            let scan =
-                |node, left| async move { transport.scan(&node, shard, container.id, Some(listed), read, left).await };
-            let mut stream = self.coordinator.ask_reader(shard, self.scope.deadline, read, scan).await?;
-            let mut found = Vec::new();
-            while let Some((stored, content)) =
-                stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?
-            {
-                // A node of an early release sends all documents.
-                if names.contains(&stored.name) {
-                    self.held.charge(charge, stored.bytes, &|| format!("a page of {}", container.name))?;
-                    found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
+            // After a split every child is asked for all names, and returns those that it has.
+            let fetch = |shard| async move {
+                let scan = |node, left| async move {
+                    transport.scan(&node, shard, container.id, Some(listed), read, left).await
+                };
+                let mut stream = self.coordinator.ask_reader(shard, self.scope.deadline, read, scan).await?;
+                let mut found = Vec::new();
+                while let Some((stored, content)) =
+                    stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?
+                {
+                    // A node of an early release sends all documents.
+                    if names.contains(&stored.name) {
+                        self.held.charge(charge, stored.bytes, &|| format!("a page of {}", container.name))?;
+                        found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
+                    }
                 }
+                Fetched::Ok(found)
+            };
+            let mut found = Vec::new();
+            for (_, fetched) in ask_successors(self.coordinator.router(), shard, fetch).await {
+                found.extend(fetched?);
             }
             Fetched::Ok(found)
         });

@@ -199,7 +199,7 @@ impl ClusterReader {
         let name = self.coordinator.meant_name(&container, name, self.scope.deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
         let only = self.restricted_shard(&container)?;
-        let is_excluded = |shard| only.is_some_and(|only| only != shard);
+        let is_excluded = |shard| only.is_some_and(|only| !self.coordinator.router().are_related(only, shard));
         let key = document.key();
         if self.scope.writes.contains_key(&key) {
             return self.written_document(document).await;
@@ -224,7 +224,10 @@ impl ClusterReader {
             return Ok(None);
         };
         let info = self.coordinator.uncommitted_info(document, written)?;
-        if self.restricted_shard(document.container)?.is_some_and(|only| only != info.shard) {
+        if self
+            .restricted_shard(document.container)?
+            .is_some_and(|only| !self.coordinator.router().are_related(only, info.shard))
+        {
             return Ok(None);
         }
         refuse_binary(&info)?;

@@ -58,7 +58,11 @@ impl ClusterReader {
             (Some(shard), _) => vec![shard],
             (None, Some(keys)) => {
                 let shards = keys.iter().map(|key| self.coordinator.shard_of_key(&container, key));
-                shards.collect::<Fetched<BTreeSet<_>>>()?.into_iter().collect()
+                let shards = shards.collect::<Fetched<BTreeSet<_>>>()?;
+                // A split between two lookups must not leave a parent beside its child, or documents would be read twice.
+                let map = self.coordinator.router().map()?;
+                let current: BTreeSet<_> = shards.into_iter().flat_map(|shard| map.shards.successors(shard)).collect();
+                current.into_iter().collect()
             }
             (None, None) => self.coordinator.router().shards()?,
         };

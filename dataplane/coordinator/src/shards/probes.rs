@@ -7,7 +7,7 @@ use crate::shards::router::Router;
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use phoenixmldb_protocol::transport::{LostContact, ShardTransport};
+use phoenixmldb_protocol::transport::{LostContact, ShardTransport, TransportError};
 use phoenixmldb_types::{MapNode, NodeName, ShardId, Timestamp, TxnId, boxed};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ impl Prober for Arc<dyn ShardTransport> {
         // Only a leader answers questions about transactions. This transaction does not exist, so the answer costs almost
         // nothing.
         let no_transaction = TxnId { anchor: shard, start_ts: Timestamp::ZERO };
-        ShardTransport::transaction(&**self, node, shard, no_transaction, limit).await.is_ok()
+        let answer = ShardTransport::transaction(&**self, node, shard, no_transaction, limit).await;
+        matches!(answer, Ok(_) | Err(TransportError::Sealed { .. } | TransportError::Opening))
     }
 }
 

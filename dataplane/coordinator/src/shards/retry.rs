@@ -16,12 +16,13 @@
 //! A write that is sent into a partition therefore has an unknown outcome. So while a local replica misses heartbeats, the
 //! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
-use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, SILENT_LEADER_MS};
+use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, OPENING_POLL_MS, SILENT_LEADER_MS};
 use crate::shards::probes::{Prober, find_leader, silent_majority};
 use crate::shards::router::Router;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
-use phoenixmldb_types::{MapNode, NodeName, ShardId};
+use phoenixmldb_types::limits::LEADER_WAIT_MS;
+use phoenixmldb_types::{Epoch, MapNode, NodeName, ShardId};
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
@@ -124,6 +125,8 @@ impl Round {
             TransportError::NotLeader { .. }
             | TransportError::Unreachable(_)
             | TransportError::Lost(_)
+            | TransportError::Sealed { .. }
+            | TransportError::Opening
             | TransportError::NoReplica => Ok(()),
         }
     }
@@ -161,7 +164,8 @@ pub(crate) async fn lost_quorum(router: &Router, prober: &dyn Prober) -> Option<
     Some(Round::of_minority(router, shard.id, prober).await?.into_error(router, shard.id))
 }
 
-/// Asks one replica after another until one answers as the shard's leader.
+/// Asks one replica after another until one answers as the shard's leader. Error: [`CoordinatorError::ShardSplit`] if the
+/// router has replaced the shard with its children.
 pub(crate) async fn ask_leader<T, F, Fut>(
     router: &Router,
     shard: ShardId,
@@ -178,7 +182,10 @@ where
     let started = Instant::now();
     // The answer to an attempt to write was lost.
     let mut may_have_happened = false;
-    loop {
+    'rounds: loop {
+        if router.is_retired(shard) {
+            return Err(CoordinatorError::ShardSplit { shard, is_in_doubt: may_have_happened });
+        }
         let begun = Instant::now();
         let mut round = match kind {
             RequestKind::Read => Round::default(),
@@ -224,6 +231,13 @@ where
                     candidates.retain(|node| node.name != leader);
                     candidates.extend(named.filter(|node| round.includes(router, &node.name)));
                 }
+                Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => {
+                    continue 'rounds;
+                }
+                Err(TransportError::Opening) if pause_for_opening(started, deadline, wait.election).await => {
+                    router.set_leader(shard, Some(name));
+                    continue 'rounds;
+                }
                 Err(error) => {
                     if router.leader(shard).as_ref() == Some(&name) {
                         router.set_leader(shard, None);
@@ -236,6 +250,9 @@ where
                     recorded?;
                 }
             }
+        }
+        if router.is_retired(shard) {
+            continue;
         }
         let now = Instant::now();
         let (give_up, next) = if round.clock.is_some() {
@@ -257,6 +274,24 @@ where
         }
         tokio::time::sleep(pause).await;
     }
+}
+
+/// Called when a shard answers that it is sealed. Returns whether the router knows its children in time.
+async fn learn_children(router: &Router, shard: ShardId, epoch: Epoch, deadline: Instant) -> bool {
+    router.record_seal(epoch);
+    let left = deadline.saturating_duration_since(Instant::now());
+    router.wait_epoch(epoch, left.min(Duration::from_millis(LEADER_WAIT_MS))).await && router.is_retired(shard)
+}
+
+/// Waits briefly for the child of a split to be opened. Returns false at once if the request has waited long enough.
+async fn pause_for_opening(started: Instant, deadline: Instant, patience: Duration) -> bool {
+    let waited = started.elapsed();
+    let pause = (waited / 4).clamp(Duration::from_millis(OPENING_POLL_MS), Duration::from_millis(LEADER_POLL_MS_MAX));
+    let has_time = waited < patience && Instant::now() + pause < deadline;
+    if has_time {
+        tokio::time::sleep(pause).await;
+    }
+    has_time
 }
 
 /// The pause after a round. Short at first, because most elections are short; longer later, so that waiting requests do
@@ -309,8 +344,8 @@ fn may_still_happen(shard: ShardId, round: &Round) -> CoordinatorError {
     CoordinatorError::WriteInDoubt { shard, tried: round.tried.join("; ") }
 }
 
-/// Asks the replicas of a shard, the one on this node first, until one serves a stale read. Asks each replica once:
-/// waiting would not help, because a stale read needs no leader.
+/// Asks the replicas of a shard, the one on this node first, until one serves a stale read. Asks each replica once,
+/// unless the shard is about to be opened: waiting would not help otherwise, because a stale read needs no leader.
 pub(crate) async fn ask_any<T, F, Fut>(
     router: &Router,
     shard: ShardId,
@@ -322,21 +357,33 @@ where
     Fut: Future<Output = Result<T, TransportError>>,
 {
     let started = Instant::now();
-    let mut nodes = router.candidates(shard);
-    nodes.sort_by_key(|node| node.name != *router.own());
-    let mut round = Round::default();
-    for node in nodes {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(CoordinatorError::Deadline { limit: deadline.saturating_duration_since(started) });
+    loop {
+        let mut nodes = if router.is_retired(shard) { Vec::new() } else { router.candidates(shard) };
+        nodes.sort_by_key(|node| node.name != *router.own());
+        let mut round = Round::default();
+        let mut is_opening = false;
+        for node in nodes {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(CoordinatorError::Deadline { limit: deadline.saturating_duration_since(started) });
+            }
+            let name = node.name.clone();
+            match ask(node, left).await {
+                Ok(answer) => return Ok(answer),
+                Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => break,
+                Err(error) => {
+                    is_opening |= matches!(error, TransportError::Opening);
+                    round.record(name.as_str(), error)?;
+                }
+            }
         }
-        let name = node.name.clone();
-        match ask(node, left).await {
-            Ok(answer) => return Ok(answer),
-            Err(error) => round.record(name.as_str(), error)?,
+        if router.is_retired(shard) {
+            return Err(CoordinatorError::ShardSplit { shard, is_in_doubt: false });
+        }
+        if !is_opening || !pause_for_opening(started, deadline, Duration::from_millis(LEADER_WAIT_MS)).await {
+            return Err(CoordinatorError::ShardUnavailable { shard, tried: round.tried.join("; ") });
         }
     }
-    Err(CoordinatorError::ShardUnavailable { shard, tried: round.tried.join("; ") })
 }
 
 #[cfg(test)]

@@ -22,12 +22,20 @@ use tokio::time::Instant;
 pub struct Router {
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
     leaders: Mutex<HashMap<ShardId, Leader>>,
+    sealed: Mutex<Option<SealedSplit>>,
     quorum_losses: Mutex<HashMap<ShardId, QuorumLoss>>,
     leader_probe: SharedProbe<Option<NodeName>>,
     majority_probe: SharedProbe<Option<BTreeSet<NodeName>>>,
     /// The state of [`Router::jitter`].
     jitter: AtomicU64,
     own: NodeName,
+}
+
+/// A split whose parent has answered that it is sealed. Its children serve, although the control plane may not know yet.
+struct SealedSplit {
+    epoch: Epoch,
+    /// The newest map with that split, as it will be when the split has finished.
+    finished: Option<Arc<ClusterMap>>,
 }
 
 struct Leader {
@@ -51,6 +59,7 @@ impl Router {
         Self {
             map,
             leaders: Mutex::default(),
+            sealed: Mutex::default(),
             quorum_losses: Mutex::default(),
             leader_probe: SharedProbe::default(),
             majority_probe: SharedProbe::default(),
@@ -81,8 +90,46 @@ impl Router {
         &self.own
     }
 
-    /// The present map. Error: [`CoordinatorError::Forming`] until shards have been placed.
+    /// The present map, with the children of a sealed shard in its place. Error: [`CoordinatorError::Forming`] until shards
+    /// have been placed.
     pub fn map(&self) -> Result<Arc<ClusterMap>, CoordinatorError> {
+        let map = self.published_map()?;
+        let Some(split) = &map.shards.split else { return Ok(map) };
+        let mut sealed = self.sealed.lock();
+        let Some(sealed) = sealed.as_mut().filter(|sealed| sealed.epoch == split.epoch) else { return Ok(map) };
+        let finish = || {
+            let mut finished = ClusterMap::clone(&map);
+            finished.shards.finish_split();
+            Arc::new(finished)
+        };
+        sealed.finished.take_if(|finished| finished.version != map.version);
+        Ok(sealed.finished.get_or_insert_with(finish).clone())
+    }
+
+    /// Remembers that the parent of the split that began in `epoch` is sealed.
+    pub(crate) fn record_seal(&self, epoch: Epoch) {
+        let mut sealed = self.sealed.lock();
+        if sealed.as_ref().is_none_or(|known| known.epoch < epoch) {
+            *sealed = Some(SealedSplit { epoch, finished: None });
+        }
+    }
+
+    pub(crate) fn is_retired(&self, shard: ShardId) -> bool {
+        self.map().is_ok_and(|map| map.shards.retired.contains_key(&shard))
+    }
+
+    /// The shards that have the documents of this one now: itself, unless it has been split.
+    #[must_use]
+    pub fn successors(&self, shard: ShardId) -> Vec<ShardId> {
+        self.map().map_or_else(|_| vec![shard], |map| map.shards.successors(shard))
+    }
+
+    /// Whether the shards are the same, or one was split into the other.
+    pub(crate) fn are_related(&self, one: ShardId, other: ShardId) -> bool {
+        one == other || self.map().is_ok_and(|map| map.shards.are_related(one, other))
+    }
+
+    fn published_map(&self) -> Result<Arc<ClusterMap>, CoordinatorError> {
         let forming = |waiting: &str| CoordinatorError::Forming { waiting: waiting.to_owned() };
         match &*self.map.borrow() {
             None => Err(forming("no shard map yet")),
@@ -152,8 +199,8 @@ impl Router {
     /// node, then the others in the map's order of preference.
     #[must_use]
     pub fn candidates(&self, shard: ShardId) -> Vec<MapNode> {
-        let Ok(map) = self.map() else { return Vec::new() };
-        let Some(placed) = map.shards.shard(shard) else { return Vec::new() };
+        let Ok(map) = self.published_map() else { return Vec::new() };
+        let Some(placed) = map.shards.placed(shard) else { return Vec::new() };
         let leader = self.leader(shard);
         let mut nodes: Vec<MapNode> =
             placed.replicas.iter().filter_map(|replica| map.node(&replica.node).cloned()).collect();

@@ -1,36 +1,27 @@
-//! Commits transactions: plans which shard changes what, and hands the plan to the [`CommitDriver`].
+//! Commits transactions: gathers what they touch, and hands that to the [`CommitDriver`].
 
-use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
+use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
 use crate::transactions::buffer::{Buffer, Reads};
+use crate::transactions::plan::Footprint;
 use crate::transactions::two_phase::{CommitDriver, Findings};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
+use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
-use phoenixmldb_shard::txn::ReadSet;
-use phoenixmldb_shard::{Change, Committed, Outcome, SessionStamp, Written};
-use phoenixmldb_store::{EncodedDocument, Placement};
+use phoenixmldb_shard::{Committed, Outcome, SessionStamp, Written};
+use phoenixmldb_store::Placement;
 use phoenixmldb_types::shard_map::session_hash;
-use phoenixmldb_types::{ContainerId, MapContainer, ShardId, Timestamp, TxnHandle, TxnId, boxed};
+use phoenixmldb_types::{MapContainer, Timestamp, TxnHandle, TxnId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-
-/// What each shard changes.
-type ChangesByShard = BTreeMap<ShardId, Vec<ShardChange>>;
-
-fn by_shard(changes: Vec<(ShardId, ShardChange)>, all: &mut ChangesByShard) {
-    for (shard, change) in changes {
-        all.entry(shard).or_default().push(change);
-    }
-}
 
 /// How long a commit may take before others may abort it. A large one gets more time, because aborting it would only make
 /// its client do all the work again. That time ends with the caller's `limit`, because it is also how long the locks of a
@@ -83,7 +74,7 @@ impl Coordinator {
         let driver = self.plan_commit(&transaction, &buffer, limit).await?;
         transaction.committing.store(true, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
-        let (documents, shards) = (driver.writes.len() as u64, driver.changes.keys().copied().collect());
+        let (documents, shards) = (driver.plan.writes.len() as u64, driver.plan.changes.keys().copied().collect());
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
             let result = result.map(|commit_ts| Committed { commit_ts, documents, shards, result: Vec::new() });
             guard.end(result.clone());
@@ -114,33 +105,16 @@ impl Coordinator {
         let documents_read = is_serializable.then_some(&buffer.reads.documents).into_iter().flat_map(BTreeMap::keys);
         let documents = buffer.writes.keys().chain(documents_read);
         let entries = self.directory_entries(documents, start_ts, deadline).await?;
-        let entry = |key: &DocumentKey| entries.get(key).copied().flatten();
-        let (mut changes, mut anchor) = (ChangesByShard::new(), None);
-        for (key, write) in &*buffer.writes {
-            let parts = match entries.contains_key(key) {
-                true => shard_changes(self.router(), key, write, entry(key))?,
-                false => {
-                    vec![(
-                        self.router().locate_by_id(key.container, &key.name, &write.container)?.id,
-                        ShardChange::Document(key.clone()),
-                    )]
-                }
-            };
-            if buffer.first_written.as_ref() == Some(key) {
-                anchor = parts.first().map(|(shard, _)| *shard);
-            }
-            by_shard(parts, &mut changes);
-        }
         let commit_stamp = transaction.stamp.get().copied();
-        let anchor = match commit_stamp {
-            Some(stamp) => self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id,
-            None => anchor.expect("a transaction with writes has a first one"),
+        let footprint = Footprint {
+            start_ts,
+            writes: buffer.writes.clone(),
+            first_written: buffer.first_written.clone(),
+            anchor_hash: commit_stamp.map(|stamp| session_hash(stamp.session, stamp.sequence)),
+            entries,
+            reads: if is_serializable && !buffer.writes.is_empty() { buffer.reads.clone() } else { Reads::default() },
         };
-        let reads = match is_serializable && !buffer.writes.is_empty() {
-            true => self.reads_by_shard(&buffer.reads, &buffer.writes, &entries)?,
-            false => BTreeMap::new(),
-        };
-        let writes = self.with_kept_metadata(&buffer.writes, &changes, entry, start_ts, deadline).await?;
+        let plan = self.plan(&footprint, deadline).await?;
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
         let now = match open_ms < LOCAL_CLOCK_MS_MAX {
@@ -149,10 +123,9 @@ impl Coordinator {
         };
         Ok(CommitDriver {
             coordinator: self.clone(),
-            txn: TxnId { anchor, start_ts },
-            writes,
-            changes,
-            reads,
+            txn: TxnId { anchor: plan.anchor, start_ts },
+            footprint: Arc::new(footprint),
+            plan,
             phase_ms,
             expires: now.plus_ms(phase_ms),
             deadline,
@@ -161,71 +134,6 @@ impl Coordinator {
             result: std::mem::take(&mut *transaction.result.lock()),
             findings: Arc::default(),
         })
-    }
-
-    /// What each shard has to check for a serializable transaction. `entries` has the directory entries of the
-    /// documents read.
-    fn reads_by_shard(
-        &self,
-        reads: &Reads,
-        writes: &Writes,
-        entries: &BTreeMap<DocumentKey, Option<Placement>>,
-    ) -> Result<BTreeMap<ShardId, ReadSet>, CoordinatorError> {
-        let mut by_shard: BTreeMap<ShardId, ReadSet> = BTreeMap::new();
-        for (key, container_name) in &reads.documents {
-            let name_shard = self.router().locate_by_id(key.container, &key.name, container_name)?.id;
-            let mut add = |shard: ShardId, container: ContainerId| {
-                by_shard.entry(shard).or_default().documents.push((container, key.name.clone()));
-            };
-            match entries.get(key) {
-                // The check for write conflicts covers this read.
-                None if writes.contains_key(key) => {}
-                None => add(name_shard, key.container),
-                Some(entry) => {
-                    add(name_shard, key.container.directory());
-                    if let Some(placement) = entry {
-                        add(self.router().locate_hash(placement.hash)?.id, key.container);
-                    }
-                }
-            }
-        }
-        if !(reads.containers.is_empty() && reads.folders.is_empty()) {
-            for shard in self.router().shards()? {
-                let checked = by_shard.entry(shard).or_default();
-                checked.containers.extend(&reads.containers);
-                let folders = reads.folders.iter().filter(|folder| !reads.containers.contains(&folder.container));
-                checked.folders.extend(folders.cloned());
-            }
-        }
-        Ok(by_shard)
-    }
-
-    /// Adds the metadata of documents that move to another shard. A put without metadata keeps the document's metadata,
-    /// but the new shard does not have it.
-    async fn with_kept_metadata(
-        &self,
-        writes: &Arc<Writes>,
-        changes: &ChangesByShard,
-        entry: impl Fn(&DocumentKey) -> Option<Placement>,
-        at: Timestamp,
-        deadline: Instant,
-    ) -> Result<Arc<Writes>, CoordinatorError> {
-        let mut writes = writes.clone();
-        for change in changes.values().flatten() {
-            let ShardChange::MoveIn(key, _) = change else { continue };
-            let Change::Put(EncodedDocument { metadata: None, .. }) = &writes[key].change else { continue };
-            let Some(from) = entry(key) else { continue };
-            let (container, name, read) = (key.container, &key.name, Read::At(at));
-            let request = ReadRequest { container, name, read, content: ContentWanted::Whole };
-            let (found, ..) = self.read_stored(from.hash, request, deadline).await?;
-            let metadata = found.and_then(|(_, content)| content?.metadata);
-            if metadata.is_some()
-                && let Some(Write { change: Change::Put(document), .. }) = Arc::make_mut(&mut writes).get_mut(key)
-            {
-                document.metadata = metadata;
-            }
-        }
-        Ok(writes)
     }
 
     /// The directory entries of documents at a timestamp. Has no key for a document whose container has no directory.
@@ -267,26 +175,26 @@ impl Coordinator {
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        let mut parts = Vec::new();
-        for (key, entry) in entries {
-            parts.extend(shard_changes(self.router(), key, &writes[key], *entry)?);
-        }
-        let anchor = parts.first().expect("a write changes at least one document").0;
-        let mut changes = ChangesByShard::new();
-        by_shard(parts, &mut changes);
-        let entry = |key: &DocumentKey| entries.iter().find(|(known, _)| known == key).and_then(|(_, entry)| *entry);
-        let writes = self.with_kept_metadata(writes, &changes, entry, start_ts, deadline).await?;
+        let footprint = Footprint {
+            start_ts,
+            writes: writes.clone(),
+            first_written: entries.first().map(|(key, _)| key.clone()),
+            anchor_hash: None,
+            entries: entries.iter().cloned().collect(),
+            reads: Reads::default(),
+        };
+        let plan = self.plan(&footprint, deadline).await?;
+        let anchor = plan.anchor;
         let findings = Arc::new(Findings::default());
         let driver = CommitDriver {
             coordinator: self.clone(),
             txn: TxnId { anchor, start_ts },
-            writes,
-            changes,
-            reads: BTreeMap::new(),
+            footprint: Arc::new(footprint),
+            plan,
             phase_ms: COMMIT_PHASE_MS,
             expires: start_ts.plus_ms(COMMIT_PHASE_MS),
             deadline: deadline.min(Instant::now() + Duration::from_millis(COMMIT_PHASE_MS)),
-            stamp: stamp.map(|stamp| (anchor, stamp)),
+            stamp,
             commit_stamp: None,
             result: Vec::new(),
             findings: findings.clone(),

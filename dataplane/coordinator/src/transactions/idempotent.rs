@@ -11,12 +11,13 @@
 use crate::coordinator::Coordinator;
 use crate::fingerprint::Fingerprint;
 use crate::shards::retry::RequestKind;
+use crate::shards::splits::follow_splits;
 use crate::transactions::active::BeginRequest;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::shard_map::session_hash;
-use phoenixmldb_types::{Feature, ShardId, TxnHandle, boxed};
+use phoenixmldb_types::{Feature, TxnHandle, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -105,19 +106,23 @@ impl Coordinator {
         }
     }
 
-    /// The answer that a shard has stored under a stamp, or [`Outcome::Done`].
+    /// The answer that the shard of a hash has stored under a stamp, or [`Outcome::Done`].
     pub(crate) async fn stored_answer(
         &self,
-        shard: ShardId,
+        hash: u64,
         stamp: SessionStamp,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         let command = &ShardCommand::Recall(stamp);
         let transport = self.transport();
-        let answer = self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
-            transport.write(&node, shard, command, left).await
-        });
-        answer.await
+        follow_splits(|| async {
+            let shard = self.router().locate_hash(hash)?.id;
+            let answer = self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
+                transport.write(&node, shard, command, left).await
+            });
+            answer.await
+        })
+        .await
     }
 
     pub(crate) async fn recall(
@@ -125,8 +130,7 @@ impl Coordinator {
         stamp: SessionStamp,
         deadline: Instant,
     ) -> Result<Option<Committed>, CoordinatorError> {
-        let shard = self.router().locate_hash(session_hash(stamp.session, stamp.sequence))?.id;
-        match self.stored_answer(shard, stamp, deadline).await? {
+        match self.stored_answer(session_hash(stamp.session, stamp.sequence), stamp, deadline).await? {
             Outcome::Done => Ok(None),
             Outcome::Committed(commit) => Ok(Some(commit)),
             Outcome::Refused(Refusal::Forgotten) => Err(CoordinatorError::OutcomeForgotten),

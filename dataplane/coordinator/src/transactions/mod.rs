@@ -11,7 +11,8 @@
 //! | file | what |
 //! |---|---|
 //! | `work` | begin, get, put, delete and roll back |
-//! | `commit` | plans which shard changes what, and starts the commit |
+//! | `commit` | starts the commit |
+//! | `plan` | which shard changes and checks what |
 //! | `idempotent` | transactions with a write id, of which at most one commits |
 //! | `outcome` | what became of a transaction, asked of the shards |
 //! | `two_phase` | drives a commit to its end, even if its client has gone |
@@ -33,6 +34,7 @@ pub(crate) mod commit;
 pub(crate) mod containers;
 pub(crate) mod idempotent;
 pub(crate) mod outcome;
+pub(crate) mod plan;
 pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod two_phase;

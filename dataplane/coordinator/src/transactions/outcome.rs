@@ -15,8 +15,9 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::{FAN_OUT_MAX, OUTCOME_POLL_MS};
+use crate::shards::splits::follow_splits;
 use crate::transactions::active::TransactionState;
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{OpenTransaction, Unfinished};
 use phoenixmldb_shard::Committed;
@@ -150,7 +151,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<TransactionOutcome, CoordinatorError> {
         loop {
-            let findings = self.ask_all_shards(handle, deadline).await?;
+            let findings = follow_splits(|| self.ask_all_shards(handle, deadline)).await?;
             // Shards call a transaction aborted that they have forgotten. This timestamp is newer than their answers,
             // so it shows whether the transaction is that old.
             let left = deadline.saturating_duration_since(Instant::now());
@@ -174,8 +175,10 @@ impl Coordinator {
                     match anchor {
                         Some(anchor) if now >= expires => {
                             let abort = TxnCommand::Abort { txn: TxnId { anchor, start_ts: handle.0 }, now };
-                            self.status_step(anchor, abort, deadline).await?;
-                            continue;
+                            match self.status_step(anchor, abort, deadline).await {
+                                Ok(_) | Err(CoordinatorError::ShardSplit { .. }) => continue,
+                                Err(error) => return Err(error),
+                            }
                         }
                         // Some shards have prepared, but the record never arrived. Once it is forbidden everywhere, it
                         // cannot arrive.
@@ -231,14 +234,11 @@ impl Coordinator {
     /// Makes sure that a transaction without a record gets none on any shard, and does not commit on a single shard
     /// either.
     async fn forbid(&self, handle: TxnHandle, now: Timestamp, deadline: Instant) -> Result<(), CoordinatorError> {
-        futures::stream::iter(self.router().shards()?)
-            .map(|shard| async move {
-                let txn = TxnId { anchor: shard, start_ts: handle.0 };
-                self.status_step(shard, TxnCommand::Abort { txn, now }, deadline).await.map(drop)
-            })
-            .buffer_unordered(FAN_OUT_MAX)
-            .try_collect::<()>()
-            .await
+        let abort = |shard| {
+            let txn = TxnId { anchor: shard, start_ts: handle.0 };
+            self.status_step(shard, TxnCommand::Abort { txn, now }, deadline)
+        };
+        self.ask_every_shard(FAN_OUT_MAX, abort).await.map(drop)
     }
 
     /// The transactions that this node holds open.

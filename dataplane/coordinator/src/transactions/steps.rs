@@ -2,6 +2,7 @@
 
 use crate::coordinator::Coordinator;
 use crate::shards::retry::RequestKind;
+use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -77,10 +78,23 @@ impl Coordinator {
         .await
     }
 
-    /// The status in the record of a transaction, for a request that has met one of its locks.
+    /// What a transaction had become when its anchor was sealed. Every child has inherited that.
+    pub(crate) async fn inherited_status(&self, txn: TxnId, deadline: Instant) -> Result<TxnStatus, CoordinatorError> {
+        follow_splits(|| async {
+            let heir = self.router().successors(txn.anchor).first().copied().unwrap_or(txn.anchor);
+            Ok(self.status_on_shard(heir, txn, deadline).await?.0)
+        })
+        .await
+    }
+
+    /// The status in the record of a transaction, for a request that has met one of its locks. A lock whose anchor has been
+    /// split is never committed: the transaction has to give it a new anchor first.
     #[boxed]
     pub async fn transaction_status(&self, txn: TxnId, limit: Duration) -> Result<TxnStatus, CoordinatorError> {
-        Ok(self.status_on_shard(txn.anchor, txn, Instant::now() + limit).await?.0)
+        match self.status_on_shard(txn.anchor, txn, Instant::now() + limit).await {
+            Err(CoordinatorError::ShardSplit { .. }) => Ok(TxnStatus::Absent),
+            answer => Ok(answer?.0),
+        }
     }
 }
 

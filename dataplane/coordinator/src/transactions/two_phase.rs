@@ -4,24 +4,29 @@
 //! [`CommitProtocol`], independent actions at the same time. If the answer to the decision is lost, the driver asks the
 //! transaction's record to abort: whatever the record says then is the outcome. The outcome is unknown only if the
 //! record cannot be asked either.
+//!
+//! A shard is sealed for a split only while it has no unfinished transaction, so a commit that meets a sealed shard has
+//! left nothing there. It is planned again with the children and the same start timestamp. Shards that have prepared stay
+//! prepared, and learn of a new anchor from the repeated prepare.
 
-use crate::change::{DocumentKey, ShardChange, Writes};
+use crate::change::{DocumentKey, ShardChange};
 use crate::coordinator::Coordinator;
 use crate::crash_point::reach;
 use crate::shards::retry::RequestKind;
+use crate::transactions::plan::{Footprint, ShardPlan};
 use crate::transactions::steps::unexpected_outcome;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
-use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, ReadSet, TxnCommand, TxnStatus, Verdict};
+use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, TxnCommand, TxnStatus, Verdict};
 use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Epoch, Feature, ShardId, Timestamp, TxnHandle, TxnId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,18 +36,15 @@ use tokio::time::Instant;
 pub(crate) struct CommitDriver {
     pub(crate) coordinator: Coordinator,
     pub(crate) txn: TxnId,
-    pub(crate) writes: Arc<Writes>,
-    /// What each shard changes of `writes`.
-    pub(crate) changes: BTreeMap<ShardId, Vec<ShardChange>>,
-    /// What must not have changed on each shard; for serializable transactions.
-    pub(crate) reads: BTreeMap<ShardId, ReadSet>,
+    pub(crate) footprint: Arc<Footprint>,
+    pub(crate) plan: ShardPlan,
     /// How long the commit may take.
     pub(crate) phase_ms: u64,
     /// From this time on others may abort the commit.
     pub(crate) expires: Timestamp,
     pub(crate) deadline: Instant,
-    /// For a single write: its session stamp, and the shard that stores the answer.
-    pub(crate) stamp: Option<(ShardId, SessionStamp)>,
+    /// For a single write: its session stamp. The anchor stores the answer.
+    pub(crate) stamp: Option<SessionStamp>,
     /// For a transaction with a write id: the stamp under which the anchor records the decision.
     pub(crate) commit_stamp: Option<SessionStamp>,
     /// What the anchor stores with that decision.
@@ -59,6 +61,9 @@ pub(crate) struct Findings {
     pub(crate) failure: Mutex<Option<CoordinatorError>>,
 }
 
+/// A shard of the plan has been split before the decision.
+struct Outdated;
+
 fn expired(txn: TxnHandle, phase_ms: u64) -> CoordinatorError {
     let reason = format!("the commit took longer than {phase_ms} ms");
     CoordinatorError::TransactionAborted { txn, reason }
@@ -71,19 +76,45 @@ fn repeated_attempt(txn: TxnHandle) -> CoordinatorError {
 
 impl CommitDriver {
     /// Drives the commit to its end. Calls `answer` as soon as the outcome is known, before the locks are removed.
-    pub(crate) async fn run(self, answer: impl FnOnce(Result<Timestamp, CoordinatorError>) + Send) {
-        let writers: BTreeSet<ShardId> = self.changes.keys().copied().collect();
-        let touched: BTreeSet<ShardId> = writers.iter().chain(self.reads.keys()).copied().collect();
-        if touched.len() == 1 && self.commit_stamp.is_none() {
-            return answer(self.commit_on_one_shard().await);
+    pub(crate) async fn run(mut self, answer: impl FnOnce(Result<Timestamp, CoordinatorError>) + Send) {
+        let mut answer = Some(answer);
+        // Once an anchor has prepared, it cannot commit last.
+        let is_anchor_last = self.lets_anchor_commit_last();
+        while let Err(Outdated) = self.run_plan(is_anchor_last, &mut answer).await {
+            match self.coordinator.plan(&self.footprint, self.deadline).await {
+                Ok(plan) => (self.txn.anchor, self.plan) = (plan.anchor, plan),
+                // Recovery removes the locks of the shards that have prepared.
+                Err(error) => {
+                    let aborted = self.result(Verdict::Unreachable(error.to_string()));
+                    return answer.into_iter().for_each(|answer| answer(aborted.clone()));
+                }
+            }
         }
-        let mut protocol = match self.lets_anchor_commit_last() {
+    }
+
+    async fn run_plan(
+        &self,
+        is_anchor_last: bool,
+        answer: &mut Option<impl FnOnce(Result<Timestamp, CoordinatorError>)>,
+    ) -> Result<(), Outdated> {
+        let writers: BTreeSet<ShardId> = self.plan.changes.keys().copied().collect();
+        let touched: BTreeSet<ShardId> = writers.iter().chain(self.plan.reads.keys()).copied().collect();
+        if touched.len() == 1 && self.commit_stamp.is_none() {
+            let result = self.commit_on_one_shard().await;
+            if matches!(result, Err(CoordinatorError::ShardSplit { .. })) {
+                return Err(Outdated);
+            }
+            if let Some(answer) = answer.take() {
+                answer(result);
+            }
+            return Ok(());
+        }
+        let mut protocol = match is_anchor_last {
             true => CommitProtocol::anchor_last(self.txn, writers),
-            false => CommitProtocol::new(self.txn, writers, self.reads.keys().copied().collect()),
+            false => CommitProtocol::new(self.txn, writers, self.plan.reads.keys().copied().collect()),
         };
         let participants = protocol.participants();
         let mut running = FuturesUnordered::new();
-        let mut answer = Some(answer);
         let mut actions = protocol.on(Event::Begin);
         loop {
             for action in std::mem::take(&mut actions) {
@@ -103,9 +134,11 @@ impl CommitDriver {
                     | Action::Resolve(..)) => running.push(self.perform(action, &participants)),
                 }
             }
-            let Some(event) = running.next().await else { return };
-            if let Some(event) = event {
-                actions = protocol.on(event);
+            match running.next().await {
+                Some(Ok(Some(event))) => actions = protocol.on(event),
+                Some(Err(Outdated)) if answer.is_some() => return Err(Outdated),
+                Some(Ok(None) | Err(Outdated)) => {}
+                None => return Ok(()),
             }
         }
     }
@@ -114,14 +147,14 @@ impl CommitDriver {
     /// locks, so both need the anchor to prepare. So does an anchor without a quorum: a failed prepare lets the other
     /// shards roll back at once, whereas a failed `CommitLast` leaves their locks until the anchor returns.
     fn lets_anchor_commit_last(&self) -> bool {
-        self.reads.is_empty()
+        self.plan.reads.is_empty()
             && self.stamp.is_none()
             && self.commit_stamp.is_none()
             && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
             && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::AnchorLastCommits))
     }
 
-    async fn commit_last(&self, participants: &[ShardId]) -> Event {
+    async fn commit_last(&self, participants: &[ShardId]) -> Result<Event, Outdated> {
         let step = |epoch| TxnCommand::CommitLast {
             txn: self.txn,
             epoch,
@@ -131,9 +164,16 @@ impl CommitDriver {
             intents: self.intents(self.txn.anchor),
         };
         let verdict = match self.step_in_epoch(self.txn.anchor, step, self.deadline).await {
-            Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Event::Decided(status),
+            Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Ok(Event::Decided(status)),
             Ok(Outcome::Refused(refusal)) => Verdict::Refused(refusal),
             Ok(outcome) => Verdict::Unreachable(unexpected_outcome(&outcome).to_string()),
+            Err(CoordinatorError::ShardSplit { .. }) => {
+                return match self.abort_unless_committed("the anchor was split").await {
+                    Ok(status @ TxnStatus::Committed { .. }) => Ok(Event::Decided(status)),
+                    Ok(TxnStatus::Aborted | TxnStatus::Pending { .. } | TxnStatus::Absent) => Err(Outdated),
+                    Err(_) => Ok(Event::DecisionLost),
+                };
+            }
             Err(error) => {
                 let reason = error.to_string();
                 // A single write reports this once its transaction is known to be aborted.
@@ -144,11 +184,11 @@ impl CommitDriver {
             }
         };
         // Another copy of the step may have committed before, or may still commit.
-        match self.abort_unless_committed("the anchor did not confirm the commit").await {
+        Ok(match self.abort_unless_committed("the anchor did not confirm the commit").await {
             Ok(status @ TxnStatus::Committed { .. }) => Event::Decided(status),
             Ok(TxnStatus::Aborted | TxnStatus::Pending { .. } | TxnStatus::Absent) => Event::Failed(verdict),
             Err(_) => Event::DecisionLost,
-        }
+        })
     }
 
     /// The client's answer for the protocol's verdict.
@@ -196,14 +236,16 @@ impl CommitDriver {
             | Refusal::Forgotten
             | Refusal::Reused
             | Refusal::Moved(_)
+            | Refusal::Sealed(_)
+            | Refusal::Closed
             | Refusal::GivenUp { .. }) => unexpected_outcome(&Outcome::Refused(refusal)),
         }
     }
 
     /// The changes of one shard, as its log has them.
     fn intents(&self, shard: ShardId) -> Vec<Intent> {
-        let changes = self.changes.get(&shard).into_iter().flatten();
-        let written = |key: &DocumentKey| self.writes[key].change.clone();
+        let changes = self.plan.changes.get(&shard).into_iter().flatten();
+        let written = |key: &DocumentKey| self.plan.writes[key].change.clone();
         let intent = |change: &ShardChange| {
             let (container, key, change) = match change {
                 ShardChange::Document(key) => (key.container, key, written(key)),
@@ -227,7 +269,7 @@ impl CommitDriver {
 
     /// The session stamp, if this shard stores the answer.
     fn stamp_on(&self, shard: ShardId) -> Option<SessionStamp> {
-        self.stamp.filter(|(keeper, _)| *keeper == shard).map(|(_, stamp)| stamp)
+        self.stamp.filter(|_| shard == self.txn.anchor)
     }
 
     /// Whether a shard's outcome is the stored answer to an earlier attempt. Remembers that answer.
@@ -279,7 +321,11 @@ impl CommitDriver {
     async fn abort_unless_committed(&self, doubt: &str) -> Result<TxnStatus, String> {
         let deadline = self.deadline.max(Instant::now() + Duration::from_millis(LEADER_WAIT_MS));
         let abort = TxnCommand::Abort { txn: self.txn, now: Timestamp::MAX };
-        let asked = self.coordinator.status_step(self.txn.anchor, abort, deadline).await;
+        let asked = match self.coordinator.status_step(self.txn.anchor, abort, deadline).await {
+            // No late copy of a step can commit on a sealed anchor, so nothing has to be aborted.
+            Err(CoordinatorError::ShardSplit { .. }) => self.coordinator.inherited_status(self.txn, deadline).await,
+            asked => asked,
+        };
         let status = asked.map_err(|error| format!("{doubt}; {error}"))?;
         if status == TxnStatus::Aborted {
             // Shards also say "aborted" about transactions that they have forgotten. That happens here only if the time
@@ -296,7 +342,7 @@ impl CommitDriver {
 
     async fn commit_on_one_shard(&self) -> Result<Timestamp, CoordinatorError> {
         let (txn, shard) = (self.txn, self.txn.anchor);
-        let (intents, reads) = (self.intents(shard), self.reads.get(&shard).cloned().unwrap_or_default());
+        let (intents, reads) = (self.intents(shard), self.plan.reads.get(&shard).cloned().unwrap_or_default());
         let step = |epoch| TxnCommand::CommitOnePhase {
             txn,
             epoch,
@@ -326,6 +372,7 @@ impl CommitDriver {
             ) => {
                 return Err(unexpected_outcome(&outcome));
             }
+            Err(split @ CoordinatorError::ShardSplit { .. }) => (split, format!("shard {shard} was split")),
             Err(error) => {
                 // Only once: the simulation would not see a second retry among the effects of the first.
                 if planted::on(Bug::BlindRetry)
@@ -354,7 +401,7 @@ impl CommitDriver {
     }
 
     /// Performs one action, between its two crash points. Returns the event for the protocol, if there is one.
-    async fn perform(&self, action: Action, participants: &[ShardId]) -> Option<Event> {
+    async fn perform(&self, action: Action, participants: &[ShardId]) -> Result<Option<Event>, Outdated> {
         let crash_point = self.crash_point(&action);
         reach("before", crash_point).await;
         let event = self.event_of(action, participants).await;
@@ -378,11 +425,11 @@ impl CommitDriver {
         }
     }
 
-    async fn event_of(&self, action: Action, participants: &[ShardId]) -> Option<Event> {
+    async fn event_of(&self, action: Action, participants: &[ShardId]) -> Result<Option<Event>, Outdated> {
         let txn = self.txn;
-        match action {
-            Action::Prepare(shard) => Some(self.prepare(shard, participants).await),
-            Action::CommitLast => Some(self.commit_last(participants).await),
+        Ok(match action {
+            Action::Prepare(shard) => Some(self.prepare(shard, participants).await?),
+            Action::CommitLast => Some(self.commit_last(participants).await?),
             Action::TakeTimestamp => {
                 let left = self.deadline.saturating_duration_since(Instant::now());
                 Some(match self.coordinator.transport().timestamp(left).await {
@@ -391,7 +438,8 @@ impl CommitDriver {
                 })
             }
             Action::Refresh(shard, commit_ts) => {
-                let (transport, reads) = (self.coordinator.transport(), self.reads.get(&shard)?);
+                let transport = self.coordinator.transport();
+                let Some(reads) = self.plan.reads.get(&shard) else { return Ok(None) };
                 let checked =
                     self.coordinator.ask_leader(shard, self.deadline, RequestKind::Read, |node, left| async move {
                         transport.refresh(&node, shard, txn, reads, commit_ts, left).await
@@ -399,6 +447,7 @@ impl CommitDriver {
                 Some(match checked.await {
                     Ok(None) => Event::Refreshed(shard),
                     Ok(Some(refusal)) => Event::Refused(shard, refusal),
+                    Err(CoordinatorError::ShardSplit { .. }) => return Err(Outdated),
                     Err(error) => Event::Unreachable(error.to_string()),
                 })
             }
@@ -429,7 +478,8 @@ impl CommitDriver {
             Action::Resolve(shard, commit_ts) => {
                 let resolve = TxnCommand::Resolve { txn, commit_ts, last: shard == txn.anchor };
                 match self.coordinator.status_step(shard, resolve, self.cleanup_deadline()).await {
-                    Ok(_) => Some(Event::Resolved(shard)),
+                    // A shard that has been split had no locks.
+                    Ok(_) | Err(CoordinatorError::ShardSplit { .. }) => Some(Event::Resolved(shard)),
                     Err(error) => {
                         tracing::debug!(%txn, %shard, %error, "failed to release locks; deferring to recovery");
                         None
@@ -437,14 +487,15 @@ impl CommitDriver {
                 }
             }
             Action::Answer(_) => None,
-        }
+        })
     }
 
     fn decision(&self, commit_ts: Timestamp) -> TxnCommand {
         let txn = self.txn;
         let Some(stamp) = self.commit_stamp else { return TxnCommand::Decide { txn, commit_ts } };
-        let shards = self.changes.keys().copied().collect();
-        let commit = Committed { commit_ts, documents: self.writes.len() as u64, shards, result: self.result.clone() };
+        let shards = self.plan.changes.keys().copied().collect();
+        let commit =
+            Committed { commit_ts, documents: self.plan.writes.len() as u64, shards, result: self.result.clone() };
         TxnCommand::DecideOnce { txn, commit, stamp }
     }
 
@@ -453,7 +504,7 @@ impl CommitDriver {
         self.deadline.max(Instant::now() + Duration::from_millis(self.phase_ms))
     }
 
-    async fn prepare(&self, shard: ShardId, participants: &[ShardId]) -> Event {
+    async fn prepare(&self, shard: ShardId, participants: &[ShardId]) -> Result<Event, Outdated> {
         let intents = self.intents(shard);
         let step = |epoch| TxnCommand::Prepare {
             txn: self.txn,
@@ -463,7 +514,8 @@ impl CommitDriver {
             intents: intents.clone(),
             stamp: self.stamp_on(shard),
         };
-        match self.step_in_epoch(shard, step, self.deadline).await {
+        Ok(match self.step_in_epoch(shard, step, self.deadline).await {
+            Err(CoordinatorError::ShardSplit { .. }) => return Err(Outdated),
             // An earlier attempt has been answered, so this transaction must not happen. Any refusal does that.
             Ok(outcome) if self.is_earlier_answer(&outcome) => Event::Refused(shard, Refusal::Ended),
             Ok(Outcome::Prepared) => Event::Prepared(shard),
@@ -476,6 +528,6 @@ impl CommitDriver {
                 self.findings.failure.lock().get_or_insert(error);
                 Event::Unreachable(reason)
             }
-        }
+        })
     }
 }

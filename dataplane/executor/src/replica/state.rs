@@ -3,7 +3,9 @@
 
 use super::recent_commits::RecentCommits;
 use crate::error::failed;
+use parking_lot::{Mutex, MutexGuard};
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_shard::split::DirtyKeys;
 use phoenixmldb_shard::{containers, safe_point};
 use phoenixmldb_store::{Batch, Snapshot};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
@@ -16,6 +18,9 @@ pub struct StateChanges {
     /// Counts the begins and ends of installations; odd while one runs.
     installs: AtomicU64,
     commits: RecentCommits,
+    /// Every guard has a clone.
+    readers: Arc<()>,
+    dirty_keys: Mutex<DirtyKeys>,
 }
 
 /// Proves to a reader that no installation has replaced the shard's state since the guard was taken.
@@ -23,18 +28,34 @@ pub struct StateChanges {
 pub struct InstallGuard {
     changes: Arc<StateChanges>,
     seen: u64,
+    _reader: Arc<()>,
 }
 
 impl StateChanges {
     #[must_use]
     pub fn new(recent_commits_bytes_max: usize) -> Self {
-        Self { installs: AtomicU64::new(0), commits: RecentCommits::new(recent_commits_bytes_max) }
+        Self { commits: RecentCommits::new(recent_commits_bytes_max), ..Self::default() }
     }
 
     /// Take the guard before the first view of the database.
     #[must_use]
     pub fn guard(self: &Arc<Self>) -> InstallGuard {
-        InstallGuard { changes: self.clone(), seen: self.installs.load(Ordering::Acquire) }
+        InstallGuard {
+            changes: self.clone(),
+            seen: self.installs.load(Ordering::Acquire),
+            _reader: self.readers.clone(),
+        }
+    }
+
+    /// Whether somebody holds a guard, and would fail if the state were removed.
+    #[must_use]
+    pub fn has_readers(&self) -> bool {
+        Arc::strong_count(&self.readers) > 1
+    }
+
+    /// What has been written since a split last asked.
+    pub fn dirty_keys(&self) -> MutexGuard<'_, DirtyKeys> {
+        self.dirty_keys.lock()
     }
 
     /// Records what a batch commits. Call it before the batch is written, because a reader may see it at once.

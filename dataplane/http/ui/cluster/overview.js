@@ -146,3 +146,17 @@ export function moves(cluster) {
     );
   return notice("info", `Moving ${plural(cluster.moves.length, "replica")}`, cluster.moves.map(move));
 }
+
+/** @param {Cluster} cluster */
+export function split(cluster) {
+  const operation = cluster.operations?.find(({ kind }) => kind === "split");
+  if (!operation) return undefined;
+  const { done, all, waitsFor, estimatedMs, steps } = operation;
+  const lines = steps.filter(({ to }) => to).map(({ group, to, percent }) => `${group} into ${to}, ${percent}%`);
+  const outlook = waitsFor || (estimatedMs ? `about ${duration(estimatedMs)} left` : "");
+  return notice(
+    "info",
+    `Splitting: ${done} of ${plural(all, "shard")} added`,
+    [...lines, outlook].filter(Boolean).map((line) => h("p", "", capitalize(line))),
+  );
+}

@@ -4,7 +4,7 @@ import { clusterStatus } from "../shared/cluster-status.js";
 import { h, patch } from "../shared/dom.js";
 import { time } from "../shared/format.js";
 import { card, errorNotice, loading, notice } from "../shared/widgets.js";
-import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, tiles } from "./overview.js";
+import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, split, tiles } from "./overview.js";
 import { RunningQueries } from "./running-queries.js";
 import { legend, shardMap } from "./shard-map.js";
 
@@ -74,7 +74,7 @@ export class ClusterScreen {
     }
     if (!cluster) return;
     this.#rates = [...this.#rates, requestRate(cluster)].slice(-SPARKLINE_POINTS);
-    patch(this.#notices, problems(cluster), moves(cluster));
+    patch(this.#notices, problems(cluster), moves(cluster), split(cluster));
     patch(this.#tiles, tiles(cluster, this.#rates));
     patch(
       this.#nodes,

@@ -33,6 +33,8 @@
  *   nodes: ClusterNode[], shards: Shard[], events: ClusterEvent[],
  *   attention?: {severity: string, what: string, next: string}[],
  *   moves: {shard: number, from: string, to: string, percent: number}[],
+ *   operations?: {kind: string, done: number, all: number, waitsFor: string, estimatedMs?: number,
+ *     steps: {group: string, to: string, percent: number}[]}[],
  *   settings: {replicationFactor: number} | null}} Cluster
  */
 

@@ -178,7 +178,10 @@ impl AutomaticIndexes {
         let candidates: Vec<Candidate> = proposals.iter().map(|proposal| proposal.candidate.clone()).collect();
         let kv = replicas.kv().clone();
         let sampled = container.clone();
-        let shards = map.shards.shards.len() as u64;
+        // How many shards of the size of the sampled one the container would fill.
+        let range = proposals.first().and_then(|first| map.shards.range_of(first.candidate.shard));
+        let shards =
+            range.map_or(1, |range| u64::try_from(((1 << 64) + range.width() / 2) / range.width()).unwrap_or(1));
         let work = move || worthwhile(&*kv.snapshot(), &sampled, &proposals, shards).map_err(|error| error.to_string());
         let found = tokio::task::spawn_blocking(|| run_at_process_priority(work)).await;
         let wanted = found.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(|error| {

@@ -9,6 +9,7 @@ use crate::error::failed;
 use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES};
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
+use crate::replicas::serving::served_outcome;
 use bytes::Bytes;
 use phoenixmldb_executor::{IndexingError, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
@@ -18,6 +19,7 @@ use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
+use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_store::cursor::ReadAhead;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::Posting;
@@ -107,6 +109,8 @@ fn next_command(
             return Ok(Some(ShardCommand::UpdateSegments(update)));
         }
     }
+    // A split waits with the postings of older documents; the children continue where the parent has stopped.
+    let may_build = may_build && SplitState::load(view, shard)?.is_none();
     let page = if may_build { next_page(view, shard, container, may_add)? } else { None };
     Ok(page.map(ShardCommand::IndexDocuments))
 }
@@ -211,7 +215,8 @@ impl Replicas {
                 }
             };
             let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-            proposed.map_err(|error| BuildError::Interrupted(self.group_error(group, &error)))?;
+            let reply = proposed.map_err(|error| BuildError::Interrupted(self.group_error(group, &error)))?;
+            served_outcome(&reply).map_err(BuildError::Interrupted)?;
             self.index_builds().retain_failures(shard, |other| other != container.id);
         }
         Ok(())

@@ -47,6 +47,17 @@ impl MaintenanceProgress {
         self.0.lock().get(&shard).is_some_and(|progress| progress.finished.contains(&start_ts))
     }
 
+    pub(super) fn finished_transactions(&self, shard: ShardId) -> Vec<Timestamp> {
+        self.0.lock().get(&shard).map(|progress| progress.finished.iter().copied().collect()).unwrap_or_default()
+    }
+
+    /// Drops the transactions whose marks have been removed. `starts` must be sorted.
+    pub(super) fn forget_finished(&self, shard: ShardId, starts: &[Timestamp]) {
+        if let Some(progress) = self.0.lock().get_mut(&shard) {
+            progress.finished.retain(|start| starts.binary_search(start).is_err());
+        }
+    }
+
     /// Begins a round; `None` while another round runs on the shard.
     pub(super) fn begin(&self, shard: ShardId) -> Option<Round<'_>> {
         let mut shards = self.0.lock();
@@ -71,15 +82,6 @@ impl Round<'_> {
             }
             is_time
         })
-    }
-
-    pub(super) fn finished_transactions(&self) -> Vec<Timestamp> {
-        self.with(|progress| progress.finished.iter().copied().collect())
-    }
-
-    /// Drops the transactions whose marks have been removed. `starts` must be sorted.
-    pub(super) fn forget_finished(&self, starts: &[Timestamp]) {
-        self.with(|progress| progress.finished.retain(|start| starts.binary_search(start).is_err()));
     }
 
     pub(super) fn gc_pass(&self) -> GcPass {

@@ -50,6 +50,22 @@ impl SilentShards {
 }
 
 impl Replicas {
+    /// Removes the marks of the transactions that all their participants have resolved.
+    pub(crate) async fn finish_noted(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        token: LeaderToken,
+    ) -> Result<(), TransportError> {
+        let starts = self.maintenance().finished_transactions(shard);
+        if !starts.is_empty() {
+            self.propose(group, token, &ShardCommand::Transaction(TxnCommand::Finish { starts: starts.clone() }))
+                .await?;
+            self.maintenance().forget_finished(shard, &starts);
+        }
+        Ok(())
+    }
+
     /// Recovers the unfinished transactions of a shard, several at the same time. Returns how many there were.
     pub(super) async fn recover_transactions(
         &self,
@@ -59,12 +75,7 @@ impl Replicas {
         timestamps: &Timestamps,
     ) -> Result<usize, TransportError> {
         let shard = round.shard;
-        let starts = round.finished_transactions();
-        if !starts.is_empty() {
-            self.propose(group, token, &ShardCommand::Transaction(TxnCommand::Finish { starts: starts.clone() }))
-                .await?;
-            round.forget_finished(&starts);
-        }
+        self.finish_noted(shard, group, token).await?;
         let list = |limit| unfinished::list(&*self.kv().snapshot(), shard, limit).map_err(|error| failed(&error));
         // Most shards have none, which is not worth a switch of threads.
         if list(1)?.is_empty() || planted::on(Bug::ForgetLocks) {
@@ -112,9 +123,15 @@ async fn finish_transaction(coordinator: &Coordinator, silent: &SilentShards, op
         Some(TxnStatus::Pending { .. } | TxnStatus::Absent) | None => return,
     };
     let mut others_resolved = true;
-    for participant in open.participants.iter().filter(|shard| **shard != txn.anchor) {
+    let others = open.participants.iter().filter(|shard| **shard != txn.anchor);
+    // A participant that was split before it prepared has left its part to its children.
+    let successors = |shard: &ShardId| match planted::on(Bug::ResolveRetiredParticipant) {
+        true => vec![*shard],
+        false => coordinator.router().successors(*shard),
+    };
+    for participant in others.flat_map(successors) {
         let resolve = TxnCommand::Resolve { txn, commit_ts, last: false };
-        others_resolved &= silent.run_step(coordinator, *participant, resolve).await.is_some();
+        others_resolved &= silent.run_step(coordinator, participant, resolve).await.is_some();
     }
     // The record is closed last: while it is open, the other shards can still learn the outcome from it.
     if others_resolved || open.is_promised {

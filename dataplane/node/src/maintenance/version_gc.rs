@@ -16,10 +16,12 @@ use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
+use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::version_gc;
 use phoenixmldb_types::Timestamp;
+use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -33,6 +35,11 @@ impl Replicas {
         timestamps: &Timestamps,
     ) -> Result<(), TransportError> {
         let shard = round.shard;
+        // The parent of a split would ignore the command.
+        let is_frozen = SplitState::load(&*self.kv().snapshot(), shard).map_err(|error| failed(&error))?.is_some();
+        if is_frozen && !planted::on(Bug::CollectWhileCopying) {
+            return Ok(());
+        }
         let mut pass = round.gc_pass();
         if pass.next.is_none() {
             // Often enough that removable versions are few beside those that have to stay.

@@ -4,6 +4,7 @@
 //! reads every version of the shard. The pause grows with the time that counting takes, so that it uses at most a
 //! twentieth of one thread. Queries that count documents use the same counts.
 
+use crate::limits::LARGEST_KEY_INTERVAL_MS;
 use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX};
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
@@ -11,6 +12,7 @@ use phoenixmldb_executor::{Caches, InstallGuard};
 use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
+use phoenixmldb_store::statistics;
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::collections::BTreeMap;
@@ -25,6 +27,8 @@ pub type ContainerCounts = BTreeMap<ContainerId, (u64, u64)>;
 #[derive(Default)]
 pub struct DocumentCounts {
     shards: Mutex<BTreeMap<ShardId, ShardCount>>,
+    /// For oversized shards: a lower bound on the bytes under their largest shard key, and when it was found.
+    largest_keys: Mutex<BTreeMap<ShardId, (u64, Instant)>>,
 }
 
 #[derive(Clone)]
@@ -57,6 +61,28 @@ impl DocumentCounts {
         self.shards.lock().get(&shard).map(|count| count.containers.clone())
     }
 
+    /// `None` unless the shard has been found to exceed `sharding.maxShardBytes`, and searched.
+    #[must_use]
+    pub fn largest_key_bytes(&self, shard: ShardId) -> Option<u64> {
+        self.largest_keys.lock().get(&shard).map(|(bytes, _)| *bytes)
+    }
+
+    /// Finds out whether splitting an oversized shard would help.
+    async fn search_largest_key(&self, replicas: &Arc<Replicas>, shard: ShardId) {
+        let bytes_max = replicas.map().map_or(0, |map| map.settings.max_shard_bytes);
+        let bytes: u64 = self.of(shard).unwrap_or_default().values().map(|(_, bytes)| bytes).sum();
+        let searched_at = self.largest_keys.lock().get(&shard).map(|(_, at)| *at);
+        if bytes_max == 0 || bytes <= bytes_max {
+            self.largest_keys.lock().remove(&shard);
+        } else if searched_at.is_none_or(|at| at.elapsed() >= Duration::from_millis(LARGEST_KEY_INTERVAL_MS)) {
+            let kv = replicas.kv().clone();
+            let search = move || statistics::largest_key_bytes(&*kv.snapshot(), shard);
+            if let Ok(Ok(found)) = tokio::task::spawn_blocking(|| run_at_process_priority(search)).await {
+                self.largest_keys.lock().insert(shard, (found, Instant::now()));
+            }
+        }
+    }
+
     /// Whether a shard should be counted again.
     fn is_due(&self, shard: ShardId, last_commit: Timestamp) -> bool {
         let shards = self.shards.lock();
@@ -71,8 +97,14 @@ impl DocumentCounts {
     pub async fn run(self: Arc<Self>, replicas: Arc<Replicas>) {
         loop {
             replicas.ticker().tick(COUNT_INTERVAL_MS_MIN / 2).await;
-            let led = replicas.led();
+            let mut led = replicas.led();
+            // The parent and the children of a split have the same documents.
+            led.retain(|shard| replicas.is_listed(*shard));
             self.shards.lock().retain(|shard, _| led.contains(shard));
+            self.largest_keys.lock().retain(|shard, _| led.contains(shard));
+            for shard in &led {
+                self.search_largest_key(&replicas, *shard).await;
+            }
             let is_current = |shard: &ShardId| {
                 let last_commit = meta::timestamp(&*replicas.kv().snapshot(), *shard, MetaTag::LastCommit);
                 last_commit.is_ok_and(|last_commit| !self.is_due(*shard, last_commit))

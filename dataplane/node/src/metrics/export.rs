@@ -56,6 +56,7 @@ impl Replicas {
     pub fn report(&self, shard: ShardId) -> GroupReport {
         GroupReport {
             index_builds: self.index_reports(shard),
+            split: self.split_report(shard),
             resolved_timestamp: self.newest_resolved(shard).unwrap_or_default().0,
             ..GroupReport::default()
         }
@@ -112,6 +113,7 @@ impl NodeMetrics {
                 documents,
                 bytes,
                 containers,
+                largest_key_bytes: self.document_counts.largest_key_bytes(shard),
                 requests_per_s: rates.get(&shard).copied().unwrap_or(0.0),
                 ..self.replicas.report(shard)
             };

@@ -10,7 +10,7 @@ use phoenixmldb_types::{ContainerId, DocumentName, Timestamp};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::sync::{Notify, OwnedMutexGuard, RwLock, RwLockWriteGuard};
 
 /// The write that holds the document's latch has locked it; the next writes wait for it.
 type LatchMutex = Arc<tokio::sync::Mutex<()>>;
@@ -30,6 +30,8 @@ pub(crate) struct InFlight {
     changed: Notify,
     latches: Mutex<HashMap<(ContainerId, DocumentName), LatchedDocument>>,
     waiting_for_latch: AtomicU64,
+    /// A split locks this for writing while it waits for the unfinished transactions.
+    admission: RwLock<()>,
 }
 
 #[derive(Default)]
@@ -61,6 +63,18 @@ impl InFlight {
     #[must_use]
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.waiting_for_latch.load(Ordering::Relaxed), self.writes.lock().open.len() as u64)
+    }
+
+    /// Holds back the steps that would leave another transaction unfinished, until the guard is dropped.
+    pub(crate) async fn hold_transactions(&self) -> RwLockWriteGuard<'_, ()> {
+        self.admission.write().await
+    }
+
+    /// Waits while such steps are held back. Cancel safe.
+    pub(crate) async fn admit_transaction(&self) {
+        if self.admission.try_read().is_err() {
+            drop(self.admission.read().await);
+        }
     }
 
     /// Registers a write to the documents of `latches`. Call it before asking for the write's timestamp.

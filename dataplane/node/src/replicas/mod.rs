@@ -10,6 +10,7 @@
 //! | `write_queue` | proposes the writes of all shards in rounds |
 //! | `resolved` | the timestamps at which replicas serve stale reads |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
+//! | `serving` | turns requests away from the parent and the children of a split while they cannot serve |
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
 //! | `index_builds` | which shards this node builds indexes for |
@@ -17,7 +18,7 @@
 //! | `distortion` | which times of day the timestamps do not match |
 //! | `grant_frames` | sends, answers and relays requests for timestamps |
 //!
-//! `transactions/` and `maintenance/` add methods to [`Replicas`] as well.
+//! `transactions/`, `maintenance/` and `split/` add methods to [`Replicas`] as well.
 
 mod clock_leader;
 mod contact;
@@ -32,6 +33,7 @@ mod remove;
 mod resolved;
 mod round_pace;
 mod seed;
+pub(crate) mod serving;
 mod write;
 pub(crate) mod write_queue;
 
@@ -43,6 +45,7 @@ use crate::maintenance::progress::MaintenanceProgress;
 use crate::memory::decoded_bytes_max;
 use crate::metrics::counters::NodeCounters;
 use crate::seed::Seeds;
+use crate::split::Splits;
 use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
@@ -108,10 +111,13 @@ pub struct Replicas {
     coordinator: OnceLock<Arc<Coordinator>>,
     maintenance: MaintenanceProgress,
     index_builds: IndexBuilds,
+    splits: Splits,
     /// For shards that this node leads in place of their preferred copy.
     failbacks: Mutex<HashMap<ShardId, Failback>>,
     /// The newest epoch of the shard map whose moved copies have been removed from this node.
     removed_epoch: Mutex<Option<Epoch>>,
+    /// Since when this node has known that the shards of these open replicas are retired.
+    retired_at: Mutex<HashMap<ShardId, tokio::time::Instant>>,
 }
 
 fn transport_error(error: &GroupError, since_ms: u64) -> TransportError {
@@ -168,8 +174,10 @@ impl Replicas {
             coordinator: OnceLock::new(),
             maintenance: MaintenanceProgress::default(),
             index_builds: IndexBuilds::default(),
+            splits: Splits::default(),
             failbacks: Mutex::default(),
             removed_epoch: Mutex::default(),
+            retired_at: Mutex::default(),
         })
     }
 
@@ -220,6 +228,10 @@ impl Replicas {
 
     pub(crate) fn maintenance(&self) -> &MaintenanceProgress {
         &self.maintenance
+    }
+
+    pub(crate) fn splits(&self) -> &Splits {
+        &self.splits
     }
 
     pub(crate) fn index_builds(&self) -> &IndexBuilds {

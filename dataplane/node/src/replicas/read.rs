@@ -26,6 +26,7 @@ use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::words::{self, IndexKeys};
 use phoenixmldb_store::{Cf, EncodedDocument, KvError, Snapshot, content, posting};
 use phoenixmldb_types::folders::Folders;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,6 +79,10 @@ impl Replicas {
                 };
                 let confirm = async {
                     group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
+                    match self.check_serving(shard) {
+                        Err(TransportError::Sealed { .. }) if planted::on(Bug::ReadAfterSeal) => {}
+                        checked => checked?,
+                    }
                     self.resolve_locks_for_reader(shard, &group, scope, at).await
                 };
                 // Both steps may depend on an entry that followers with full disks do not accept.
@@ -137,6 +142,7 @@ impl Replicas {
     /// The newest timestamp of which this replica knows that nothing will commit at or below it. Error: the replica
     /// knows none yet, or a snapshot is replacing it.
     fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
+        self.check_serving(shard)?;
         match self.newest_resolved(shard).map_err(|error| failed(&error))? {
             Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
             resolved => Ok(resolved),
@@ -233,6 +239,10 @@ impl Replicas {
             return Ok(Vec::new());
         }
         self.group(shard)?;
+        // A sealed shard still has its versions, and a split may need them for a repair.
+        if let Err(opening @ TransportError::Opening) = self.check_serving(shard) {
+            return Err(opening);
+        }
         let (guard, document) = (self.state_changes(shard).guard(), keyspace::document(shard, *container, name));
         let info = mvcc::version(&*self.kv.snapshot(), &document, *version).map_err(|error| failed(&error))?;
         let info = info.filter(|info| places.iter().all(|place| (*place as usize) < info.blocks.len()));

@@ -8,15 +8,17 @@
 //! Each shard has a task of its own, so that a shard without a quorum delays no other. A shard that has not changed
 //! since a round found nothing to do is skipped.
 
-use super::{Replicas, index_builds};
+use super::{Leading, Replicas, index_builds, serving};
 use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::machine::{ClockMachine, ShardMachine};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, Peer, RaftGroup, StateFault};
+use phoenixmldb_shard::split::SplitCommand;
 use phoenixmldb_shard::{ShardCommand, containers, meta};
 use phoenixmldb_store::tally;
 use phoenixmldb_types::shard_map::{Replica, Shard};
@@ -84,7 +86,7 @@ impl Replicas {
                     opened_version = self.open_replicas(&known).await?.then_some(known.version);
                 }
                 let led = self.start_rounds(&known, &mut rounds, &timestamps);
-                let has_new_shard = led.iter().any(|(_, group)| group.watermark() == 0);
+                let has_new_shard = led.iter().any(|(shard, group)| group.watermark() == 0 && self.is_listed(*shard));
                 if is_new_second {
                     next_second = self.ticker().next(RESOLVED_INTERVAL_MS);
                 }
@@ -139,8 +141,10 @@ impl Replicas {
             replicas.iter().filter_map(peer).collect()
         };
         let here = map.shards.groups().filter(|(_, replicas)| replicas.iter().any(|copy| self.is_own(copy)));
-        let placed = |(id, replicas)| {
-            let has_first_replicas = map.shards.epoch_of(id) <= FIRST_PLACEMENT;
+        let running_split = map.shards.split.as_ref().filter(|split| !split.is_canceled);
+        let placed = |(id, replicas): (GroupId, _)| {
+            let is_child = running_split.zip(id.as_shard()).is_some_and(|(split, shard)| split.has_child(shard));
+            let has_first_replicas = is_child || map.shards.epoch_of(id) <= FIRST_PLACEMENT;
             PlacedGroup { id, replicas, has_first_replicas }
         };
         let wanted: Vec<PlacedGroup<'_>> = here.map(placed).collect();
@@ -152,7 +156,7 @@ impl Replicas {
                 None => {}
             }
             let group = match id.as_shard() {
-                Some(shard) if self.waits_for_seed(map, shard) => continue,
+                Some(shard) if map.shards.shard(shard).is_some() && self.waits_for_seed(map, shard) => continue,
                 Some(shard) => {
                     let changes = self.state_changes(shard);
                     let mut machine = ShardMachine::open(shard, self.kv.clone(), changes, &self.spool)?;
@@ -214,8 +218,13 @@ impl Replicas {
     /// shard back to its preferred copy, maintains it, resolves a timestamp, and builds indexes. Returns whether nothing is
     /// left to do until the shard or the map changes.
     async fn lead_shard(&self, shard: ShardId, group: &RaftGroup, map: &ClusterMap, timestamps: &Timestamps) -> bool {
-        let Some(placed) = map.shards.shard(shard) else { return false };
+        let Some(placed) = map.shards.placed(shard) else { return false };
         let Some(token) = group.leadership() else { return false };
+        let leading = Leading { shard, group, token, timestamps };
+        if !self.is_open(shard, map) {
+            self.lead_in_transition(leading, map).await;
+            return false;
+        }
         let commands = {
             let view = self.kv.snapshot();
             let mut commands = Vec::new();
@@ -239,13 +248,47 @@ impl Replicas {
                 return false;
             }
         }
-        self.fail_back(group, placed, token.term).await;
+        // A new leader would have to scan the parent of a split again.
+        if map.shards.split.as_ref().is_none_or(|split| split.parent != shard) {
+            self.fail_back(group, placed, token.term).await;
+        }
         let is_maintained = self.maintain(shard, group, token, timestamps).await;
         let was_unresolved = self.log_resolved(shard, group, token, map, timestamps).await;
+        if let Some(split) = map.shards.split.as_ref().filter(|split| split.parent == shard && !split.is_canceled) {
+            // Later rounds return from here at once, so they keep the shard maintained meanwhile.
+            futures::join!(self.drive_split(leading, split), self.build_indexes(shard, group, token));
+            return false;
+        }
         let was_indexed = self.build_indexes(shard, group, token).await;
         let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
         let is_building = map.containers.iter().any(|container| container.index_changes.is_building());
         is_maintained && !was_unresolved && is_preferred && was_indexed && !is_building
+    }
+
+    /// False for a sealed parent, and for a child that its parent has not opened. Only the parent may configure a child.
+    fn is_open(&self, shard: ShardId, map: &ClusterMap) -> bool {
+        let view = self.kv.snapshot();
+        let is_configured = || matches!(meta::configuration(&*view, shard), Ok(Some(_)));
+        serving::check(&*view, shard).is_ok() && (map.shards.shard(shard).is_some() || is_configured())
+    }
+
+    /// The work of a leader whose shard is not open.
+    async fn lead_in_transition(&self, leading: Leading<'_>, map: &ClusterMap) {
+        let Leading { shard, group, token, .. } = leading;
+        match map.shards.split.as_ref().filter(|split| split.involves(shard)) {
+            Some(split) if split.parent == shard => self.drive_split(leading, split).await,
+            Some(_) => drop(self.build_indexes(shard, group, token).await),
+            // The operator has accepted the loss of the other replicas, so nobody will complete the split. The seal may
+            // also belong to a split that this node's map does not have yet.
+            None => {
+                let Some(since) = map.shards.alone_since(group.id()) else { return };
+                let is_newer =
+                    matches!(self.check_serving(shard), Err(TransportError::Sealed { epoch }) if epoch > since);
+                if !is_newer {
+                    drop(self.propose(group, token, &ShardCommand::Split(SplitCommand::Abandon)).await);
+                }
+            }
+        }
     }
 
     /// Gives leadership to the preferred copy, once that copy has applied the log and `failback.rs` says that it is time.

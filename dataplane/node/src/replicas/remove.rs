@@ -1,4 +1,4 @@
-//! Removes the copies that the map has moved to other nodes.
+//! Removes the replicas that the map has moved to other nodes, and those of shards that were split or never opened.
 //!
 //! ```text
 //!  a map without this copy: its group has agreed to do without it ─► group stopped, its log removed ─► content removed
@@ -9,12 +9,15 @@
 
 use super::Replicas;
 use crate::error::storage_fault;
+use crate::limits::{RETIRED_KEPT_MS_MAX, RETIRED_KEPT_MS_MIN};
 use crate::machine::CLOCK_PARTITION;
 use crate::snapshot;
 use phoenixmldb_raft::{StateFault, blocking};
 use phoenixmldb_store::Cf;
 use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_types::{ClusterMap, GroupId};
+use phoenixmldb_types::{ClusterMap, GroupId, ShardId};
+use std::time::Duration;
+use tokio::time::Instant;
 
 impl Replicas {
     /// Removes the copies that `map` has on other nodes. Does the work once for each epoch of the shard map.
@@ -23,17 +26,36 @@ impl Replicas {
         if done == epoch {
             return Ok(());
         }
-        for (group, _) in map.shards.groups() {
+        let mut is_complete = true;
+        let shards = (0..map.shards.numbers_used()).map(|number| GroupId::shard(ShardId(number)));
+        for group in shards.chain((!map.shards.clock.is_empty()).then_some(GroupId::CLOCK)) {
             // The first time, look for copies that an earlier process has left. Later only open groups can have any
             // data here.
             let may_be_here = done.is_none() || self.groups.get(group).is_some();
             // `is_placed` looks at the newest map, which may have placed the copy here again.
             if may_be_here && !self.is_placed(group) {
-                self.remove_copy(group).await?;
+                match group.as_shard().filter(|shard| map.shards.retired.contains_key(shard)) {
+                    Some(retired) if self.is_still_needed(retired) => is_complete = false,
+                    Some(_) | None => self.remove_copy(group).await?,
+                }
             }
         }
-        *self.removed_epoch.lock() = epoch;
+        if is_complete {
+            *self.removed_epoch.lock() = epoch;
+        }
         Ok(())
+    }
+
+    /// Whether the replica of a retired shard should stay for a while, because requests that chose it are still running.
+    fn is_still_needed(&self, shard: ShardId) -> bool {
+        let mut retired_at = self.retired_at.lock();
+        let age = retired_at.entry(shard).or_insert_with(Instant::now).elapsed();
+        let kept_ms = if self.state_changes(shard).has_readers() { RETIRED_KEPT_MS_MAX } else { RETIRED_KEPT_MS_MIN };
+        let is_needed = self.group(shard).is_ok() && age < Duration::from_millis(kept_ms);
+        if !is_needed {
+            retired_at.remove(&shard);
+        }
+        is_needed
     }
 
     async fn remove_copy(&self, group: GroupId) -> Result<(), StateFault> {
@@ -46,7 +68,7 @@ impl Replicas {
             let changes = self.state_changes(place);
             blocking(|| snapshot::remove_state(&*self.kv, place, &changes))?;
             self.opened_at.lock().remove(&group);
-            tracing::info!(%group, "removed the local replica: the shard map has moved it to another node");
+            tracing::info!(%group, "removed the local replica: the shard map no longer places it here");
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! logs one after each commit. In between, its leader announces them with its heartbeats, which needs no entry and no
 //! sync. Garbage collection uses only the logged ones, because it must be the same on all replicas.
 
-use super::Replicas;
+use super::{Replicas, serving};
 use crate::error::failed;
 use crate::limits::RESOLVED_INTERVAL_MS;
 use crate::timestamps::Timestamps;
@@ -16,6 +16,7 @@ use phoenixmldb_shard::txn::lock;
 use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Feature, GroupId, ShardId, Timestamp};
 use std::time::Duration;
 
@@ -83,6 +84,14 @@ impl Replicas {
         let guard = self.state_changes(shard).guard();
         let view = self.kv.snapshot();
         guard.check()?;
+        // A sealed parent misses the commits of its children, and a child that is not open lacks those of its parent.
+        let is_configured = meta::configuration(&*view, shard).map_err(|error| failed(&error))?.is_some();
+        if !is_configured && !planted::on(Bug::AnnounceBeforeOpen) {
+            return Err(TransportError::Opening);
+        }
+        if is_configured && !planted::on(Bug::AnnounceAfterSeal) {
+            serving::check(&*view, shard)?;
+        }
         let value = lock::lower_bound(&*view, shard).map_err(|error| failed(&error))?.min(ts).0;
         // The position of the view, because the group may report its applied index a little later.
         let position = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position)).map_err(|error| failed(&error))?;

@@ -10,10 +10,10 @@
 //! commit at or below it (`in_flight.rs`). `write_queue.rs` takes these steps for many writes at once.
 //! `transactions/steps.rs` continues with the steps of transactions, `transactions/locks.rs` with locks.
 
-use super::Replicas;
 use super::contact::check_disks;
 use super::in_flight::Latch;
 use super::write_queue::{Guards, QueuedWrite, WriteFailure};
+use super::{Replicas, serving};
 use crate::error::failed;
 use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, RECALLED_WRITE_BYTES_MIN, SUPERSEDED_ATTEMPTS_MAX};
 use crate::timestamps::Timestamps;
@@ -22,6 +22,7 @@ use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::split::{Import, SplitCommand};
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp, ShardCommand, WriteOp, apply, containers};
@@ -37,6 +38,7 @@ fn adds_data(command: &ShardCommand) -> bool {
     matches!(
         command,
         ShardCommand::Write { .. }
+            | ShardCommand::Split(SplitCommand::Import(Import { is_urgent: false, .. }))
             | ShardCommand::Upload(UploadCommand::Add { .. })
             | ShardCommand::Transaction(
                 TxnCommand::Prepare { .. } | TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. }
@@ -81,8 +83,15 @@ impl Replicas {
             return Err(TransportError::ReadOnly(format!("the disk of {} is full: the node is read-only", self.own)));
         }
         check_disks(&group, if adds_data(&command) { DiskState::Full } else { DiskState::Rejecting })?;
-        self.counters.record_shard_request(shard);
         let leading = Leading { shard, group: &group, token, timestamps };
+        if matches!(command, ShardCommand::Split(SplitCommand::Import(_))) {
+            return self.while_leading(leading, self.propose(&group, token, &command)).await;
+        }
+        // Only saves a log entry: applying the command checks this again.
+        if self.is_in_transition(shard) && !planted::on(Bug::WriteAfterSeal) {
+            self.check_serving(shard)?;
+        }
+        self.counters.record_shard_request(shard);
         match command {
             ShardCommand::Write { .. } => self.while_leading(leading, self.write_documents(leading, command)).await,
             ShardCommand::Transaction(step) => {
@@ -106,6 +115,7 @@ impl Replicas {
                 let guard = self.state_changes(shard).guard();
                 let view = self.kv.snapshot();
                 guard.check()?;
+                serving::check(&*view, shard)?;
                 apply(&mut Overlay::new(&*view), shard, &command).map_err(|error| failed(&error))
             }
             // Nobody sees these blocks, so they need neither a latch nor a timestamp.
@@ -120,6 +130,7 @@ impl Replicas {
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::UpdateSegments(_)
             | ShardCommand::StartTallies
+            | ShardCommand::Split(_)
             | ShardCommand::ForgetSessions { .. } => {
                 // The leader proposes these commands itself.
                 Err(failed(&"only writes are accepted from other nodes"))
@@ -176,7 +187,7 @@ impl Replicas {
         let in_flight = self.in_flight(shard);
         let write = QueuedWrite { group: group.clone(), token, in_flight, entry, start_ts, guards };
         match self.write_queue.submit(write, timestamps).await {
-            Ok((reply, latches)) => Ok((Outcome::from_bytes(&reply).map_err(|error| failed(&error))?, latches)),
+            Ok((reply, latches)) => Ok((serving::served_outcome(&reply)?, latches)),
             Err(WriteFailure::Clock(reason)) => Err(self.clock_error(group, reason)),
             Err(WriteFailure::Group(error)) => Err(self.group_error(group, &error)),
             Err(WriteFailure::BeginsAfter(commit_ts)) => {

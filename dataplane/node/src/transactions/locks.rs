@@ -135,7 +135,8 @@ impl Replicas {
         own: Option<TxnId>,
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
-        if own == Some(lock.txn) {
+        // The anchor may differ: a transaction gets a new one when the old one is split.
+        if own.is_some_and(|own| own.start_ts == lock.txn.start_ts) {
             return Ok(None);
         }
         let now = timestamps.next().await.map_err(TransportError::Clock)?;
@@ -176,25 +177,24 @@ impl Replicas {
                     continue;
                 }
                 LockAction::Conflict if planted::on(Bug::TakeLiveLock) => {
-                    self.resolve_on_shard(shard, group, txn, None).await?;
-                    return Ok(true);
+                    return self.resolve_on_shard(shard, group, txn, None).await;
                 }
                 LockAction::Conflict => return Ok(false),
                 LockAction::Push(min_commit_ts) => TxnCommand::Push { txn, min_commit_ts },
                 LockAction::Abort => TxnCommand::Abort { txn, now },
                 LockAction::Commit(commit_ts) => {
-                    self.resolve_on_shard(shard, group, txn, Some(commit_ts)).await?;
-                    return Ok(true);
+                    return self.resolve_on_shard(shard, group, txn, Some(commit_ts)).await;
                 }
                 LockAction::RollBack => {
-                    self.resolve_on_shard(shard, group, txn, None).await?;
-                    return Ok(true);
+                    return self.resolve_on_shard(shard, group, txn, None).await;
                 }
             };
-            status = coordinator
-                .run_transaction_step(txn.anchor, step, limit)
-                .await
-                .map_err(|error| record_unreachable(txn, &error))?;
+            status = match coordinator.run_transaction_step(txn.anchor, step, limit).await {
+                // A sealed anchor commits nothing more, and has left no committed transaction with locks.
+                Err(CoordinatorError::ShardSplit { .. }) if now >= promise.deadline => TxnStatus::Aborted,
+                Err(CoordinatorError::ShardSplit { .. }) => TxnStatus::Absent,
+                answer => answer.map_err(|error| record_unreachable(txn, &error))?,
+            };
         }
     }
 
@@ -216,20 +216,21 @@ impl Replicas {
     }
 
     /// Turns the transaction's locks on this shard into versions, or removes them if `commit_ts` is `None`. Returns
-    /// once that is applied.
+    /// once that is applied; false if the locks have got another anchor meanwhile, and stay.
     async fn resolve_on_shard(
         &self,
         shard: ShardId,
         group: &RaftGroup,
         txn: TxnId,
         commit_ts: Option<Timestamp>,
-    ) -> Result<(), TransportError> {
+    ) -> Result<bool, TransportError> {
         let step = TxnCommand::Resolve { txn, commit_ts, last: false };
         self.check_step(shard, &step)?;
         let step = ShardCommand::Transaction(step);
         let Some(token) = group.leadership() else { return Err(TransportError::NotLeader { leader: None }) };
         match self.propose(group, token, &step).await? {
-            Outcome::Transaction(_) => Ok(()),
+            Outcome::Transaction(_) => Ok(true),
+            Outcome::Refused(Refusal::Locked { holder, .. }) if holder.start_ts == txn.start_ts => Ok(false),
             other => Err(failed(&format!("unexpected response while resolving {txn} on shard {shard}: {other:?}"))),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::error::failed;
 use crate::limits::UNFINISHED_SHOWN_MAX;
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, serving};
 use phoenixmldb_protocol::transport::{TransportError, Unfinished};
 use phoenixmldb_shard::txn::record;
 use phoenixmldb_shard::txn::unfinished::{self, UnfinishedTxn};
@@ -69,6 +69,7 @@ impl Replicas {
         let guard = self.state_changes(shard).guard();
         let view = self.kv().snapshot();
         guard.check()?;
+        serving::check(&*view, shard)?;
         record::status(&*view, shard, txn).map_err(|error| failed(&error))
     }
 }

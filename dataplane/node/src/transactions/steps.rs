@@ -8,6 +8,7 @@
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use crate::error::failed;
+use crate::replicas::serving::served_outcome;
 use crate::replicas::write_queue::Guards;
 use crate::replicas::{Leading, Replicas};
 use crate::timestamps::Timestamps;
@@ -18,6 +19,7 @@ use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
 
 /// The documents of a step, in the order in which they are latched.
@@ -38,6 +40,9 @@ impl Replicas {
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
         let mut guards = Guards::default();
+        if matches!(step, TxnCommand::Prepare { .. } | TxnCommand::CommitLast { .. }) {
+            in_flight.admit_transaction().await;
+        }
         if let TxnCommand::Prepare { txn, intents, .. }
         | TxnCommand::CommitOnePhase { txn, intents, .. }
         | TxnCommand::CommitLast { txn, intents, .. } = &step
@@ -117,7 +122,7 @@ impl Replicas {
         command: &ShardCommand,
     ) -> Result<Outcome, TransportError> {
         let reply = group.propose_as(token, Bytes::from(command.to_bytes())).await;
-        Outcome::from_bytes(&reply.map_err(|error| self.group_error(group, &error))?).map_err(|error| failed(&error))
+        served_outcome(&reply.map_err(|error| self.group_error(group, &error))?)
     }
 
     /// Refuses a step that contradicts what is known of its transaction. In the log such a step could not be undone.
@@ -171,6 +176,9 @@ impl Replicas {
         // confirmed afterwards, as for any read.
         self.wait_decided(shard, &group, commit_ts).await?;
         group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
+        if !planted::on(Bug::RefreshAfterSeal) {
+            self.check_serving(shard)?;
+        }
         if let Some(refusal) = self.resolve_locks_on_reads(shard, &group, txn, reads, timestamps).await? {
             return Ok(Some(refusal));
         }

@@ -15,7 +15,7 @@ use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_protocol::transport::{Read, Served, Stored, TransportError, Unfinished};
 use phoenixmldb_shard::Outcome;
 use phoenixmldb_store::outline::WantedNames;
-use phoenixmldb_types::{Code, ContainerId, DocumentName, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{Code, ContainerId, DocumentName, Epoch, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
 use std::time::Duration;
 use tonic::Status;
 use tonic_types::StatusExt;
@@ -30,6 +30,8 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
         }
         TransportError::NoQuorum { since_ms } => PublicError::new(Code::NoQuorum, message).with("since_ms", since_ms),
         TransportError::NoReplica => PublicError::new(Code::WrongEpoch, message),
+        TransportError::Sealed { epoch } => PublicError::new(Code::WrongEpoch, message).with("sealed", epoch),
+        TransportError::Opening => PublicError::new(Code::WrongEpoch, message).with("opening", true),
         TransportError::Clock(reason) => PublicError::new(Code::ClockUnavailable, reason),
         TransportError::ContainerDropped(container) => {
             PublicError::new(Code::ContainerNotFound, message).with("container", container.0)
@@ -65,7 +67,11 @@ pub(super) fn error_from_wire(status: &Status) -> TransportError {
         Code::NoQuorum => TransportError::NoQuorum {
             since_ms: error.get("since_ms").and_then(|since| since.parse().ok()).unwrap_or_default(),
         },
-        Code::WrongEpoch => TransportError::NoReplica,
+        Code::WrongEpoch if error.get("opening").is_some() => TransportError::Opening,
+        Code::WrongEpoch => match error.get("sealed").and_then(|epoch| epoch.parse().ok()) {
+            Some(epoch) => TransportError::Sealed { epoch: Epoch(epoch) },
+            None => TransportError::NoReplica,
+        },
         Code::ClockUnavailable => TransportError::Clock(error.message),
         Code::ContainerNotFound => TransportError::ContainerDropped(ContainerId(
             error.get("container").and_then(|id| id.parse().ok()).unwrap_or_default(),
@@ -301,6 +307,8 @@ mod tests {
             TransportError::NoQuorum { since_ms: 7 },
             TransportError::NoReplica,
             TransportError::Clock("gone".to_owned()),
+            TransportError::Sealed { epoch: Epoch(4) },
+            TransportError::Opening,
             TransportError::ContainerDropped(ContainerId(3)),
             TransportError::TooOld { safe_point: Timestamp(9) },
             TransportError::Overloaded("full".to_owned()),

@@ -143,8 +143,8 @@ fn prepare(
     let Changes { txn, intents, stamp, .. } = *changes;
     match record::status(overlay, shard, txn)?.0 {
         TxnStatus::Absent => {}
-        // A repetition, because the answer to the first one was lost.
-        TxnStatus::Pending { .. } => return Ok(Outcome::Prepared),
+        // A repetition, because the answer to the first one was lost or another shard was split.
+        TxnStatus::Pending { .. } => return follow_anchor(overlay, shard, txn).map(|()| Outcome::Prepared),
         TxnStatus::Committed { .. } | TxnStatus::Aborted => return Ok(Outcome::Refused(Refusal::Ended)),
     }
     if let Some(answer) = earlier_answer(overlay, shard, stamp)? {
@@ -168,6 +168,26 @@ fn prepare(
         record::mark_unfinished(overlay, shard, txn);
     }
     Ok(Outcome::Prepared)
+}
+
+/// Points the locks of a transaction to its new anchor, if the former one was split before it had a record. Children have
+/// higher numbers than their parent, so a late prepare cannot point them back.
+fn follow_anchor(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId) -> Result<(), KvError> {
+    let Some(ParticipantState::Prepared { documents, .. }) = ParticipantState::load(overlay, shard, txn)? else {
+        return Ok(());
+    };
+    if shard == txn.anchor || record::load(overlay, shard, txn)?.is_some() {
+        return Ok(());
+    }
+    for (container, name) in documents {
+        let document = keyspace::document(shard, container, &name);
+        let is_outdated = |lock: &Lock| lock.txn.start_ts == txn.start_ts && lock.txn.anchor < txn.anchor;
+        if let Some(lock) = lock::on(overlay, &document)?.filter(is_outdated) {
+            overlay.put(Cf::Lock, document, Lock { txn, ..lock }.encode());
+            record::mark_unfinished(overlay, shard, txn);
+        }
+    }
+    Ok(())
 }
 
 /// Writes the blocks of a change that nobody sees yet, and returns the version record to publish later.

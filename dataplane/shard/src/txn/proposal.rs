@@ -4,6 +4,7 @@
 //! every replica would apply it if that is possible at all. So the leader also refuses steps that could be applied, but
 //! that no healthy node sends.
 
+use crate::outcome::Refusal;
 use crate::txn::command::{Intent, TxnCommand};
 use crate::txn::record::ParticipantState;
 use crate::txn::validation::{check_resolve, has_duplicates};
@@ -44,7 +45,14 @@ pub fn objection(snapshot: &dyn Snapshot, shard: ShardId, step: &TxnCommand) -> 
                 )));
             }
             let refusal = check_resolve(snapshot, shard, *txn, &documents, *commit_ts)?;
-            Ok(refusal.map(|refusal| format!("its locks have changed: {refusal:?}")))
+            // A rollback can race with the change of anchor that follows a split. Applying it is refused then.
+            let is_race = |refusal: &Refusal| {
+                commit_ts.is_none()
+                    && matches!(refusal, Refusal::Locked { holder, .. } if holder.start_ts == txn.start_ts)
+            };
+            Ok(refusal
+                .filter(|refusal| !is_race(refusal))
+                .map(|refusal| format!("its locks have changed: {refusal:?}")))
         }
         // These steps are checked against the record while they are applied.
         TxnCommand::Decide { .. }

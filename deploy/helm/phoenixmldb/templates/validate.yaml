@@ -49,7 +49,7 @@
 
 {{- with (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-bootstrap" $name)).data }}
 {{- if ne (int .shards) (int $.Values.cluster.shards) }}
-{{- fail (printf "the number of shards is fixed; set cluster.shards=%s, or restore a backup into a new release" .shards) }}
+{{- fail (printf "the initial number of shards is fixed; set cluster.shards=%s, and add shards with phoenixmldb-cluster split-shard" .shards) }}
 {{- end }}
 {{- if ne (hasKey . "controllers") $.Values.controllers.separate }}
 {{- fail "controllers.separate cannot be changed, because the control group would lose its voters; revert it, or restore a backup into a new release" }}

@@ -5,10 +5,12 @@ use super::Clients;
 use super::transactions::STEP_MS;
 use crate::invariants::{Broken, atomic, locks};
 use phoenixmldb_raft::testing::Dice;
+use phoenixmldb_shard::txn::{TxnStatus, unfinished};
 use phoenixmldb_shard::txn::{lock, record};
 use phoenixmldb_store::keyspace::{self, TxnPart};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Cf, KvError};
+use phoenixmldb_types::GroupId;
 use phoenixmldb_types::{Timestamp, TxnId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,6 +74,22 @@ impl Clients {
         Ok(())
     }
 
+    /// Waits until every anchor has heard from all participants. Error: a transaction can never be forgotten.
+    pub(crate) async fn check_unfinished(&self, deadline: Instant) -> Result<(), Broken> {
+        for shard in self.world.map().shards.shards.iter().map(|shard| shard.id) {
+            loop {
+                let leader = self.world.leading(GroupId::shard(shard));
+                let left = leader.map(|leader| unfinished::list(&*leader.replicas.kv().snapshot(), shard, 1));
+                match left {
+                    Some(Ok(left)) if left.is_empty() => break,
+                    left if Instant::now() > deadline => return Err(("locks", format!("shard {shard} has {left:?}"))),
+                    _ => tokio::time::sleep(Duration::from_millis(100)).await,
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// The current time of the clock group.
     async fn now(&self, deadline: Instant) -> Result<Timestamp, Broken> {
         loop {
@@ -105,12 +123,21 @@ impl Clients {
                 let (decided, participants) = record::status(&**view, *anchor, txn).map_err(damaged)?;
                 let mut done = Vec::new();
                 for shard in participants {
-                    let view = views.get(&shard).ok_or_else(|| broken(format!("{txn} names shard {shard}")))?;
-                    // On the anchor, this query would find the record. Without it, the query finds what this shard has
-                    // done.
-                    let mut part = Overlay::new(&**view);
-                    part.delete(Cf::Txn, keyspace::transaction(shard, TxnPart::Record, start_ts));
-                    done.push((shard, record::status(&part, shard, txn).map_err(damaged)?.0));
+                    // Children inherit what their parent has done. If it was split before it prepared, only some of them
+                    // have taken part.
+                    let mut answers = Vec::new();
+                    for heir in map.shards.successors(shard) {
+                        let view = views.get(&heir).ok_or_else(|| broken(format!("{txn} names shard {heir}")))?;
+                        // On the anchor, this query would find the record. Without it, the query finds what this shard
+                        // has done.
+                        let mut part = Overlay::new(&**view);
+                        part.delete(Cf::Txn, keyspace::transaction(heir, TxnPart::Record, start_ts));
+                        answers.push((heir, record::status(&part, heir, txn).map_err(damaged)?.0));
+                    }
+                    if answers.iter().any(|(_, status)| *status != TxnStatus::Absent) {
+                        answers.retain(|(_, status)| *status != TxnStatus::Absent);
+                    }
+                    done.extend(answers);
                 }
                 atomic::check(txn, decided, &done).map_err(broken)?;
             }

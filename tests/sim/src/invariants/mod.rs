@@ -13,6 +13,7 @@ pub mod log;
 pub mod postings;
 pub mod register;
 pub mod snapshot;
+pub mod splits;
 pub mod voters;
 pub mod votes;
 

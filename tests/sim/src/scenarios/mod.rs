@@ -8,6 +8,7 @@
 mod catch_up;
 mod cluster_map;
 mod leases;
+mod splits;
 pub mod steps;
 mod storage;
 mod transactions;
@@ -69,6 +70,24 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         }
         Bug::TransferBeforeApplied => play(PLAIN_SEED, catch_up::a_replica_leads_only_what_it_has_applied),
         Bug::PromoteBeforeApplied => play(PLAIN_SEED, catch_up::a_learner_votes_only_after_it_has_applied_the_log),
+        Bug::ReadAfterSeal => play(PLAIN_SEED, splits::a_read_follows_a_write_to_a_child),
+        Bug::WriteAfterSeal => play(PLAIN_SEED, splits::a_write_to_a_sealed_parent_reaches_its_child),
+        Bug::CancelWithoutFence => play(PLAIN_SEED, splits::a_canceled_parent_is_never_sealed),
+        Bug::RefreshAfterSeal => play(PLAIN_SEED, splits::reads_are_validated_on_the_children),
+        Bug::SealOverLocks => play(PLAIN_SEED, splits::the_seal_waits_for_a_prepared_transaction),
+        Bug::AnnounceAfterSeal => play(PLAIN_SEED, splits::a_sealed_parent_resolves_no_timestamp),
+        Bug::AnnounceBeforeOpen => play(PLAIN_SEED, splits::a_closed_child_resolves_no_timestamp),
+        Bug::CollectWhileCopying => play(PLAIN_SEED, splits::a_deletion_outlasts_a_slow_copy),
+        Bug::SplitByCurrentName => play(PLAIN_SEED, splits::a_renamed_container_keeps_its_documents),
+        Bug::SplitWithoutTombstone => play(PLAIN_SEED, splits::a_document_whose_key_has_changed_is_in_one_child),
+        Bug::CollectAcrossTombstone => play(PLAIN_SEED, splits::metadata_survives_a_return_to_the_first_key),
+        Bug::BatchFollowsFirstDocument => play(PLAIN_SEED, splits::a_batch_is_divided_among_the_children),
+        Bug::SplitWithoutSessions => play(PLAIN_SEED, splits::a_retry_is_recognized_by_the_child),
+        Bug::ImportFromOldTerm => play(PLAIN_SEED, splits::a_closed_child_refuses_a_late_import),
+        Bug::ImportAfterOpen => play(PLAIN_SEED, splits::an_open_child_ignores_a_late_import),
+        Bug::ResolveRetiredParticipant => {
+            play(PLAIN_SEED, splits::a_transaction_with_a_retired_participant_is_finished)
+        }
         Bug::MissingWithoutMap => play_with_controllers(cluster_map::a_node_with_an_old_map_does_not_deny_a_container),
         Bug::AcceptOlderMap => play_with_controllers(cluster_map::a_controller_that_is_behind_does_not_set_a_map_back),
         Bug::UseUnstoredMap => play_with_controllers(cluster_map::a_map_is_not_used_before_it_is_stored),

@@ -84,9 +84,12 @@ impl World {
         self.map().shards.groups().map(|(group, _)| group).chain(control).collect()
     }
 
-    /// Whether the control plane, if there is one, is moving neither replicas nor votes.
+    /// Whether the control plane, if there is one, is neither moving replicas or votes nor splitting a shard.
     pub(crate) fn is_settled(&self) -> bool {
         let is_idle = |state: Arc<ClusterState>| {
+            if state.shards.split.is_some() || state.splitting.request.is_some() {
+                return false;
+            }
             let is_rebalancing = matches!(state.balancing, Balancing::Running { .. });
             let votes = state.nodes.values().filter(|record| record.node.controller).count();
             state.moves.is_empty()

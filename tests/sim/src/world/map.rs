@@ -47,7 +47,8 @@ impl World {
         }
         if let Some(before) = &*agreed {
             let has_left = |group: GroupId, replica: &Replica| {
-                map.shards.copies(group).iter().all(|kept| kept.raft_id != replica.raft_id)
+                let kept = map.shards.copies(group);
+                !kept.is_empty() && kept.iter().all(|kept| kept.raft_id != replica.raft_id)
             };
             let left =
                 before.shards.groups().flat_map(|(group, all)| all.iter().filter(move |one| has_left(group, one)));
@@ -66,6 +67,15 @@ impl World {
         map.version += 1;
         map.shards.place(group, replicas);
         self.spread_map(map, delay_ms);
+    }
+
+    /// Without a control plane: changes the map, and tells all nodes at once.
+    pub fn edit_map(self: &Arc<Self>, edit: impl FnOnce(&mut ClusterMap)) {
+        let mut map = ClusterMap::clone(&self.map());
+        map.version += 1;
+        edit(&mut map);
+        self.adopt_map(map);
+        self.nodes.iter().for_each(|node| node.offer_map(&self.map()));
     }
 
     /// Makes this the newest map, and tells each node after its own delay.

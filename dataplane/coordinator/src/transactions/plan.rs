@@ -1,0 +1,145 @@
+//! Works out which shard changes and checks what in a commit. A commit that meets a split is planned again.
+
+use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
+use crate::coordinator::Coordinator;
+use crate::transactions::buffer::Reads;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
+use phoenixmldb_shard::Change;
+use phoenixmldb_shard::txn::ReadSet;
+use phoenixmldb_store::{EncodedDocument, Placement};
+use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// What each shard changes.
+pub(crate) type ChangesByShard = BTreeMap<ShardId, Vec<ShardChange>>;
+
+/// What a commit touches, in terms that do not depend on the shard map.
+pub(crate) struct Footprint {
+    pub(crate) start_ts: Timestamp,
+    pub(crate) writes: Arc<Writes>,
+    /// Its changes come first on their shards, and the first of those is the anchor unless `anchor_hash` is set.
+    pub(crate) first_written: Option<DocumentKey>,
+    pub(crate) anchor_hash: Option<u64>,
+    /// What the directories said at the start. Has no key for a document whose container has no directory.
+    pub(crate) entries: BTreeMap<DocumentKey, Option<Placement>>,
+    /// What must not have changed; empty unless the transaction is serializable.
+    pub(crate) reads: Reads,
+}
+
+/// A footprint on the shards of one map.
+#[derive(Clone)]
+pub(crate) struct ShardPlan {
+    pub(crate) anchor: ShardId,
+    pub(crate) writes: Arc<Writes>,
+    /// What each shard changes of `writes`.
+    pub(crate) changes: ChangesByShard,
+    pub(crate) reads: BTreeMap<ShardId, ReadSet>,
+}
+
+impl Coordinator {
+    pub(crate) async fn plan(&self, footprint: &Footprint, deadline: Instant) -> Result<ShardPlan, CoordinatorError> {
+        // A plan with both a parent and its child would let the child prepare only a part of its documents.
+        let mut plan = loop {
+            let map = self.router().map()?;
+            let plan = self.place(footprint)?;
+            if Arc::ptr_eq(&map, &self.router().map()?) {
+                break plan;
+            }
+        };
+        let entry = |key: &DocumentKey| footprint.entries.get(key).copied().flatten();
+        plan.writes = self.with_kept_metadata(&plan.writes, &plan.changes, entry, footprint.start_ts, deadline).await?;
+        Ok(plan)
+    }
+
+    fn place(&self, footprint: &Footprint) -> Result<ShardPlan, CoordinatorError> {
+        let Footprint { writes, first_written, entries, .. } = footprint;
+        let first = first_written.as_ref().and_then(|key| writes.get_key_value(key));
+        let others = writes.iter().filter(|(key, _)| Some(*key) != first_written.as_ref());
+        let mut changes = ChangesByShard::new();
+        let mut anchor = footprint.anchor_hash.map(|hash| self.router().locate_hash(hash)).transpose()?.map(|it| it.id);
+        for (key, write) in first.into_iter().chain(others) {
+            let parts = match entries.get(key) {
+                Some(entry) => shard_changes(self.router(), key, write, *entry)?,
+                None => {
+                    let shard = self.router().locate_by_id(key.container, &key.name, &write.container)?.id;
+                    vec![(shard, ShardChange::Document(key.clone()))]
+                }
+            };
+            for (shard, change) in parts {
+                anchor.get_or_insert(shard);
+                changes.entry(shard).or_default().push(change);
+            }
+        }
+        let anchor = anchor.expect("a commit has a write or a write id");
+        let reads = self.reads_by_shard(&footprint.reads, writes, entries)?;
+        Ok(ShardPlan { anchor, writes: writes.clone(), changes, reads })
+    }
+
+    /// What each shard has to check for a serializable transaction. `entries` has the directory entries of the
+    /// documents read.
+    fn reads_by_shard(
+        &self,
+        reads: &Reads,
+        writes: &Writes,
+        entries: &BTreeMap<DocumentKey, Option<Placement>>,
+    ) -> Result<BTreeMap<ShardId, ReadSet>, CoordinatorError> {
+        let mut by_shard: BTreeMap<ShardId, ReadSet> = BTreeMap::new();
+        for (key, container_name) in &reads.documents {
+            let name_shard = self.router().locate_by_id(key.container, &key.name, container_name)?.id;
+            let mut add = |shard: ShardId, container: ContainerId| {
+                by_shard.entry(shard).or_default().documents.push((container, key.name.clone()));
+            };
+            match entries.get(key) {
+                // The check for write conflicts covers this read.
+                None if writes.contains_key(key) => {}
+                None => add(name_shard, key.container),
+                Some(entry) => {
+                    add(name_shard, key.container.directory());
+                    if let Some(placement) = entry {
+                        add(self.router().locate_hash(placement.hash)?.id, key.container);
+                    }
+                }
+            }
+        }
+        if !(reads.containers.is_empty() && reads.folders.is_empty()) {
+            for shard in self.router().shards()? {
+                let checked = by_shard.entry(shard).or_default();
+                checked.containers.extend(&reads.containers);
+                let folders = reads.folders.iter().filter(|folder| !reads.containers.contains(&folder.container));
+                checked.folders.extend(folders.cloned());
+            }
+        }
+        Ok(by_shard)
+    }
+
+    /// Adds the metadata of documents that move to another shard. A put without metadata keeps the document's metadata,
+    /// but the new shard does not have it.
+    async fn with_kept_metadata(
+        &self,
+        writes: &Arc<Writes>,
+        changes: &ChangesByShard,
+        entry: impl Fn(&DocumentKey) -> Option<Placement>,
+        at: Timestamp,
+        deadline: Instant,
+    ) -> Result<Arc<Writes>, CoordinatorError> {
+        let mut writes = writes.clone();
+        for change in changes.values().flatten() {
+            let ShardChange::MoveIn(key, _) = change else { continue };
+            let Change::Put(EncodedDocument { metadata: None, .. }) = &writes[key].change else { continue };
+            let Some(from) = entry(key) else { continue };
+            let (container, name, read) = (key.container, &key.name, Read::At(at));
+            let request = ReadRequest { container, name, read, content: ContentWanted::Whole };
+            let (found, ..) = self.read_stored(from.hash, request, deadline).await?;
+            let metadata = found.and_then(|(_, content)| content?.metadata);
+            if metadata.is_some()
+                && let Some(Write { change: Change::Put(document), .. }) = Arc::make_mut(&mut writes).get_mut(key)
+            {
+                document.metadata = metadata;
+            }
+        }
+        Ok(writes)
+    }
+}

@@ -1,0 +1,47 @@
+//! Turns requests away from a shard that a split has sealed, or has not opened yet.
+
+use super::Replicas;
+use crate::error::failed;
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_shard::split::SplitState;
+use phoenixmldb_shard::{Outcome, Refusal};
+use phoenixmldb_store::Snapshot;
+use phoenixmldb_types::ShardId;
+
+pub(crate) fn check(view: &dyn Snapshot, shard: ShardId) -> Result<(), TransportError> {
+    match SplitState::load(view, shard).map_err(|error| failed(&error))? {
+        None | Some(SplitState::Frozen { .. }) => Ok(()),
+        Some(SplitState::Sealed { epoch, .. }) => Err(TransportError::Sealed { epoch }),
+        Some(SplitState::Closed(_)) => Err(TransportError::Opening),
+    }
+}
+
+/// Decodes the reply to a log entry. An entry can follow the seal in the log although it was admitted before.
+pub(crate) fn served_outcome(reply: &[u8]) -> Result<Outcome, TransportError> {
+    match Outcome::from_bytes(reply).map_err(|error| failed(&error))? {
+        Outcome::Refused(Refusal::Sealed(epoch)) => Err(TransportError::Sealed { epoch }),
+        Outcome::Refused(Refusal::Closed) => Err(TransportError::Opening),
+        outcome => Ok(outcome),
+    }
+}
+
+impl Replicas {
+    /// A strong read calls this after its barrier. It may then finish on a shard that is sealed meanwhile: the children
+    /// commit only above every timestamp that was issued before.
+    pub(crate) fn check_serving(&self, shard: ShardId) -> Result<(), TransportError> {
+        check(&*self.kv.snapshot(), shard)
+    }
+
+    /// Whether the map says that the shard is the parent or a child of a running split, or that it is retired.
+    pub(crate) fn is_in_transition(&self, shard: ShardId) -> bool {
+        self.map.borrow().as_ref().is_some_and(|map| {
+            let shards = &map.shards;
+            shards.split.as_ref().is_some_and(|split| split.involves(shard)) || shards.retired.contains_key(&shard)
+        })
+    }
+
+    /// Whether the map lists the shard as one that holds documents, and neither as planned nor as retired.
+    pub(crate) fn is_listed(&self, shard: ShardId) -> bool {
+        self.map.borrow().as_ref().is_some_and(|map| map.shards.shard(shard).is_some())
+    }
+}
