@@ -79,7 +79,7 @@ pub(crate) struct Report {
     restored: Vec<Restored>,
 }
 
-fn document(number: u32) -> String {
+pub(crate) fn document(number: u32) -> String {
     let orders: String = (0..ORDERS).map(|order| orders::order(number * ORDERS + order).0).collect();
     format!("<orders>{orders}</orders>")
 }
@@ -227,8 +227,23 @@ impl Bench {
     }
 }
 
+/// Starts nodes that join the cluster, and returns their names.
+pub(crate) fn add_nodes(cluster: &mut LocalCluster, folder: &Path, count: usize) -> Result<Vec<String>> {
+    let peer = cluster.nodes[0].peer.clone();
+    let mut names = Vec::new();
+    for ports in free_ports(2 * count)?.chunks(2) {
+        let name = format!("node{}", cluster.nodes.len() + 1);
+        let args = ["--cluster", "--peers", &peer];
+        let mut node = LocalNode::new("phoenixmldb-server", &name, folder, (ports[0], ports[1]), &args)?;
+        node.start()?;
+        names.push(name);
+        cluster.nodes.push(node);
+    }
+    Ok(names)
+}
+
 /// Waits until the cluster has so many healthy nodes, and is balanced.
-async fn settled(client: Client, nodes: usize) -> Result<u64> {
+pub(crate) async fn settled(client: Client, nodes: usize) -> Result<u64> {
     let good = |cluster: &ClusterSnapshot| cluster.nodes.len() == nodes && healthy(cluster) && balanced(cluster);
     let begun = Instant::now();
     loop {
@@ -270,17 +285,7 @@ pub(crate) async fn measure(
     };
     done(bench.step(&format!("{first} nodes"), quiet()).await?);
 
-    let (ports, peer) = (free_ports(2 * (most - first))?, bench.cluster.nodes[0].peer.clone());
-    let mut new = Vec::new();
-    for (at, ports) in ports.chunks(2).enumerate() {
-        let name = format!("node{}", first + at + 1);
-        let args = ["--cluster", "--peers", &peer];
-        let node = LocalNode::new("phoenixmldb-server", &name, folder, (ports[0], ports[1]), &args);
-        let mut node = node?;
-        node.start()?;
-        new.push(name);
-        bench.cluster.nodes.push(node);
-    }
+    let new = add_nodes(&mut bench.cluster, folder, most - first)?;
     done(bench.step(&format!("{first} -> {most} nodes"), settled(client.clone(), most)).await?);
     // Each write has more copies now, if there were fewer than three nodes.
     done(bench.step(&format!("{most} nodes"), quiet()).await?);

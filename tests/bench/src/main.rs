@@ -27,6 +27,7 @@
 //! | [`idle`] | `--idle`: what nodes without requests cost |
 //! | [`bulk`] | `--bulk`: import, export, backup and restore |
 //! | [`scaling`], [`quota`] | `--quota`: three nodes against six, and the timestamp oracle |
+//! | [`splits`] | `--split` and `--split-quota`: what a split costs, and what it gains |
 //! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod applications;
@@ -57,6 +58,7 @@ mod quota;
 mod report;
 mod scaling;
 mod search;
+mod splits;
 mod transactions;
 
 use anyhow::{Context, Result, ensure};
@@ -79,6 +81,8 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --idle --shards 16,256 --seconds 20
   phoenixmldb-bench --bulk 20000
   phoenixmldb-bench --quota 25
+  phoenixmldb-bench --split 2GB
+  phoenixmldb-bench --split-quota 25
   phoenixmldb-bench --logins --clients 16,64
   phoenixmldb-bench --http --clients 16,64
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
@@ -161,6 +165,12 @@ struct Args {
     /// Compare three nodes with six, each limited to this share of a core; needs root
     #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
     quota: Option<u64>,
+    /// Split a shard of so many megabytes under a steady load of puts and transactions, and move its replicas
+    #[arg(long, value_name = "MEGABYTES", value_parser = megabytes, group = "capacity")]
+    split: Option<u32>,
+    /// Split two shards and grow from three nodes to six, each limited to this share of a core; needs root
+    #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
+    split_quota: Option<u64>,
     /// Number of shards for puts and gets and for --failover; several for --idle
     #[arg(long, value_delimiter = ',', default_values_t = [phoenixmldb::SHARDS])]
     shards: Vec<usize>,
@@ -244,6 +254,14 @@ async fn main() -> Result<()> {
     }
     if let Some(documents) = args.bulk {
         let report = Box::pin(bulk::measure(folder.path(), documents, args.rounds)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(megabytes) = args.split {
+        let report = Box::pin(splits::measure_cost(folder.path(), megabytes, say)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(core_percent) = args.split_quota {
+        let report = Box::pin(splits::measure_gain(folder.path(), core_percent, length, say)).await?;
         return print(&args, &report, &report.table());
     }
     if let Some(documents) = args.search {
