@@ -34,6 +34,9 @@ pub enum LogOp {
     /// Ends the group's [`LogLoss`], removes its commit index, and stores a position to catch up to if there is one.
     /// Durable before the callback.
     Recovered(Option<Bytes>),
+    /// Exempts this group and all with larger numbers from the current [`LogLoss`], because none of them was ever opened.
+    /// Durable before the callback.
+    ExemptFromLoss,
 }
 
 /// The engine has lost writes that it had reported as durable, and cannot tell which ones. A group may lack entries and
@@ -51,7 +54,7 @@ impl LogOp {
     pub fn must_sync(&self) -> bool {
         match self {
             Self::Append(_) | Self::Vote(_) | Self::TruncateFrom(_) | Self::Discard(_) => true,
-            Self::CatchUpTo(_) | Self::Recovered(_) => true,
+            Self::CatchUpTo(_) | Self::Recovered(_) | Self::ExemptFromLoss => true,
             Self::Committed(_) | Self::Purge(..) => false,
         }
     }
@@ -76,7 +79,8 @@ pub struct LogHead {
     pub last: Option<(u64, Bytes)>,
     /// The replica takes no part in elections until its log reaches this position again: see `log_store.rs`.
     pub catch_up_to: Option<Bytes>,
-    /// Set for every group after a loss, also for those of which nothing is left, until [`LogOp::Recovered`].
+    /// Set for every group after a loss, also for those of which nothing is left, until [`LogOp::Recovered`] or
+    /// [`LogOp::ExemptFromLoss`].
     pub loss: Option<LogLoss>,
 }
 

@@ -13,6 +13,7 @@
 //! In a group of two, no majority exists without the replica. None exists without the other voter either, so that one
 //! has every committed entry, and readmits the replica without leading.
 
+use crate::error::StateFault;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::limits::EMPTY_APPEND_MS_MAX;
@@ -23,8 +24,8 @@ use crate::transport::{Kind, Lane};
 use crate::type_config::{LogId, decode, encode};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
-use phoenixmldb_types::GroupId;
 use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{GroupId, boxed};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +45,15 @@ pub(crate) enum Recovery {
 }
 
 impl Groups {
+    /// Declares that no group from `first` on has ever been opened on this disk. Such a group has lost nothing, and must
+    /// not abstain: if most replicas of a new group did, it would never have a leader to readmit them.
+    #[boxed]
+    pub async fn declare_unused_from(&self, first: GroupId) -> Result<(), StateFault> {
+        let fault = |error| StateFault::new("recording which groups a lost log did not contain", error);
+        let log = LogStore::open(self.shared_engine(), first, Arc::default()).map_err(fault)?;
+        if log.is_lost() { log.exempt_from_loss().await.map_err(fault) } else { Ok(()) }
+    }
+
     /// Prepares the log of a group for opening, if the engine has lost writes. `applied` is where the state ends.
     pub(crate) async fn repair_lost_log(
         &self,

@@ -268,6 +268,10 @@ impl LogStore {
         Ok(())
     }
 
+    pub(crate) async fn exempt_from_loss(&self) -> io::Result<()> {
+        self.submit_and_wait(LogOp::ExemptFromLoss).await
+    }
+
     /// Makes what is left of a log after a loss consistent with the state, which ends at `applied`. The engine stores
     /// entries and positions separately, so either may be older than the other, or than the state. The log store must not
     /// be used afterwards.

@@ -6,13 +6,14 @@ use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Everything is durable at once.
 #[derive(Default)]
 pub struct MemoryLog {
     groups: Mutex<BTreeMap<GroupId, MemoryGroup>>,
-    has_lost_writes: AtomicBool,
+    /// Groups with smaller numbers may have lost writes.
+    lost_below: AtomicU32,
 }
 
 #[derive(Clone, Default)]
@@ -23,9 +24,9 @@ struct MemoryGroup {
 }
 
 impl MemoryLog {
-    pub(crate) fn carry_out(&self, group: GroupId, op: LogOp) {
+    pub(crate) fn carry_out(&self, id: GroupId, op: LogOp) {
         let mut groups = self.groups.lock();
-        let group = groups.entry(group).or_default();
+        let group = groups.entry(id).or_default();
         match op {
             LogOp::Append(entries) => group.entries.extend(entries),
             LogOp::Vote(vote) => group.head.vote = Some(vote),
@@ -41,6 +42,7 @@ impl MemoryLog {
                 (group.head.vote, group.head.catch_up_to) = (vote, Some(end));
             }
             LogOp::CatchUpTo(end) => group.head.catch_up_to = Some(end),
+            LogOp::ExemptFromLoss => self.lost_below.store(id.0, Ordering::Relaxed),
             LogOp::Recovered(end) => {
                 group.has_recovered = true;
                 group.head.committed = None;
@@ -52,7 +54,7 @@ impl MemoryLog {
     /// Loses all votes, and the last `entries` entries of every group. `None` loses everything.
     #[cfg(feature = "testing")]
     pub(crate) fn lose_writes(&self, entries: Option<u64>) {
-        self.has_lost_writes.store(true, Ordering::Relaxed);
+        self.lost_below.store(u32::MAX, Ordering::Relaxed);
         let mut groups = self.groups.lock();
         let Some(entries) = entries else { return groups.clear() };
         for group in groups.values_mut() {
@@ -71,15 +73,15 @@ impl MemoryLog {
     /// An independent copy of all logs.
     #[cfg(feature = "testing")]
     pub(crate) fn copy(&self) -> Self {
-        let has_lost_writes = AtomicBool::new(self.has_lost_writes.load(Ordering::Relaxed));
-        Self { groups: Mutex::new(self.groups.lock().clone()), has_lost_writes }
+        let lost_below = AtomicU32::new(self.lost_below.load(Ordering::Relaxed));
+        Self { groups: Mutex::new(self.groups.lock().clone()), lost_below }
     }
 }
 
 impl LogEngine for MemoryLog {
     fn head(&self, group: GroupId) -> io::Result<LogHead> {
         let groups = self.groups.lock();
-        let loss = self.has_lost_writes.load(Ordering::Relaxed).then_some(LogLoss::Unresolved);
+        let loss = (group.0 < self.lost_below.load(Ordering::Relaxed)).then_some(LogLoss::Unresolved);
         let Some(group) = groups.get(&group) else { return Ok(LogHead { loss, ..LogHead::default() }) };
         let last = group.entries.last_key_value().map(|(index, entry)| (*index, entry.clone()));
         Ok(LogHead { last, loss: loss.filter(|_| !group.has_recovered), ..group.head.clone() })

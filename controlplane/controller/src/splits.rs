@@ -83,10 +83,17 @@ impl Splitter<'_> {
         if state.inconsistent.contains_key(&shard) {
             return obstacle(format!("the replicas of shard {shard} differ"), "phoenixmldb-cluster check");
         }
-        let capacity = Capacity::new(state, self.heartbeats, self.now, Purpose::Redundancy);
-        let short = self.nodes_of(shard).find(|node| !capacity.fits(node, report.bytes))?;
-        let reason = format!("{short} {LACKS_SPACE} to split shard {shard}, which holds {}", size(report.bytes));
-        obstacle(reason, "free up or enlarge its disk, or add a node: phoenixmldb-cluster join")
+        self.lack_of_space(shard)
+    }
+
+    fn lack_of_space(&self, shard: ShardId) -> Option<Obstacle> {
+        let bytes = self.bytes(shard);
+        let capacity = Capacity::new(self.state, self.heartbeats, self.now, Purpose::Redundancy);
+        let short = self.nodes_of(shard).find(|node| !capacity.fits(node, bytes))?;
+        Some(Obstacle {
+            reason: format!("{short} {LACKS_SPACE} to split shard {shard}, which holds {}", size(bytes)),
+            next: "free up or enlarge its disk, or add a node: phoenixmldb-cluster join".to_owned(),
+        })
     }
 
     /// The shards that exceed `sharding.maxShardBytes`, the largest first, each with the bytes that a split can divide.
@@ -240,7 +247,7 @@ impl Splitter<'_> {
                     format!("wait, or split it now: phoenixmldb-cluster split-shard {shard}"),
                 ),
                 true => {
-                    let obstacle = self.obstacle(shard).filter(|obstacle| obstacle.reason.contains(LACKS_SPACE))?;
+                    let obstacle = self.lack_of_space(shard)?;
                     (format!("{holds}, but {}", obstacle.reason), obstacle.next)
                 }
                 false => (

@@ -116,6 +116,9 @@ enum Tag {
     Accepted = 7,
     /// Number of the latest loss from which the group has recovered; under [`DATABASE`], from which any group has.
     Recovered = 8,
+    /// Under [`DATABASE`]: the number of a loss that did not affect the groups from `FirstExempt` on.
+    Exempted = 9,
+    FirstExempt = 10,
 }
 
 enum Message {
@@ -359,6 +362,10 @@ impl Writer {
                 batch.put_cf(&meta, meta_key(group, Tag::CatchUpTo), end);
             }
             LogOp::CatchUpTo(end) => batch.put_cf(&meta, meta_key(group, Tag::CatchUpTo), end),
+            LogOp::ExemptFromLoss => {
+                batch.put_cf(&meta, meta_key(DATABASE, Tag::Exempted), self.lost.to_be_bytes());
+                batch.put_cf(&meta, meta_key(DATABASE, Tag::FirstExempt), u64::from(group.0).to_be_bytes());
+            }
             LogOp::Recovered(end) => {
                 batch.delete_cf(&meta, meta_key(group, Tag::Committed));
                 if let Some(end) = end {
@@ -608,6 +615,23 @@ mod tests {
         assert_eq!(losses(&RocksLog::open(&path).unwrap()), [None, Some(LogLoss::Accepted)]);
         report_lost(&path).unwrap();
         assert_eq!(losses(&RocksLog::open(&path).unwrap()), [Some(LogLoss::Unresolved); 2]);
+    }
+
+    #[test]
+    fn later_groups_are_exempt_from_a_loss_but_not_from_the_next() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("raftdb");
+        let are_lost = || {
+            let log = RocksLog::open(&path).unwrap();
+            [17, 18, 19].map(|group| log.head(GroupId(group)).unwrap().loss.is_some())
+        };
+        assert_eq!(are_lost(), [false; 3]);
+        report_lost(&path).unwrap();
+        submit(&RocksLog::open(&path).unwrap(), 18, LogOp::ExemptFromLoss).unwrap();
+        assert_eq!(are_lost(), [true, false, false]);
+        assert!(is_lost(&path).unwrap());
+        report_lost(&path).unwrap();
+        assert_eq!(are_lost(), [true; 3]);
     }
 
     #[test]

@@ -66,6 +66,10 @@ pub(crate) fn of_group(db: &Db, group: GroupId) -> io::Result<Option<LogLoss>> {
     if lost == 0 || number(db, group, Tag::Recovered)? >= lost {
         return Ok(None);
     }
+    let has_exemption = group != DATABASE && number(db, DATABASE, Tag::Exempted)? == lost;
+    if has_exemption && u64::from(group.0) >= number(db, DATABASE, Tag::FirstExempt)? {
+        return Ok(None);
+    }
     let is_accepted = number(db, DATABASE, Tag::Accepted)? >= lost;
     Ok(Some(if is_accepted { LogLoss::Accepted } else { LogLoss::Unresolved }))
 }

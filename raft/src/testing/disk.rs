@@ -212,6 +212,7 @@ impl Disk {
             LogOp::TruncateFrom(from) => return journal.push(SimWrite::Cut { group, from: *from }),
             LogOp::CatchUpTo(_) => return journal.push(SimWrite::Recalled(group)),
             LogOp::Vote(_) | LogOp::Committed(_) | LogOp::Purge(..) | LogOp::Discard(_) | LogOp::Recovered(_) => return,
+            LogOp::ExemptFromLoss => return,
         };
         let term = |bytes: &Bytes| decode::<Entry>("log entry", bytes).map(|entry| entry.log_id.leader_id.term).ok();
         let previous =

@@ -6,7 +6,7 @@ use phoenixmldb_raft::testing::Dice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// Pause between two commands, in milliseconds. Most are refused, because nodes are down or being removed.
 const PAUSE_MS: (u64, u64) = (100, 1_500);
@@ -20,30 +20,8 @@ const CANCELED_PER_MILLE: u64 = 300;
 /// From this many added shards on no split is requested, in shards: each one makes the run slower.
 const ADDED_SHARDS_MAX: usize = 3;
 
-/// Time after which a split counts as stuck, in milliseconds: many times what one takes without faults.
-const STUCK_MS: u64 = 20_000;
-
 /// Gives commands until `stop` is set.
 pub(crate) async fn run(world: Arc<World>, stop: Arc<AtomicBool>) {
-    give_commands(&world, &stop).await;
-    // A known limit: a node that has lost its log abstains in groups that are created later too, until their leader
-    // readmits it. With two such nodes a child never gets a leader, and the manual says to cancel the split.
-    if world.lost_logs.load(Ordering::Relaxed) >= 2 {
-        cancel_if_stuck(&world).await;
-    }
-}
-
-async fn cancel_if_stuck(world: &World) {
-    let begun = Instant::now();
-    while !world.is_settled() {
-        if begun.elapsed() >= Duration::from_millis(STUCK_MS) && world.map().shards.split.is_some() {
-            ask(world, SplitShardRequest { cancel: true, ..SplitShardRequest::default() }).await;
-        }
-        sleep(Duration::from_millis(PAUSE_MS.1)).await;
-    }
-}
-
-async fn give_commands(world: &World, stop: &AtomicBool) {
     let mut dice = Dice::new(world.seed() ^ 0x5_91_17);
     loop {
         sleep(Duration::from_millis(dice.between(PAUSE_MS.0, PAUSE_MS.1))).await;
@@ -54,9 +32,9 @@ async fn give_commands(world: &World, stop: &AtomicBool) {
         let shard = shards[dice.between(0, shards.len() as u64 - 1) as usize].id;
         let into = if dice.chance(250) { 3 } else { 2 };
         let request = SplitShardRequest { shard: Some(shard.0), into: Some(into), ..SplitShardRequest::default() };
-        if ask(world, request).await && dice.chance(CANCELED_PER_MILLE) {
+        if ask(&world, request).await && dice.chance(CANCELED_PER_MILLE) {
             sleep(Duration::from_millis(dice.between(PATIENCE_MS.0, PATIENCE_MS.1))).await;
-            ask(world, SplitShardRequest { cancel: true, ..SplitShardRequest::default() }).await;
+            ask(&world, SplitShardRequest { cancel: true, ..SplitShardRequest::default() }).await;
         }
     }
 }

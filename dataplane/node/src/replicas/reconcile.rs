@@ -73,6 +73,9 @@ impl Replicas {
         let mut next_second = Instant::now();
         let mut opened_version = None;
         self.serve_grants();
+        let Ok(Some(first_map)) = map.wait_for(Option::is_some).await.map(|first| first.clone()) else { return Ok(()) };
+        // A map is stored before it is used, so no earlier process has opened a shard that this one does not know.
+        self.groups.declare_unused_from(GroupId::shard(ShardId(first_map.shards.numbers_used()))).await?;
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {

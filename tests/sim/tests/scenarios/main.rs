@@ -18,6 +18,7 @@ mod planted;
 mod quorum_loss;
 mod rebalance;
 mod replica_moves;
+mod splits;
 
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::scenarios::steps::*;
