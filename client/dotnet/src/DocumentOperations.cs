@@ -162,21 +162,21 @@ public abstract partial class DocumentOperations
             json => json.GetProperty("deleted").GetBoolean(),
             cancellationToken);
 
-    private static DocumentInfo InfoOf(Response response, string container, string name)
+    private protected static DocumentInfo InfoOf(Response response, string container, string name)
     {
         string header = response.Header("Phoenixml-Document")
             ?? throw new JsonException("the header Phoenixml-Document is missing");
         return DocumentInfo.From(JsonElement.Parse(header), container, name);
     }
 
-    private static Request Read(string container, string collection, string name, ReadOptions? options) =>
+    private protected static Request Read(string container, string collection, string name, ReadOptions? options) =>
         new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options);
 
     private Task<DocumentInfo> PutAsync(
         string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken) =>
         PutAsync(container, name, body, isBinary: false, options, cancellationToken);
 
-    private Task<DocumentInfo> PutAsync(
+    private protected Task<DocumentInfo> PutAsync(
         string container,
         string name,
         Body body,

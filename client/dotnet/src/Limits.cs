@@ -5,6 +5,12 @@ internal static class Limits
     /// <summary>The longest deadline that nodes accept, and the time allowed for a streamed document.</summary>
     public static readonly TimeSpan TimeoutMax = TimeSpan.FromMinutes(10);
 
+    /// <summary>The shortest long poll of a change feed, so that an idle one does not spin.</summary>
+    public static readonly TimeSpan FeedWaitMin = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The longest long poll that nodes accept.</summary>
+    public static readonly TimeSpan FeedWaitMax = TimeSpan.FromMinutes(1);
+
     /// <summary>The most documents that a node stores as one group of a bulk load.</summary>
     public const int BatchDocumentsMax = 1000;
 

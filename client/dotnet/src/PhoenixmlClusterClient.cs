@@ -9,7 +9,7 @@ namespace PhoenixmlDb.Cluster;
 /// A client with node discovery, load balancing, failover and exactly-once retries. It is thread-safe and pools its
 /// connections, so create one and share it.
 /// </summary>
-public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IAsyncDisposable
+public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDisposable, IAsyncDisposable
 {
     /// <summary>Validates the options and reads their files. The client connects on its first request.</summary>
     /// <exception cref="ArgumentException">An option is invalid.</exception>
@@ -54,6 +54,20 @@ public sealed class PhoenixmlClusterClient : DocumentOperations, IDisposable, IA
             new Request(HttpMethod.Get, "/v1/containers"),
             json => json.List("containers", ContainerInfo.From),
             cancellationToken);
+
+    /// <summary>Changes the given settings of a container, and keeps the others.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    public Task<ContainerInfo> UpdateContainerAsync(
+        string name, ContainerSettings settings, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(settings);
+        Request request = Write(HttpMethod.Patch, PathOf(name)) with
+        {
+            Effect = Effect.ContainerWrite,
+            Body = Body.Of(settings.ToJson()),
+        };
+        return SendJsonAsync(request, ContainerInfo.From, cancellationToken);
+    }
 
     /// <summary>Renames a container without moving its documents.</summary>
     /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>

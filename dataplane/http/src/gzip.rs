@@ -1,7 +1,7 @@
 //! Compresses responses.
 
 use crate::limits::COMPRESSED_BYTES_MIN;
-use crate::media::preferences;
+use crate::media::{EVENT_STREAM, preferences};
 use axum::body::{Body, HttpBody};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -19,7 +19,9 @@ pub(crate) fn encode(mut response: Response, is_accepted: bool) -> Response {
     let is_short = response.body().size_hint().upper().is_some_and(|bytes| bytes < COMPRESSED_BYTES_MIN);
     // Ranges refer to the bytes as they are sent, and most binary documents are compressed already.
     let has_ranges = response.headers().contains_key(header::ACCEPT_RANGES);
-    if response.status() != StatusCode::OK || is_short || has_ranges {
+    // Proxies and clients tend to buffer what is compressed.
+    let is_live = response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == EVENT_STREAM);
+    if response.status() != StatusCode::OK || is_short || has_ranges || is_live {
         return response;
     }
     let headers = response.headers_mut();

@@ -98,3 +98,12 @@ pub const ENDPOINT_NAME_BYTES_MAX: usize = 128;
 
 /// Longest part of a client's text that an error quotes, in characters: enough to recognize it.
 pub const QUOTED_CHARS_MAX: usize = 100;
+
+/// Longest `wait` of a long poll for changes, in milliseconds: the limit of `ListChanges`.
+pub const CHANGES_WAIT_MS_MAX: u32 = 60_000;
+
+/// Longest silence of an event stream, in milliseconds: well below the idle timeouts of proxies.
+pub const PROGRESS_INTERVAL_MS_MAX: u32 = 5_000;
+
+/// Shortest interval between the progress events of an idle stream, in milliseconds, so that it does not spin.
+pub const PROGRESS_INTERVAL_MS_MIN: u32 = 1_000;

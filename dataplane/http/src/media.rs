@@ -5,6 +5,8 @@ use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use phoenixmldb_proto::problem::Problem;
 
 pub(crate) const JSON: &str = "application/json";
+pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
+pub(crate) const EVENT_STREAM: &str = "text/event-stream";
 pub(crate) const NDJSON: &str = "application/x-ndjson";
 pub(crate) const XML: &str = "application/xml";
 pub(crate) const XQUERY: &str = "application/xquery";

@@ -4,7 +4,8 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
-    batch, bulk, bulk_update, cluster, containers, documents, indexes, metadata, queries, sources, transactions,
+    batch, bulk, bulk_update, changes, cluster, containers, documents, indexes, metadata, queries, sources,
+    transactions,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -26,6 +27,9 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "createContainer" => containers::create,
     "deleteContainer" => containers::delete,
     "renameContainer" => containers::rename,
+    "updateContainer" => containers::update,
+    "listChanges" => changes::list,
+    "listVersions" => changes::history,
     "listDocuments" => documents::list,
     "loadDocuments" => bulk::load,
     "getDocument" => documents::get,

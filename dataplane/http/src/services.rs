@@ -7,6 +7,7 @@ use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
 use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_proto::admin::{WhoAmIRequest, WhoAmIResponse};
 use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::v1::change_service_client::ChangeServiceClient;
 use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
@@ -56,6 +57,10 @@ impl Services {
     pub(crate) fn for_bulk_load(&self) -> Self {
         let idempotency_key = self.idempotency_key.map(|key| IdempotencyKey { is_bulk_load: true, ..key });
         Self { idempotency_key, ..self.clone() }
+    }
+
+    pub(crate) fn changes(&self) -> ChangeServiceClient<Self> {
+        ChangeServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
     }
 
     pub(crate) fn containers(&self) -> ContainerServiceClient<Self> {

@@ -1,15 +1,18 @@
 """Runs the Python examples of the documentation, and compares their output with the text block that follows each."""
 
+import contextlib
 import os
 import re
 import shutil
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from harness import Cluster
+from harness import Cluster, wait_until
+from phoenixmldb import Client
 
 ROOT = Path(__file__).parents[3]
 
@@ -37,6 +40,35 @@ def test_the_readme_of_the_repository(shared_cluster: Cluster, tmp_path: Path) -
     shared_cluster.cli("container", "create", "orders")
     shared_cluster.cli("import", "orders", str(ROOT / "docs/samples/orders"))
     assert_examples_work("README.md", shared_cluster, tmp_path)
+
+
+def test_the_mirror_catches_up_after_it_is_killed(shared_cluster: Cluster, tmp_path: Path) -> None:
+    (program,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/develop/changes.md").read_text(), re.DOTALL)
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PHOENIXMLDB_")}
+
+    def run_until(expected: dict[str, str]) -> None:
+        def is_in_step() -> bool:
+            assert consumer.poll() is None
+            connection = contextlib.closing(sqlite3.connect(tmp_path / "mirror.db"))
+            with connection as mirror, contextlib.suppress(sqlite3.OperationalError):
+                return dict(mirror.execute("SELECT name, CAST(content AS TEXT) FROM products")) == expected
+            return False
+
+        command = [sys.executable, "-c", program]
+        with subprocess.Popen(command, cwd=tmp_path, env=environment | shared_cluster.environment) as consumer:
+            try:
+                wait_until(is_in_step, "the mirror")
+            finally:
+                consumer.kill()
+
+    with Client(shared_cluster.endpoints) as db:
+        products = db.create_container("products")
+        initial = {"kept": "<a/>", "changed": "<b/>", "moved": "<c/>"}
+        products.put_many(initial)
+        run_until(initial)
+        products.put("changed", "<new/>")
+        db.move_document("products", "moved", "arrived")
+        run_until({"kept": "<a/>", "changed": "<new/>", "arrived": "<c/>"})
 
 
 @pytest.mark.parametrize("extras", ["", "[lxml,pandas]"])

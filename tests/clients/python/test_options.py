@@ -115,7 +115,7 @@ def test_the_environment_overrides_the_context(
     assert login_sent(Client(), nodes) == "key"
 
 
-@pytest.mark.parametrize("name", ["Client", "Container", "Transaction"])
+@pytest.mark.parametrize("name", ["ChangeFeed", "Client", "Container", "Transaction"])
 def test_the_blocking_and_the_asyncio_api_have_the_same_methods(name: str) -> None:
     def methods(cls: type) -> dict[str, list[tuple[str, object]]]:
         return {

@@ -32,6 +32,9 @@ internal static class Json
     public static DateTimeOffset Time(this JsonElement json, string name) =>
         DateTimeOffset.FromUnixTimeMilliseconds(json.GetProperty(name).GetInt64());
 
+    public static TimeSpan? Duration(this JsonElement json, string name) =>
+        json.Optional(name) is { } ms ? TimeSpan.FromMilliseconds(ms.GetInt64()) : null;
+
     public static IReadOnlyList<T> List<T>(this JsonElement json, string name, Func<JsonElement, T> read) =>
         [.. json.GetProperty(name).EnumerateArray().Select(read)];
 

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 
 namespace PhoenixmlDb.Cluster;
 
@@ -18,6 +19,27 @@ public sealed record ContainerOptions
     public IReadOnlyList<string> Indexes { get; init; } = [];
 }
 
+/// <summary>Changes to a container. Null keeps a setting, and <see cref="TimeSpan.Zero"/> turns it off.</summary>
+public sealed record ContainerSettings
+{
+    /// <summary>How long replaced and deleted versions stay readable.</summary>
+    public TimeSpan? History { get; init; }
+
+    /// <summary>Documents that have not changed for this long are deleted, including existing ones.</summary>
+    public TimeSpan? ExpireAfter { get; init; }
+
+    internal JsonObject ToJson() => new JsonObject
+    {
+        ["historyMs"] = PeriodMs(History, nameof(History)),
+        ["expireAfterMs"] = PeriodMs(ExpireAfter, nameof(ExpireAfter)),
+    }.WithoutNulls();
+
+    private static long? PeriodMs(TimeSpan? period, string name) =>
+        period != TimeSpan.Zero && period < TimeSpan.FromSeconds(1)
+            ? throw new ArgumentOutOfRangeException(name, period, $"{name} must be zero or at least one second")
+            : (long?)period?.TotalMilliseconds;
+}
+
 /// <summary>Describes a container.</summary>
 /// <param name="Name">The name of the container.</param>
 /// <param name="ShardKeyPath">The path of the shard key, or null if documents are sharded by name.</param>
@@ -27,12 +49,22 @@ public sealed record ContainerOptions
 public sealed record ContainerInfo(
     string Name, string? ShardKeyPath, DateTimeOffset Created, long? Documents, long? Bytes)
 {
+    /// <summary>How long earlier versions stay readable, or null if history is off.</summary>
+    public TimeSpan? History { get; init; }
+
+    /// <summary>When unchanged documents are deleted, or null if expiry is off.</summary>
+    public TimeSpan? ExpireAfter { get; init; }
+
     internal static ContainerInfo From(JsonElement json) => new(
         json.Text("name"),
         json.Optional("shardKeyPath")?.GetString(),
         json.Time("createdMs"),
         json.Optional("documents")?.GetInt64(),
-        json.Optional("bytes")?.GetInt64());
+        json.Optional("bytes")?.GetInt64())
+    {
+        History = json.Duration("historyMs"),
+        ExpireAfter = json.Duration("expireAfterMs"),
+    };
 }
 
 /// <summary>Describes an index.</summary>

@@ -1,6 +1,7 @@
 """The Python client of PhoenixmlDb Cluster. Start with `Client`, or with `AsyncClient` for asyncio."""
 
-from ._blocking import Client, Container, DocumentReader, ResultStream, Transaction
+from ._blocking import ChangeFeed, Client, Container, DocumentReader, ResultStream, Transaction
+from ._changes import AsyncChangeFeed, WatchOptions
 from ._client import AsyncClient
 from ._container import AsyncContainer
 from ._content import Content
@@ -21,6 +22,7 @@ from .errors import (
     PermissionDenied,
     PhoenixmlError,
     QueryError,
+    TimestampTooOld,
     TooLarge,
     TransactionAborted,
     TransactionConflict,
@@ -28,15 +30,30 @@ from .errors import (
     Unavailable,
     VersionConflict,
 )
-from .models import ContainerInfo, Document, DocumentInfo, Index, Item, RejectedDocument, Summary
+from .models import (
+    ChangeEvent,
+    ChangePage,
+    ContainerInfo,
+    Document,
+    DocumentInfo,
+    DocumentVersion,
+    Index,
+    Item,
+    RejectedDocument,
+    Summary,
+)
 
 __all__ = [
     "AlreadyExists",
+    "AsyncChangeFeed",
     "AsyncClient",
     "AsyncContainer",
     "AsyncDocumentReader",
     "AsyncResultStream",
     "AsyncTransaction",
+    "ChangeEvent",
+    "ChangeFeed",
+    "ChangePage",
     "Client",
     "ClientOptions",
     "Container",
@@ -48,6 +65,7 @@ __all__ = [
     "DocumentInfo",
     "DocumentNotFound",
     "DocumentReader",
+    "DocumentVersion",
     "Index",
     "InvalidArgument",
     "InvalidDocument",
@@ -63,6 +81,7 @@ __all__ = [
     "Result",
     "ResultStream",
     "Summary",
+    "TimestampTooOld",
     "TooLarge",
     "Transaction",
     "TransactionAborted",
@@ -72,4 +91,5 @@ __all__ = [
     "Unavailable",
     "UpdateOptions",
     "VersionConflict",
+    "WatchOptions",
 ]

@@ -3,18 +3,19 @@
 import functools
 import inspect
 import io
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from . import _limits as limits
 from ._blocking_transport import BlockingTransport, run_blocking
+from ._changes import AsyncChangeFeed, WatchOptions
 from ._client import AsyncClient
 from ._container import AsyncContainer
 from ._documents import AsyncDocumentReader, ReadOptions
 from ._options import ClientOptions
 from ._queries import AsyncResultStream, QueryOptions, Variables
 from ._transaction import AsyncTransaction, TransactionOptions
-from .models import Consistency, DocumentInfo, Summary
+from .models import ChangeEvent, ChangePage, Consistency, DocumentInfo, DocumentVersion, Summary
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -39,6 +40,38 @@ def _blocking(
         return run_blocking(method(self._inner, *arguments, **options))
 
     return call
+
+
+def _iterate(listing: AsyncGenerator[T, None]) -> Iterator[T]:
+    try:
+        while True:
+            yield run_blocking(listing.__anext__())
+    except StopAsyncIteration:
+        return
+    finally:
+        run_blocking(listing.aclose())
+
+
+class ChangeFeed(_Wrapper[AsyncChangeFeed]):
+    """An endless iterator over the changes of a container, for one consumer. It needs no closing."""
+
+    next_page = _blocking(AsyncChangeFeed.next_page)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> ChangeEvent:
+        return run_blocking(self._inner.__anext__())
+
+    @property
+    def cursor(self) -> str | None:
+        """Resumes the feed after everything that it has returned. It can be None until the first event or page."""
+        return self._inner.cursor
+
+    def pages(self) -> Iterator[ChangePage]:
+        """Yields `next_page` without end."""
+        while True:
+            yield self.next_page()
 
 
 class ResultStream(_Wrapper[AsyncResultStream]):
@@ -109,6 +142,7 @@ class Container(_Wrapper[AsyncContainer]):
     info = _blocking(AsyncContainer.info)
     exists = _blocking(AsyncContainer.exists)
     delete = _blocking(AsyncContainer.delete)
+    revert = _blocking(AsyncContainer.revert)
     get_metadata = _blocking(AsyncContainer.get_metadata)
     set_metadata = _blocking(AsyncContainer.set_metadata)
     indexes = _blocking(AsyncContainer.indexes)
@@ -130,14 +164,18 @@ class Container(_Wrapper[AsyncContainer]):
         self, prefix: str = "", *, consistency: Consistency | None = None, at: int | None = None
     ) -> Iterator[DocumentInfo]:
         """Yields the documents whose names start with the prefix, in name order and from one snapshot."""
-        listing = self._inner.list(prefix, consistency=consistency, at=at)
-        try:
-            while True:
-                yield run_blocking(listing.__anext__())
-        except StopAsyncIteration:
-            return
-        finally:
-            run_blocking(listing.aclose())
+        return _iterate(self._inner.list(prefix, consistency=consistency, at=at))
+
+    def watch(self, **options: Unpack[WatchOptions]) -> ChangeFeed:
+        """Opens the change feed. Its start is fixed when this call returns.
+
+        From then on, the feed waits out failures of nodes and shards, and raises only errors that a retry cannot fix.
+        """
+        return ChangeFeed(run_blocking(self._inner.watch(**options)))
+
+    def history(self, name: str) -> Iterator[DocumentVersion]:
+        """Yields the retained versions of a document, including deletions, newest first."""
+        return _iterate(self._inner.history(name))
 
 
 class Transaction(_Wrapper[AsyncTransaction]):
@@ -192,6 +230,7 @@ class Client(_Wrapper[AsyncClient]):
 
     close = _blocking(AsyncClient.close)
     containers = _blocking(AsyncClient.containers)
+    update_container = _blocking(AsyncClient.update_container)
     rename_container = _blocking(AsyncClient.rename_container)
     delete_container = _blocking(AsyncClient.delete_container)
     query = _blocking(AsyncClient.query)

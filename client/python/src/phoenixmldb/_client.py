@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import timedelta
 from typing import Self, TypeVar, Unpack
 
 from . import _limits as limits
@@ -9,6 +10,7 @@ from ._asyncio_transport import AsyncioTransport
 from ._connection import Connection
 from ._container import AsyncContainer
 from ._documents import container_path
+from ._history import period_ms
 from ._http import Request, Transport
 from ._options import ClientOptions, Settings
 from ._queries import (
@@ -98,6 +100,24 @@ class AsyncClient:
         body = json.dumps(members).encode()
         await self._connection.json(Request("PUT", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body))
         return self.container(name)
+
+    async def update_container(
+        self, name: str, *, history: timedelta | None = None, expire_after: timedelta | None = None
+    ) -> ContainerInfo:
+        """Changes the given settings of a container. ``timedelta(0)`` turns one off.
+
+        ``history`` is how long earlier versions stay readable. Documents that have not changed for ``expire_after`` are
+        deleted, including existing ones.
+        """
+        members = {}
+        if history is not None:
+            members["historyMs"] = period_ms("history", history)
+        if expire_after is not None:
+            members["expireAfterMs"] = period_ms("expire_after", expire_after)
+        headers = {"Content-Type": "application/merge-patch+json"}
+        body = json.dumps(members).encode()
+        request = Request("PATCH", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body)
+        return parse_container_info(await self._connection.json(request))
 
     async def rename_container(self, name: str, new_name: str) -> None:
         """Renames a container without moving its documents. Raises AlreadyExists if the new name is in use."""

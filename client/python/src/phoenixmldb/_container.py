@@ -9,9 +9,11 @@ from typing import Unpack
 from . import _documents as documents
 from . import _limits as limits
 from ._bulk import BulkLoad, Entry
+from ._changes import AsyncChangeFeed, WatchOptions, open_feed
 from ._connection import Connection
 from ._content import Content
 from ._documents import AsyncDocumentReader, ReadOptions
+from ._history import revert
 from ._http import Request, Response
 from ._retry import Effect
 from .errors import DocumentNotFound
@@ -20,10 +22,12 @@ from .models import (
     ContainerInfo,
     Document,
     DocumentInfo,
+    DocumentVersion,
     Index,
     RejectedDocument,
     parse_container_info,
     parse_document_info,
+    parse_document_version,
     parse_index,
 )
 
@@ -119,6 +123,36 @@ class AsyncContainer:
             if not page.get("nextPageToken"):
                 return
             parameters["pageToken"] = page["nextPageToken"]
+
+    async def watch(self, **options: Unpack[WatchOptions]) -> AsyncChangeFeed:
+        """Opens the change feed. Its start is fixed when this call returns.
+
+        From then on, the feed waits out failures of nodes and shards, and raises only errors that a retry cannot fix.
+        """
+        return await open_feed(self._connection, f"{self._path}/changes", options)
+
+    async def history(self, name: str) -> AsyncGenerator[DocumentVersion, None]:
+        """Yields the retained versions of a document, including deletions, newest first."""
+        request = documents.read_request(self.name, "history", name, {})
+        while True:
+            page = await self._connection.json(request)
+            for members in page["versions"]:
+                yield parse_document_version(members)
+            if not page["more"]:
+                return
+            request = dataclasses.replace(request, parameters={"before": page["versions"][-1]["version"]})
+
+    async def revert(self, name: str, version: int, *, if_version: int | None = None) -> int:
+        """Stores an earlier version again, with its metadata and media type, and returns the new version.
+
+        The content passes through memory. ``if_version`` is as for `put`, and defaults to the document's version at the
+        start of the call, so a concurrent write is never lost.
+
+        Raises:
+            DocumentNotFound: The document did not exist at that version.
+            TimestampTooOld: The version is no longer retained.
+        """
+        return await revert(self._connection, self.name, name, version, if_version)
 
     async def get_metadata(self, name: str, **options: Unpack[ReadOptions]) -> dict[str, str]:
         """Returns a document's metadata."""

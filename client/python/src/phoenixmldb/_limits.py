@@ -67,3 +67,8 @@ METADATA_HEADER_BYTES_MAX = 12 << 10
 
 # An error page of a proxy is read only this far.
 ERROR_BODY_BYTES_MAX = 1 << 20
+
+# The long poll of a change feed: below the idle timeouts of proxies, long enough not to spin, and the server's maximum.
+FEED_WAIT_DEFAULT_S = 10.0
+FEED_WAIT_MIN_S = 0.1
+FEED_WAIT_MAX_S = 60.0

@@ -70,6 +70,10 @@ class VersionConflict(PhoenixmlError):
     """The document's version differs from ``if_version``."""
 
 
+class TimestampTooOld(PhoenixmlError):
+    """The version, timestamp or cursor is older than the retained history."""
+
+
 class Unauthenticated(PhoenixmlError):
     """The credentials are missing or invalid."""
 
@@ -135,6 +139,7 @@ _CLASSES: dict[str, type[PhoenixmlError]] = {
     "QUERY_STATIC": QueryError,
     "SHARD_KEY_AMBIGUOUS": InvalidDocument,
     "SHARD_KEY_MISSING": InvalidDocument,
+    "TIMESTAMP_TOO_OLD": TimestampTooOld,
     "TOO_LARGE": TooLarge,
     "TOO_MANY_RESULTS": QueryError,
     "TXN_ABORTED": TransactionAborted,

@@ -1,9 +1,10 @@
 """What the client returns. Versions and timestamps are integers that can be passed as ``if_version`` or ``at``."""
 
+import base64
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeAlias
 
 from . import _charsets, _values, _xml
@@ -62,6 +63,71 @@ class Document(DocumentInfo):
 
 
 @dataclass(frozen=True)
+class DocumentVersion:
+    """What one commit did to one document. The size and the hash of a delete are zero."""
+
+    type: Literal["put", "delete"]
+    name: str
+    version: int
+    modified: datetime
+    size: int
+    content_hash: str
+    media_type: str | None
+
+
+@dataclass(frozen=True)
+class ChangeEvent(DocumentVersion):
+    """An event of a change feed. With ``content=True``, a put has a format, content and metadata."""
+
+    cursor: str
+    """Resumes the feed after this event."""
+    ends_commit: bool
+    """No further event has this version."""
+    format: Literal["xml", "json", "binary"] | None
+    content: bytes | None = field(repr=False)
+    metadata: dict[str, str] | None
+    content_omitted: bool
+    """The document exceeds 16 MiB. Read it with ``get(name, at=version)``."""
+    filter_error: str | None
+    """The error that ``where`` raised on this document."""
+
+    @property
+    def text(self) -> str:
+        """As `Document.text`."""
+        return _charsets.decode(self._content_as(self.format), self.media_type)
+
+    def xml(self) -> Any:
+        """As `Document.xml`."""
+        return _xml.parse(self._content_as("xml"))
+
+    def json(self, *, parse_float: Callable[[str], Any] = float) -> Any:
+        """As `Document.json`."""
+        return json.loads(self._content_as("json"), parse_float=parse_float)
+
+    def _content_as(self, format: str | None) -> bytes:
+        if self.content is None:
+            advice = "only a put of up to 16 MiB has, with content=True"
+            raise ValueError(f"the event for {self.name} has no content; {advice}")
+        if self.format != format:
+            raise ValueError(f"the format of {self.name} is {self.format}, not {format}")
+        return self.content
+
+
+@dataclass(frozen=True)
+class ChangePage:
+    """Consecutive events of a change feed."""
+
+    events: list[ChangeEvent]
+    cursor: str
+    """Resumes the feed after this page. Save it even if the page is empty, so that it does not become too old."""
+    complete_timestamp: int
+    """Every change up to and including this timestamp precedes the cursor."""
+    lag_ms: int
+    more: bool
+    """Further changes may be ready now."""
+
+
+@dataclass(frozen=True)
 class RejectedDocument:
     """A document that a bulk load did not store."""
 
@@ -79,6 +145,8 @@ class ContainerInfo:
     indexes: list[str]
     documents: int | None
     size: int | None
+    history: timedelta | None = None
+    expire_after: timedelta | None = None
 
 
 @dataclass(frozen=True)
@@ -142,7 +210,40 @@ def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
         indexes=members["indexes"],
         documents=members.get("documents"),
         size=members.get("bytes"),
+        history=timedelta(milliseconds=members.get("historyMs", 0)) or None,
+        expire_after=timedelta(milliseconds=members.get("expireAfterMs", 0)) or None,
     )
+
+
+def parse_document_version(members: Mapping[str, Any]) -> DocumentVersion:
+    return DocumentVersion(
+        type=members["type"],
+        name=members["name"],
+        version=int(members["version"]),
+        modified=datetime.fromtimestamp(members["modifiedMs"] / 1000, UTC),
+        size=members["bytes"],
+        content_hash=members["contentHash"],
+        media_type=members.get("mediaType"),
+    )
+
+
+def _parse_change_event(members: Mapping[str, Any]) -> ChangeEvent:
+    text = members["content"].encode() if "content" in members else None
+    return ChangeEvent(
+        **vars(parse_document_version(members)),
+        cursor=members["cursor"],
+        ends_commit=members["endsCommit"],
+        format=members.get("format"),
+        content=base64.b64decode(members["contentBase64"]) if "contentBase64" in members else text,
+        metadata=members.get("metadata"),
+        content_omitted=members.get("contentOmitted", False),
+        filter_error=members.get("filterError"),
+    )
+
+
+def parse_change_page(members: Mapping[str, Any]) -> ChangePage:
+    events = [_parse_change_event(event) for event in members["events"]]
+    return ChangePage(events, members["cursor"], int(members["completeTimestamp"]), members["lagMs"], members["more"])
 
 
 def parse_index(members: Mapping[str, Any]) -> Index:

@@ -5,16 +5,17 @@ use crate::body::RequestBody;
 use crate::conditions::{exists_as_precondition, only_creates};
 use crate::context::Context;
 use crate::json::{self, without_nulls};
+use crate::media::{ContentType, JSON, MERGE_PATCH};
 use crate::views::non_empty;
 use crate::write_id::call_id;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    ContainerInfo, ContainerOptions, CreateContainerRequest, DeleteContainerRequest, GetContainerRequest,
-    ListContainersRequest, RenameContainerRequest,
+    ContainerInfo, ContainerOptions, ContainerSettings, CreateContainerRequest, DeleteContainerRequest,
+    GetContainerRequest, ListContainersRequest, RenameContainerRequest, UpdateContainerRequest,
 };
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 #[derive(Deserialize, Default)]
@@ -31,8 +32,23 @@ struct Rename {
     new_name: String,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Settings {
+    #[serde(default, deserialize_with = "period")]
+    history_ms: Option<u64>,
+    #[serde(default, deserialize_with = "period")]
+    expire_after_ms: Option<u64>,
+}
+
+/// In a merge patch, `null` turns a setting off, whereas an absent member keeps it.
+fn period<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    Ok(Some(Option::<u64>::deserialize(deserializer)?.unwrap_or(0)))
+}
+
 fn view(info: ContainerInfo, has_counts: bool) -> Value {
     let options = info.options.unwrap_or_default();
+    let settings = info.settings.unwrap_or_default();
     let restore = info.unfinished_restore.map(|it| json!({ "backup": it.backup, "backupTime": it.backup_time }));
     without_nulls(json!({
         "name": info.name,
@@ -40,6 +56,8 @@ fn view(info: ContainerInfo, has_counts: bool) -> Value {
         "shardKeyPath": non_empty(&options.shard_key_path),
         "preserveWhitespace": options.preserve_whitespace.unwrap_or(true),
         "indexes": options.indexes,
+        "historyMs": settings.history_ms,
+        "expireAfterMs": settings.expire_after_ms,
         "createdMs": info.created_ms,
         "documents": has_counts.then_some(info.documents),
         "bytes": has_counts.then_some(info.bytes),
@@ -91,6 +109,17 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
         return Ok(json::ok(&container));
     }
     Ok(with_header(json::respond(StatusCode::CREATED, &container), header::LOCATION, context.uri.path()))
+}
+
+pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
+    let kind = ContentType::of(&context.headers);
+    kind.require(&context.method, &[MERGE_PATCH, JSON])?;
+    let Settings { history_ms, expire_after_ms } = json::parse(&body.read_text(&kind).await?, "the request body")?;
+    let settings = Some(ContainerSettings { history_ms, expire_after_ms });
+    let mut request = UpdateContainerRequest { name: context.container(), settings, call_id: None };
+    request.call_id = call_id(&context, &request).await?;
+    let outcome = context.services.containers().update_container(request).await?.into_inner();
+    Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
 }
 
 pub(crate) async fn rename(context: Context, mut body: RequestBody) -> Result<Response, Problem> {

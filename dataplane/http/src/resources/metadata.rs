@@ -5,7 +5,7 @@ use crate::auto_commit::{AutoCommit, Output, Statement};
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, current_version, set_etag};
 use crate::context::Context;
-use crate::media::{ContentType, JSON};
+use crate::media::{ContentType, JSON, MERGE_PATCH};
 use crate::{json, write_id};
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
@@ -39,8 +39,7 @@ pub(crate) async fn replace(context: Context, mut body: RequestBody) -> Result<R
 }
 
 pub(crate) async fn patch(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
-    let patch: BTreeMap<String, Option<String>> =
-        read(&context, &mut body, &["application/merge-patch+json", JSON]).await?;
+    let patch: BTreeMap<String, Option<String>> = read(&context, &mut body, &[MERGE_PATCH, JSON]).await?;
     let mut request = TransactionSetMetadataRequest::default();
     for (key, value) in patch {
         match value {

@@ -4,6 +4,7 @@ pub(crate) mod app;
 pub(crate) mod batch;
 pub(crate) mod bulk;
 pub(crate) mod bulk_update;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod containers;
 pub(crate) mod documents;

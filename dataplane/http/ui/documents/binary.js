@@ -20,17 +20,27 @@ export async function binaryTypeOf(file) {
   return /^\uFFFD{0,2}\s*[<{[]/.test(head) ? undefined : "application/octet-stream";
 }
 
+/** @param {{mediaType?: string}} info */
+export function isText({ mediaType }) {
+  return !mediaType || TEXT_TYPE.test(mediaType);
+}
+
+/** @param {Response} response */
+export async function base64Of(response) {
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+}
+
 /** A read-only view. Content is only ever shown as an image or as text, so it cannot run. @param {DocumentInfo} info @param {Response} response */
 export async function preview(info, response) {
   const type = info.mediaType ?? "";
   const isImage = IMAGE_TYPE.test(type);
-  if (info.bytes > EDITOR_BYTES_MAX || !(isImage || TEXT_TYPE.test(type))) {
+  if (info.bytes > EDITOR_BYTES_MAX || !(isImage || isText(info))) {
     await response.body?.cancel();
     return emptyState("file", "Binary document", "Download it to open it, or upload a file to replace it.");
   }
   if (!isImage) return h("div", { class: "preview", tabindex: "0" }, h("pre", "", await response.text()));
   // A blob URL would have the origin of the console if the user opened the image in a tab. A data URL has none.
-  const bytes = new Uint8Array(await response.arrayBuffer());
-  const encoded = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  const encoded = await base64Of(response);
   return h("div", "preview", h("img", { src: `data:${type.split(";")[0]};base64,${encoded}`, alt: info.name }));
 }

@@ -5,6 +5,7 @@ import { documentRoute, route } from "../shared/routes.js";
 import { button, emptyState } from "../shared/widgets.js";
 import { DocumentPane } from "./document.js";
 import { FolderPane } from "./folder.js";
+import { askDeletedName } from "./history.js";
 import { showIndexes } from "./indexes.js";
 import { acceptDrops, showUpload } from "./upload.js";
 
@@ -27,6 +28,7 @@ export class ContainerPage {
       "row",
       button("Query", query, { icon: "terminal", kind: "collapsing" }),
       button("Indexes", () => showIndexes(name), { icon: "route", kind: "collapsing" }),
+      button("Recover", () => askDeletedName(name, this.list.folder), { icon: "history", kind: "collapsing" }),
       button("Upload", () => upload([]), { icon: "upload", kind: "collapsing" }),
       button("New document", create, { icon: "plus", kind: "primary collapsing" }),
     );

@@ -3,11 +3,12 @@
 import { ifVersion, listContainers, path, request } from "../shared/api.js";
 import { ask } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
-import { number, size, time } from "../shared/format.js";
+import { duration, number, size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { route } from "../shared/routes.js";
 import { sampleOffer } from "../shared/samples.js";
 import {
+  badge,
   button,
   card,
   errorNotice,
@@ -85,12 +86,14 @@ export function containerList() {
   const body = h("div", "", loading());
 
   /** @param {Container} container */
-  const row = ({ name, documents, bytes, shardKeyPath, indexes, createdMs }) => [
+  const row = ({ name, documents, bytes, shardKeyPath, indexes, historyMs, expireAfterMs, createdMs }) => [
     h("a", { class: "named", href: route("documents", { container: name }) }, icon("database"), name),
     documents === undefined ? "–" : number(documents),
     bytes === undefined ? "–" : size(bytes),
     shardKeyPath ? h("code", "", shardKeyPath) : h("span", "muted", "Document name"),
     indexes.length > 0 ? indexes.map((index) => h("code", "chip", index)) : h("span", "muted", "None"),
+    historyMs ? duration(historyMs) : h("span", "muted", "Off"),
+    expireAfterMs ? badge(`after ${duration(expireAfterMs)}`, "warn") : h("span", "muted", "Off"),
     time(createdMs),
     [
       button(`Rename ${name}`, async () => await renameContainer(name) && refresh(), {
@@ -116,6 +119,8 @@ export function containerList() {
         numeric("Size"),
         secondary("Shard key"),
         secondary("Indexes"),
+        secondary("History"),
+        secondary("Expiry"),
         secondary("Created"),
         { title: "", class: "actions" },
       ];

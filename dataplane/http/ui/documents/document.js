@@ -7,7 +7,7 @@ import { fill, h } from "../shared/dom.js";
 import { Editor, languageOf } from "../shared/editor.js";
 import { size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
-import { indentJson } from "../shared/json.js";
+import { asciiJson, indentJson } from "../shared/json.js";
 import { EDITOR_BYTES_MAX, METADATA_HEADER_BYTES_MAX } from "../shared/limits.js";
 import { route } from "../shared/routes.js";
 import {
@@ -23,6 +23,7 @@ import {
   toast,
 } from "../shared/widgets.js";
 import { preview } from "./binary.js";
+import { HistoryView } from "./history.js";
 import { MetadataForm } from "./metadata.js";
 import { askTransfer } from "./transfer.js";
 
@@ -55,7 +56,7 @@ export class DocumentPane {
     button("Move or copy", () => this.#transfer(), { icon: "copy", kind: "quiet icon-only" }),
     button("Delete", () => this.#delete(), { icon: "trash", kind: "quiet icon-only" }),
   );
-  #views = new TabList("Document view", ["Content", "Metadata"], () => this.#renderBody());
+  #views = new TabList("Document view", ["Content", "Metadata", "History"], () => this.#renderBody());
   #facts = h("div", "result-status");
   #failure = h("div", "padded failure");
   #body = h("div", "pane grow", loading());
@@ -128,7 +129,8 @@ export class DocumentPane {
       this.#renderBody();
     } catch (error) {
       fill(this.#failure, errorNotice(error));
-      if (!this.#info) fill(this.#body);
+      const mayBeDeleted = error instanceof ApiError && error.code === "DOCUMENT_NOT_FOUND";
+      if (!this.#info) fill(this.#body, mayBeDeleted && this.#history());
     }
   }
 
@@ -156,7 +158,19 @@ export class DocumentPane {
   }
 
   #renderBody() {
-    fill(this.#body, this.#views.selected === "Content" ? this.#content : this.#metadata.element);
+    if (this.#views.selected === "History") fill(this.#body, this.#history());
+    else fill(this.#body, this.#views.selected === "Content" ? this.#content : this.#metadata.element);
+  }
+
+  #history() {
+    if (!this.name) return emptyState("history", "No versions yet", "Each save creates a version.");
+    const onRestored = async () => {
+      toast("Restored");
+      this.#views.select("Content");
+      await this.#load();
+      if (this.element.isConnected) this.listeners.onSaved(this.name);
+    };
+    return new HistoryView(this, { hasUnsavedChanges: () => this.hasUnsavedChanges(), onRestored }).element;
   }
 
   /** @param {{overwrite: boolean}} options */
@@ -181,6 +195,7 @@ export class DocumentPane {
     // The server normalizes names.
     this.name = this.#info.name;
     this.#renderHeader();
+    if (this.#views.selected === "History") this.#renderBody();
     toast("Saved");
     if (this.element.isConnected) this.listeners.onSaved(this.name);
   }
@@ -243,9 +258,4 @@ export class DocumentPane {
     toast("Deleted");
     this.listeners.onDeleted();
   }
-}
-
-/** JSON that is valid in a header. @param {unknown} value */
-function asciiJson(value) {
-  return JSON.stringify(value).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

@@ -26,3 +26,8 @@ export function indentJson(text) {
     return token === "," ? token + lineBreak() : token === ":" ? ": " : token;
   }).join("");
 }
+
+/** JSON that is valid in a header. @param {unknown} value */
+export function asciiJson(value) {
+  return JSON.stringify(value).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}

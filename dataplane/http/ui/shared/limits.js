@@ -26,3 +26,12 @@ export const TABLE_COLUMNS_MAX = 50;
 
 /** Browsers give an origin about 5 MB of local storage. */
 export const HISTORY_ENTRIES_MAX = 100;
+
+/** Aligning two versions takes memory in the square of the number of changed lines. */
+export const DIFFERENCE_EDITS_MAX = 2000;
+
+/** Repetitive documents make the alignment compare the same lines many times, on the main thread. */
+export const DIFFERENCE_STEPS_MAX = 10_000_000;
+
+/** Longer lines of a difference are split, so that a page of them is laid out quickly. */
+export const DIFFERENCE_LINE_CHARACTERS_MAX = 2000;

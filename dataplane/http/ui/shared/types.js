@@ -2,7 +2,9 @@
 
 /**
  * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
- *   createdMs: number}} Container
+ *   createdMs: number, historyMs?: number, expireAfterMs?: number}} Container
+ * @typedef {{type: "put" | "delete", name: string, version: string, modifiedMs: number, bytes: number,
+ *   contentHash: string, mediaType?: string}} DocumentVersion
  * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
  *   mediaType?: string}} DocumentInfo
  * @typedef {{name: string, definition: string, state: string, automatic?: boolean}} Index

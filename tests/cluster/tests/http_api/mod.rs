@@ -3,6 +3,7 @@
 mod bad_input;
 mod binary;
 mod browsers;
+mod changes;
 mod cluster_header;
 mod completeness;
 mod documents;
@@ -93,6 +94,7 @@ async fn documents_queries_and_endpoints_work_over_http() {
     endpoints::check(&api).await;
     Box::pin(numbers::check(&api)).await;
     Box::pin(completeness::check(&api)).await;
+    Box::pin(changes::check(&api)).await;
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! A transfer needs its credentials from before its first byte until its last.
 
+use super::changes::Events;
 use super::{Api, XQUERY, expect, problem};
 use phoenixmldb_client::Client;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -50,7 +51,10 @@ pub(super) async fn check(api: &Api, admin: &Client) {
     let put = api.request(&format!("PUT {DOCUMENT}")).header("Authorization", &downloader);
     expect(201, put.body("application/pdf", vec![b'x'; DOCUMENT_BYTES]).send().await);
     let mut download = begin(api, "GET", &format!("Authorization: {downloader}"), "200").await;
+    let feed = "/v1/containers/orders/changes?prefix=none&wait=1s";
+    let events = Events::open(api, feed, &format!("Authorization: {downloader}")).await;
     admin.remove_user("downloader").await.unwrap();
+    events.expect_end("UNAUTHENTICATED").await;
     let mut received = Vec::new();
     // The connection may end with a reset.
     drop(download.read_to_end(&mut received).await);
